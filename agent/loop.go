@@ -174,7 +174,7 @@ func (l *loop) gatherInput(now time.Time) *input {
 		return in
 	}
 	if l.statuses.view != in.view {
-		l.lastConverged.update(in.view, in.deployments)
+		l.lastConverged.update(in.view, in.deployments, func(s cluster.DeploymentStatus) bool { return l.isRequested(snapshot, in.view, s) })
 		l.statuses.setView(in.view)
 	}
 	if l.statuses.anyRolledBack {

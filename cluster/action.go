@@ -10,35 +10,36 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// A tag that requests a restart, a retry or a one-off command is stored as a TagRequest with
-// ActionDetails. The plan that begins the action also refers to the request, in Service.Request,
+// A tag that requests a restart, a retry, a rollback or a one-off command is stored as a TagRequest
+// with ActionDetails. The plan that begins the action also refers to the request, in Service.Request,
 // DeploymentStatus.Request or Replica.Request. Applying that plan sets BeganAt, so a new leader
 // neither skips nor repeats the action.
 
 // The audit types of actions.
 const (
-	KindRequestExec    CommandKind = "exec-requested"
-	KindApproveExec    CommandKind = "exec-approved"
-	KindRequestRestart CommandKind = "restart-requested"
-	KindRequestRetry   CommandKind = "retry-requested"
-	// EventActionRefused reports why an exec, restart or retry tag has no effect.
+	KindRequestExec     CommandKind = "exec-requested"
+	KindApproveExec     CommandKind = "exec-approved"
+	KindRequestRestart  CommandKind = "restart-requested"
+	KindRequestRetry    CommandKind = "retry-requested"
+	KindRequestRollback CommandKind = "rollback-requested"
+	// EventActionRefused reports why the tag for an action has no effect.
 	EventActionRefused EventType = "action-refused"
 	// EventExecEnded reports the result of a one-off command.
 	EventExecEnded EventType = "exec-ended"
 )
 
-// ActionDetails holds the fields of a TagRequest for an exec, restart or retry tag. They are written
+// ActionDetails holds the fields of a TagRequest for an action. They are written
 // from FormatRelease3 on.
 type ActionDetails struct {
-	Service string // empty for a retry
-	// Revision is the revision that a command runs in or that is retried. For a restart, it is the
-	// newest revision at the time of the request.
+	Service string // empty for a retry or a rollback
+	// Revision is the revision that a command runs in, that is retried, or that a rollback returns
+	// to. For a restart, it is the newest revision at the time of the request.
 	Revision signing.Hash
 	// Command and Timeout are copied from an exec tag for display. Nodes read them from the tag.
 	Command string
 	Timeout time.Duration
-	// Need is the number of signers that a command needed when it was requested, and Eligible lists
-	// the possible signers.
+	// Need is the number of signers that a command or a rollback needed when it was requested, and
+	// Eligible lists the possible signers.
 	Need     int
 	Eligible []string
 	// Approves is the request for a command that this tag approves, or zero.
@@ -87,13 +88,13 @@ func (q *TagRequest) checkAction() error {
 	if q.Action() == "" || q.Revision.IsZero() || q.Job != "" || len(q.Volumes) > 0 || !q.BeganAt.IsZero() {
 		return fmt.Errorf("%w: the request is not a valid exec, restart or retry request", ErrInvalid)
 	}
-	if q.Action() == signing.ActionRetry {
+	if q.Action() == signing.ActionRetry || q.Action() == signing.ActionRollback {
 		return checkName("deployment", q.Deployment)
 	}
 	return checkKey(ServiceKey{q.Deployment, q.Service})
 }
 
-// beginRollingAction marks a restart or a retry as begun, if the record of the service or deployment
+// beginRollingAction marks a restart, retry or rollback as begun, if the record of the service or deployment
 // refers to a new request. The action also serves the earlier requests that wait for the same action.
 func (t *applier) beginRollingAction(action signing.Action, key ServiceKey, before, id RunID) error {
 	if id == before || id == (RunID{}) {
@@ -196,6 +197,8 @@ func (r *AuditRecord) describeAction(q *TagRequest) string {
 		kind, what = KindRequestRestart, fmt.Sprintf("requested a restart of %s/%s", q.Deployment, q.Service)
 	case q.Action() == signing.ActionRetry:
 		kind, what = KindRequestRetry, fmt.Sprintf("requested a retry of revision %s of %s", q.Revision.Short(), q.Deployment)
+	case q.Action() == signing.ActionRollback:
+		kind, what = KindRequestRollback, fmt.Sprintf("requested a rollback of %s to revision %s", q.Deployment, q.Revision.Short())
 	}
 	r.Type = string(kind)
 	return fmt.Sprintf("%s %s with the tag %s", q.Signer, what, q.Tag)

@@ -18,6 +18,7 @@ type AuditRecord struct {
 	Time       time.Time `json:"time"`
 	Type       string    `json:"type"` // a CommandKind, or the EventType if all events share one
 	Actor      string    `json:"actor"`
+	Signer     string    `json:"signer,omitempty"` // of a request tag
 	Deployment string    `json:"deployment,omitempty"`
 	Service    string    `json:"service,omitempty"`
 	Revision   string    `json:"revision,omitempty"`

@@ -26,6 +26,17 @@ type AuditFilter struct {
 	Last int
 }
 
+// RoutineTypes lists the types of the records that describe the cluster's own bookkeeping. The lists for people hide
+// them by default, and so show what people did and what went wrong.
+func RoutineTypes() []string {
+	return []string{
+		string(KindPutObjects), string(KindApplyPlan), string(KindPutSealed), string(KindWriteCertificates), string(KindLockCertificates),
+		string(KindReportReplicas), string(KindReportMesh), string(KindReportVolumes), string(KindReportCopy),
+		string(KindReportFencing), string(KindReportBackupList), string(KindReportKeys),
+		string(KindRetireEvidence), string(EventNotified),
+	}
+}
+
 // MaxAuditLast limits AuditFilter.Last, because those records are held in memory.
 const MaxAuditLast = 10_000
 
@@ -208,7 +219,7 @@ func (s *Snapshot) auditLast(filter AuditFilter) iter.Seq2[AuditRecord, error] {
 func (f AuditFilter) match(r AuditRecord) bool {
 	return !slices.Contains(f.Hide, r.Type) &&
 		(f.Type == "" || r.Type == f.Type || slices.Contains(r.Events, f.Type)) &&
-		(f.Actor == "" || r.Actor == f.Actor) &&
+		(f.Actor == "" || r.Actor == f.Actor || r.Signer == f.Actor) &&
 		(f.Deployment == "" || slices.Contains(strings.Split(r.Deployment, listSeparator), f.Deployment)) &&
 		(f.Revision == "" || slices.ContainsFunc(strings.Split(r.Revision, listSeparator), func(revision string) bool {
 			return strings.HasPrefix(revision, f.Revision)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"time"
 
+	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -228,6 +229,7 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.RolledBack), Failure: w.text(v.Failure),
 		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
+		ConvergedBefore: w.hash(v.ConvergedBefore), OnRequest: v.OnRequest, FailedReplica: v.FailedReplica,
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
 		}),
@@ -239,6 +241,7 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), RolledBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
 		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(), Request: r.digest(m.GetRequest()),
+		ConvergedBefore: r.hash(m.GetConvergedBefore()), OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 		}),
@@ -260,6 +263,7 @@ func (w *encoder) token(v Token) *jacov1.Token {
 		Id: v.ID, Kind: string(v.Kind), Hash: w.digest(v.Hash), ExpiresAt: w.time(v.ExpiresAt), UsedBy: v.UsedBy,
 		Checkpoint: v.Checkpoint, CheckpointHash: w.digest(v.CheckpointHash), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Name: v.Name, Owner: v.Owner, Node: v.Node, IssuedAt: w.time(v.IssuedAt), RevokedAt: w.time(v.RevokedAt), RevokeReason: w.text(v.RevokeReason),
+		Deployments: v.Scope.Deployments, NoLogs: v.Scope.NoLogs,
 	}
 }
 
@@ -269,6 +273,7 @@ func (r *decoder) token(m *jacov1.Token) Token {
 		Checkpoint: r.bytes(m.GetCheckpoint()), CheckpointHash: r.digest(m.GetCheckpointHash()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Name: m.GetName(), Owner: m.GetOwner(), Node: m.GetNode(), IssuedAt: r.time(m.GetIssuedAt()),
 		RevokedAt: r.time(m.GetRevokedAt()), RevokeReason: m.GetRevokeReason(),
+		Scope: desired.ReadScope{Deployments: m.GetDeployments(), NoLogs: m.GetNoLogs()},
 	}
 }
 

@@ -30,16 +30,20 @@ func (t *applier) putDeployment(d DeploymentStatus) error {
 		}
 	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
-	var retry RunID
+	var request RunID
 	if old := deployments().get(t.tables, d.Name); old != nil {
-		retry = old.Request
+		request = old.Request
 		d.CreateIndex, d.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if reflect.DeepEqual(d, *old) {
 			return nil
 		}
 		d.ModifyIndex = t.index
 	}
-	if err := t.beginRollingAction(signing.ActionRetry, ServiceKey{Deployment: d.Name}, retry, d.Request); err != nil {
+	action := signing.ActionRetry
+	if q := tagRequests().get(t.tables, string(d.Request[:])); q != nil && q.Action() == signing.ActionRollback {
+		action = signing.ActionRollback
+	}
+	if err := t.beginRollingAction(action, ServiceKey{Deployment: d.Name}, request, d.Request); err != nil {
 		return err
 	}
 	t.changed = true

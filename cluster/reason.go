@@ -69,7 +69,7 @@ func (r *Replica) Code() ReplicaReason {
 
 // BlamedService returns the service whose failure caused the last rollback, or "" if there was none.
 func (d DeploymentStatus) BlamedService() string {
-	if d.FailedService != "" {
+	if d.FailedService != "" || d.OnRequest {
 		return d.FailedService
 	}
 	return parseLegacyFailure(d.Failure)

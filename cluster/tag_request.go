@@ -86,6 +86,9 @@ func (c *RequestRun) apply(t *applier) error {
 		return nil
 	}
 	if q.Refused == "" {
+		if err := t.needFormat(FormatRelease4); err != nil && q.Action() == signing.ActionRollback {
+			return err
+		}
 		if err := q.checkNames(); err != nil {
 			return fmt.Errorf("tag %s: %w", q.Tag, err)
 		}
@@ -142,7 +145,7 @@ func (s *Snapshot) TagRequests() []TagRequest {
 
 func (c *RequestRun) describe(r *AuditRecord) string {
 	q := &c.Request
-	r.Deployment, r.Service = q.Deployment, q.Job
+	r.Deployment, r.Service, r.Signer = q.Deployment, q.Job, q.Signer
 	if q.IsBackup() {
 		return r.describeBackupRequest(q)
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // TokenKind is the purpose of a token.
@@ -36,6 +38,9 @@ type Token struct {
 	Owner    string // a signer in trust.yaml; "" if no signer owns the token
 	Node     string // the node through which the token was issued
 	IssuedAt time.Time
+
+	// Scope limits a read token. It is written from FormatRelease4 on, so every node enforces it.
+	Scope desired.ReadScope
 
 	// RevokeReason is not empty if the token is revoked. RevokedAt is the time of the
 	// RevokeToken entry; see EffectiveToken for revocations that the log does not have yet.
@@ -128,6 +133,9 @@ func (c *PutToken) describe(r *AuditRecord) string {
 	r.Node = c.Token.Node
 	k := &c.Token
 	text := fmt.Sprintf("%s token %s issued, valid until %s", k.Kind, k.ID, k.ExpiresAt.UTC().Format(time.RFC3339))
+	if k.Scope.Limited() {
+		text += ", limited to " + k.Scope.String()
+	}
 	switch {
 	case !k.hasDetails():
 		return text
@@ -145,6 +153,14 @@ func (c *PutToken) apply(t *applier) error {
 	hashed := k.CheckpointHash != [32]byte{}
 	if err := t.needFormat(FormatRelease3); hashed && err != nil {
 		return err
+	}
+	if k.Scope.Limited() {
+		if err := t.needFormat(FormatRelease4); err != nil {
+			return err
+		}
+		if k.Kind != TokenRead || k.Scope.Check() != nil {
+			return fmt.Errorf("%w: token %s has an invalid scope", ErrInvalid, k.ID)
+		}
 	}
 	switch {
 	case !validClusterID(k.ID):

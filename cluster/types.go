@@ -347,11 +347,18 @@ type DeploymentStatus struct {
 	// revision has converged.
 	Converged   signing.Hash
 	ConvergedAt time.Time
+	// ConvergedBefore is the previous value of Converged, to which a rollback tag can return. It is
+	// written from FormatRelease4 on.
+	ConvergedBefore signing.Hash
 	// RolledBack is the last revision that was rolled back, and Failure is the reason. While
 	// RolledBack is the newest revision, its RollbackTarget runs instead. Both are written from
 	// formatRollback on.
 	RolledBack signing.Hash
 	Failure    string
+	// OnRequest is set if a tag requested that rollback, and FailedReplica is the replica that failed
+	// otherwise. Both are written from FormatRelease4 on.
+	OnRequest     bool
+	FailedReplica string
 	// FailedService is the service whose failure caused the rollback. It is empty in records from
 	// before formatTypedReasons, so read it with BlamedService.
 	FailedService string
@@ -361,7 +368,7 @@ type DeploymentStatus struct {
 	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
 	// written from formatLineage on.
 	Kept []KeptService
-	// Request identifies the last retry tag that took effect. It is written from FormatRelease3 on.
+	// Request identifies the last retry or rollback tag that took effect. It is written from FormatRelease3 on.
 	Request RunID
 
 	CreateIndex uint64

@@ -74,7 +74,7 @@ func sectionReaders(cluster *Cluster, logins *loginSections, rep *report) map[st
 		"registries":    func(e entry, name string) { cluster.Registries = readRegistries(e.value, name, rep) },
 		"ingress":       func(e entry, name string) { cluster.Ingress = readIngress(e.value, name, rep) },
 		"dashboard":     func(e entry, name string) { logins.dashboard = readDashboard(e.value, name, rep) },
-		"oidc":          func(e entry, name string) { logins.oidc, logins.dashboardUsers = readOIDC(e.value, name, rep) },
+		"oidc":          func(e entry, name string) { logins.oidc, logins.access = readOIDC(e.value, name, rep) },
 		"networks":      func(e entry, name string) { cluster.Networks = readSharedNetworks(e.value, name, rep) },
 		"rebalance":     func(e entry, name string) { cluster.NoRebalance = !rep.boolean(e.value, name) },
 		"shared_paths":  func(e entry, name string) { cluster.SharedPaths = readSharedPaths(e.value, name, rep) },
@@ -271,6 +271,8 @@ type Cluster struct {
 	Reschedule *Reschedule `json:",omitempty"`
 	// SharedPaths lists the host paths that have the same content on every node.
 	SharedPaths []string `json:",omitempty"`
+	// DashboardAccess is set if the dashboard has an OIDC login.
+	DashboardAccess DashboardAccess `json:"-"`
 	// NearLimits lists the limits that the file has almost reached.
 	NearLimits limit.Warnings `json:"-"`
 }

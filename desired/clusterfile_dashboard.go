@@ -15,7 +15,8 @@ type Dashboard struct {
 	Allow []netip.Prefix `json:"allow,omitempty"`
 	Login DashboardLogin `json:"login"`
 	TLS   RouteTLSMode   `json:"tls"` // TLSAuto or TLSInternal, because logging in requires TLS
-	// Users selects who may log in. It is set only for LoginOIDC, from oidc.dashboard_users.
+	// Users selects who may log in. It is set only for LoginOIDC, and includes every user
+	// of Cluster.DashboardAccess.
 	Users OIDCRule `json:"users,omitzero"`
 }
 
@@ -69,14 +70,14 @@ func readDashboard(v *value, name string, rep *report) *Dashboard {
 // loginSections holds the top-level sections of cluster.yaml that become fields of Ingress. The section
 // oidc is guarded, because its signers decide which users pass a login.
 type loginSections struct {
-	dashboard      *Dashboard
-	oidc           *OIDC
-	dashboardUsers *OIDCRule
+	dashboard *Dashboard
+	oidc      *OIDC
+	access    DashboardAccess
 }
 
 // check reports a dashboard with an OIDC login for which the section oidc selects no users.
 func (s *loginSections) check(tree *value, rep *report) {
-	if s.dashboard != nil && s.dashboard.Login == LoginOIDC && s.dashboardUsers == nil {
+	if s.dashboard != nil && s.dashboard.Login == LoginOIDC && s.access.Users == nil && s.access.Readers == nil {
 		rep.addf(tree.child("dashboard").line, "dashboard.login", "oidc needs the section oidc with dashboard_users, such as dashboard_users: {groups: [ops]}")
 	}
 }
@@ -88,7 +89,7 @@ func (s *loginSections) addTo(cluster *Cluster) {
 	}
 	cluster.Ingress = cmp.Or(cluster.Ingress, &Ingress{})
 	if s.dashboard != nil && s.dashboard.Login == LoginOIDC {
-		s.dashboard.Users = *s.dashboardUsers
+		s.dashboard.Users, cluster.DashboardAccess = s.access.everyone(), s.access
 	}
 	cluster.Ingress.Dashboard, cluster.Ingress.OIDC = s.dashboard, s.oidc
 }

@@ -15,6 +15,9 @@ type Ingress struct {
 	// WebhookDomain, if set, is the domain on which ingress nodes forward the git host's push
 	// webhooks to the cluster. It has the form of Route.Domain, but cannot be a wildcard.
 	WebhookDomain string `json:"webhook_domain,omitempty"`
+	// WebhookSecret authenticates those webhooks. It is an armored age file, the name of a secret file on the
+	// nodes (see IsEncrypted), or "".
+	WebhookSecret string `json:"webhook_secret,omitempty"`
 	// TrustedProxies lists the proxies in front of the ingress that are trusted to report the
 	// client's address. It is sorted.
 	TrustedProxies []netip.Prefix `json:"trusted_proxies,omitempty"`
@@ -40,6 +43,9 @@ func (i *Ingress) Secrets() map[string]string {
 	}
 	if i.OIDC != nil {
 		secrets[i.OIDC.ClientSecret] = "oidc.client_secret"
+	}
+	if i.WebhookSecret != "" {
+		secrets[i.WebhookSecret] = "ingress.webhook_secret"
 	}
 	return secrets
 }
@@ -125,6 +131,7 @@ func readIngress(v *value, name string, rep *report) *Ingress {
 				rep.addf(e.value.line, name, "%s is a wildcard; use a single domain", quoted(ingress.WebhookDomain))
 			}
 		},
+		"webhook_secret":  func(e entry, name string) { ingress.WebhookSecret = readSecret(e.value, name, rep) },
 		"trusted_proxies": func(e entry, name string) { ingress.TrustedProxies = readPrefixes(e.value, name, rep) },
 	})
 	return ingress

@@ -24,7 +24,7 @@ Ingress.ACME.Email Ingress.ACME.CA Ingress.ACME.Disabled Ingress.ACME.StagingFir
 Ingress.ACME.EAB.KeyID Ingress.ACME.EAB.MACKey
 Ingress.ACME.DNS.Name Ingress.ACME.DNS.Provider Ingress.ACME.DNS.Token Ingress.ACME.DNS.Server
 Ingress.ACME.DNS.KeyName Ingress.ACME.DNS.KeyAlgorithm Ingress.ACME.DNS.Key
-Ingress.WebhookDomain Ingress.TrustedProxies
+Ingress.WebhookDomain Ingress.WebhookSecret Ingress.TrustedProxies
 Ingress.Dashboard.Domain Ingress.Dashboard.Allow Ingress.Dashboard.Login Ingress.Dashboard.TLS
 Networks.Name Networks.Internal NoRebalance NearLimits
 `
@@ -52,7 +52,7 @@ func TestClusterFieldsAreClassified(t *testing.T) {
 		}
 	}
 	fields = slices.DeleteFunc(fields, func(field string) bool { // these are read from the guarded section oidc
-		return strings.HasPrefix(field, "Ingress.OIDC.") || strings.HasPrefix(field, "Ingress.Dashboard.Users.")
+		return strings.HasPrefix(field, "Ingress.OIDC.") || strings.HasPrefix(field, "Ingress.Dashboard.Users.") || strings.HasPrefix(field, "DashboardAccess.")
 	})
 	if !slices.Equal(fields, strings.Fields(delegatedFields)) {
 		t.Errorf("the fields outside guarded sections changed; read the comment of delegatedFields. They are now:\n%s", strings.Join(fields, "\n"))

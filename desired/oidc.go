@@ -73,21 +73,22 @@ func lowerASCII(text string) string {
 	return string(lower)
 }
 
-// readOIDC reads the section oidc. The result dashboardUsers is nil if the section does not have that field.
-func readOIDC(v *value, name string, rep *report) (o *OIDC, dashboardUsers *OIDCRule) {
+// readOIDC reads the section oidc.
+func readOIDC(v *value, name string, rep *report) (o *OIDC, access DashboardAccess) {
 	o = &OIDC{GroupsClaim: "groups"}
 	isMapping := rep.fields(v, name, map[string]func(entry, string){
-		"issuer":          func(e entry, name string) { o.Issuer = readIssuer(e.value, name, rep) },
-		"client_id":       func(e entry, name string) { o.ClientID = readOIDCText(e.value, name, rep) },
-		"client_secret":   func(e entry, name string) { o.ClientSecret = readSecret(e.value, name, rep) },
-		"scopes":          func(e entry, name string) { o.Scopes = readOIDCList(e.value, name, rep, readScope) },
-		"groups_claim":    func(e entry, name string) { o.GroupsClaim = readOIDCText(e.value, name, rep) },
-		"dashboard_users": func(e entry, name string) { dashboardUsers = readOIDCRule(e.value, name, rep) },
+		"issuer":            func(e entry, name string) { o.Issuer = readIssuer(e.value, name, rep) },
+		"client_id":         func(e entry, name string) { o.ClientID = readOIDCText(e.value, name, rep) },
+		"client_secret":     func(e entry, name string) { o.ClientSecret = readSecret(e.value, name, rep) },
+		"scopes":            func(e entry, name string) { o.Scopes = readOIDCList(e.value, name, rep, readScope) },
+		"groups_claim":      func(e entry, name string) { o.GroupsClaim = readOIDCText(e.value, name, rep) },
+		"dashboard_users":   func(e entry, name string) { access.Users = readOIDCRule(e.value, name, rep) },
+		"dashboard_readers": func(e entry, name string) { access.Readers = readDashboardReaders(e.value, name, rep) },
 	})
 	if isMapping {
 		rep.required(v, name, "issuer", "client_id", "client_secret")
 	}
-	return o, dashboardUsers
+	return o, access
 }
 
 func readIssuer(v *value, name string, rep *report) string {

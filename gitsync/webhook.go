@@ -1,6 +1,7 @@
 package gitsync
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -19,7 +20,7 @@ const (
 
 // webhook handles push notifications from git hosts.
 type webhook struct {
-	secrets []WebhookSecret
+	secrets func(context.Context) ([]WebhookSecret, error)
 	poke    func()
 	now     func() time.Time
 	limiter *rate.Limiter // uses the monotonic clock, not the field now
@@ -31,11 +32,11 @@ type webhook struct {
 // handler never parses the body. It responds with:
 //   - 202 to a new delivery, after calling poke to trigger a fetch
 //   - 200 to a duplicate delivery (a retry or a replay), without calling poke
-//   - 403 to every POST if no secrets are configured
+//   - 403 if no secrets are configured, and 503 if they cannot be read
 //
 // To keep floods cheap, the rate limit applies before the body is read, and the body is hashed
 // without being buffered. Polling detects any pushes that are missed.
-func NewWebhook(secrets []WebhookSecret, poke func(), now func() time.Time) http.Handler {
+func NewWebhook(secrets func(context.Context) ([]WebhookSecret, error), poke func(), now func() time.Time) http.Handler {
 	return &webhook{
 		secrets: secrets, poke: poke, now: now,
 		limiter: rate.NewLimiter(webhookRate, webhookBurst), seen: newReplayCache(replayCacheSize),
@@ -50,9 +51,6 @@ func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		rw.Header().Set("Allow", http.MethodPost)
 		http.Error(rw, "the webhook accepts only POST requests", http.StatusMethodNotAllowed)
 		return
-	case len(w.secrets) == 0:
-		http.Error(rw, "no webhook secret is configured (webhook.secret_file in jacod.yaml)", http.StatusForbidden)
-		return
 	case !w.limiter.Allow():
 		rw.Header().Set("Retry-After", "1")
 		http.Error(rw, "too many requests", http.StatusTooManyRequests)
@@ -61,8 +59,17 @@ func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		http.Error(rw, tooLarge, http.StatusRequestEntityTooLarge)
 		return
 	}
-	d := newDelivery(w.secrets, r.Header)
-	_, err := io.Copy(d, http.MaxBytesReader(rw, r.Body, maxWebhookBody))
+	secrets, err := w.secrets(r.Context())
+	switch {
+	case err != nil: // the caller is not authenticated yet, so the cause stays in the node's log
+		http.Error(rw, "this node cannot read ingress.webhook_secret of cluster.yaml: see its log", http.StatusServiceUnavailable)
+		return
+	case len(secrets) == 0:
+		http.Error(rw, "no webhook secret is configured (ingress.webhook_secret in cluster.yaml, or webhook.secret_file in jacod.yaml)", http.StatusForbidden)
+		return
+	}
+	d := newDelivery(secrets, r.Header)
+	_, err = io.Copy(d, http.MaxBytesReader(rw, r.Body, maxWebhookBody))
 	var exceeded *http.MaxBytesError
 	switch {
 	case errors.As(err, &exceeded):

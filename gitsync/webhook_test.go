@@ -2,6 +2,7 @@ package gitsync
 
 import (
 	"bytes"
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -61,7 +62,7 @@ func newHook(t testing.TB, secrets string) *hook {
 		t.Fatal(err)
 	}
 	h := &hook{now: webhookNow}
-	h.Handler = NewWebhook(list, func() { h.pokes++ }, func() time.Time { return h.now })
+	h.Handler = NewWebhook(func(context.Context) ([]WebhookSecret, error) { return list, nil }, func() { h.pokes++ }, func() time.Time { return h.now })
 	return h
 }
 

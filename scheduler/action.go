@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -18,7 +19,7 @@ import (
 // old (as in dependency_restart.go). A retry ends the deployment's rollback (as in pull_retry.go), and
 // resumes its paused rollouts.
 
-// actions begins the restarts, retries and commands that tags request, and retries failed pulls.
+// actions begins the restarts, retries, rollbacks and commands that tags request, and retries failed pulls.
 type actions struct {
 	in        *Input
 	accepted  *verified.View // includes the revisions that were rolled back
@@ -86,7 +87,7 @@ func (as *actions) retryRequested() {
 	for _, name := range slices.Sorted(maps.Keys(waiting)) {
 		q, a := waiting[name], as.accepted.Deployments[name]
 		st := as.in.statusOf(name)
-		if as.in.frozen[name] || a.RolledBack(st) && (!a.CanRetry(st) || !as.readyForRetry(name, q.CreateIndex)) {
+		if as.in.frozen[name] || as.out.writesStatus(name) || a.RolledBack(st) && (!a.CanRetry(st) || !as.readyForRetry(name, q.CreateIndex)) {
 			continue
 		}
 		if a.RolledBack(st) {
@@ -95,7 +96,28 @@ func (as *actions) retryRequested() {
 		st.Request = q.ID
 		as.out.status(st)
 		as.resumeRollouts(name)
-		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, as %s requested with the tag %s", a.Revision.Short(), name, q.Signer, q.Tag))
+		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, as %s requested with the tag %s", a.Revision.Short(), as.accepted.DisplayName(name), q.Signer, q.Tag))
+	}
+}
+
+// rollBackRequested begins the rollbacks for which enough signers have pushed a tag. The services
+// return to the earlier revision from the next plan on.
+func (as *actions) rollBackRequested() {
+	for _, q := range slices.Backward(as.open) {
+		if q.Action() != signing.ActionRollback || !q.Waits(as.in.Now) || as.in.frozen[q.Deployment] || as.out.writesStatus(q.Deployment) {
+			continue
+		}
+		signers, met := as.accepted.RollbackSigners(q, as.in.Requests, verified.WaitingAt(as.in.Now))
+		if !met {
+			continue
+		}
+		st, err := as.accepted.RequestedRollback(as.in.statusOf(q.Deployment), as.in.Volumes)
+		if err != nil || st.Converged != q.Revision {
+			continue // status shows the reason
+		}
+		st.Request, st.Failure = q.ID, fmt.Sprintf("%s requested it with the tag %s", strings.Join(signers, " and "), q.Tag)
+		as.out.status(st)
+		as.rollbacks.recordRollbackEvent(as.accepted.Deployments[q.Deployment], st, "")
 	}
 }
 
@@ -136,5 +158,9 @@ func (as *actions) resumeAdvice(s *service) string {
 	if as.in.Format < cluster.FormatRelease3 || a.Revision != s.accepted.Revision {
 		return ""
 	}
-	return "; to retry it, run: " + status.RetryCommand(as.accepted, a, as.in.Requests)
+	advice := ""
+	if why := a.WhyNoRollback(as.in.statusOf(a.Name)); why != "" {
+		advice = "\nIt is not rolled back, because " + why
+	}
+	return advice + "\nTo retry it, run: " + status.RetryCommand(as.accepted, a, as.in.Requests)
 }

@@ -202,7 +202,7 @@ func TestCommandNeedsApprovals(t *testing.T) {
 		m.rounds(10)
 	}
 	approve("alice")
-	a := m.wantAction(status.TagPending, "1 of 2 approvals, and waits for one of: bob")
+	a := m.wantAction(status.TagPending, "1 of 2 approvals (alice); waiting for bob")
 	if !strings.HasPrefix(a.Approve, `git fetch origin && git tag -s -m 'echo '\''a b'\''' `) || !strings.Contains(a.Approve, "refs/tags/exec/shop/web/1+2") || len(m.commands()) > 0 {
 		t.Errorf("%d commands run, and the advice is %s", len(m.commands()), a.Approve)
 	}

@@ -143,6 +143,7 @@ func Compute(in Input) Result {
 	p.moveVolumes(services)
 	p.placer.drain(services)
 	p.dependencies.restartDependents()
+	p.actions.rollBackRequested()
 	p.actions.retryRequested()
 	var decided []*service
 	for _, s := range services {

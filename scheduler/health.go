@@ -43,7 +43,7 @@ type ServiceHealth struct {
 //
 // A deployment is:
 //
-//   - Degraded if its newest revision was rolled back, a rollout is paused, or a replica has
+//   - Degraded if its newest revision failed and was rolled back, a rollout is paused, or a replica has
 //     failed, keeps crashing, is unhealthy, cannot be placed or is on a node with an outage (cluster.Node.Outage);
 //   - Missing if none of its replicas is running or starting;
 //   - Suspended if it has no desired replicas and no triggered job;
@@ -53,7 +53,6 @@ func Health(in Input) []DeploymentHealth {
 		return nil
 	}
 	p := newPass(in)
-	taken := p.rollbacks.heldReasons()
 	byName := map[string]*DeploymentHealth{}
 	for name := range in.View.Deployments {
 		byName[name] = &DeploymentHealth{Deployment: name}
@@ -74,18 +73,17 @@ func Health(in Input) []DeploymentHealth {
 		}
 		d.Services = append(d.Services, p.serviceHealth(s))
 	}
-	all := make([]DeploymentHealth, 0, len(byName))
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		d := byName[name]
+	for name, d := range byName {
 		d.State, d.Reason = combineHealth(d.Services)
 		if d.State == status.HealthSuspended && slices.ContainsFunc(p.services.of(name), (*service).triggered) {
 			d.State = status.HealthHealthy
 		}
 		p.reportHold(d)
-		if why := taken[name]; why != "" {
-			d.State, d.Reason = status.HealthDegraded, why
-		}
-		all = append(all, *d)
+	}
+	p.rollbacks.reportRollbacks(byName)
+	all := make([]DeploymentHealth, 0, len(byName))
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, *byName[name])
 	}
 	return all
 }

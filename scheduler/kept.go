@@ -63,11 +63,11 @@ func (rs *rollbacks) findKept() {
 			replicas[key] = append(replicas[key], r)
 		}
 	}
-	unnamed := map[cluster.ServiceKey][]*volumeCopy{}
+	unnamed := map[cluster.ServiceKey][]cluster.Volume{}
 	for _, v := range rs.in.Volumes {
 		if v.Unnamed() && v.PinsService() {
 			key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
-			unnamed[key] = append(unnamed[key], &volumeCopy{Volume: v})
+			unnamed[key] = append(unnamed[key], v)
 		}
 	}
 	for name, kept := range rs.kept {
@@ -86,7 +86,7 @@ func (rs *rollbacks) findKept() {
 
 // updateKept uses the replicas of one service to update its entry in rs.kept, the list of services
 // that are exempt from a rollback.
-func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*volumeCopy) {
+func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []cluster.Volume) {
 	newest, kept := rs.accepted.Deployments[key.Deployment], rs.kept[key.Deployment]
 	at, found := slices.BinarySearchFunc(kept, key.Service, func(k cluster.KeptService, name string) int { return strings.Compare(k.Service, name) })
 	entry, base := cluster.KeptService{Service: key.Service}, newest.Find(converged)
@@ -95,7 +95,7 @@ func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, 
 		base = newest.Find(entry.Healthy)
 	}
 	advances := func(source *verified.Accepted) bool {
-		return source != nil && isLater(source, base) && changesData(base, source, key.Service, unnamed)
+		return source != nil && isLater(source, base) && verified.ChangesData(base, source, key.Service, unnamed)
 	}
 	var healthy, starting *cluster.Replica
 	for _, r := range replicas {
@@ -239,64 +239,6 @@ func revisionOfReplica(newest *verified.Accepted, r *cluster.Replica) *verified.
 	return source
 }
 
-// changesData reports whether returning a service from the newer revision to the base revision
-// would endanger its data. That is the case if, in the newer revision, the service writes to a
-// different volume or host path, or writes to any volume with a different image. A nil base means that the older
-// revision is unknown. The result is always false for a job.
-func changesData(base, newer *verified.Accepted, name string, unnamed []*volumeCopy) bool {
-	spec := newer.Desired.Service(name)
-	if spec == nil || spec.Job {
-		return false
-	}
-	if base != nil && switchesToHostPath(base.Desired.Service(name), spec) {
-		return true
-	}
-	written := writtenVolumes(newer.Desired, spec)
-	hasData := len(written) > 0 || slices.ContainsFunc(unnamed, func(d *volumeCopy) bool { return !d.CoveredBy(spec) }) ||
-		slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume == "" })
-	if !hasData || base == nil {
-		return hasData
-	}
-	old := base.Desired.Service(name)
-	if old == nil { // a new or renamed service matters only if it took over data from the base revision
-		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
-			return anyPair(verified.VolumesOf(base.Desired, &other), written,
-				func(a, b verified.VolumeUse) bool { return a.Name == b.Name || a.DockerName == b.DockerName })
-		})
-	}
-	had := verified.VolumesOf(base.Desired, old)
-	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u verified.VolumeUse) bool {
-		return !slices.ContainsFunc(had, func(o verified.VolumeUse) bool { return o.DockerName == u.DockerName })
-	})
-}
-
-// switchesToHostPath reports whether a service writes to a host path at a place where it had a volume or another host
-// path. The old spec may be nil.
-func switchesToHostPath(old, spec *desired.Service) bool {
-	return old != nil && slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
-		return m.Kind == desired.BindMount && !m.ReadOnly && new(desired.Cluster).MayHoldData(m.Source) &&
-			slices.ContainsFunc(old.Container.Mounts, func(o desired.Mount) bool { return o.Target == m.Target && o.Source != m.Source })
-	})
-}
-
-// mayChangeImage reports whether the update from one spec to another may start a different image.
-// An update that always pulls its tag may do so without naming another image.
-func mayChangeImage(from, to *desired.Service) bool {
-	pulls := to.Container.PullPolicy == desired.PullAlways && !strings.Contains(to.Container.Image, "@")
-	return from.Container.Image != to.Container.Image || pulls && from.SpecHash != to.SpecHash
-}
-
-// writtenVolumes lists the named volumes that a service mounts for writing.
-func writtenVolumes(d *desired.Deployment, spec *desired.Service) []verified.VolumeUse {
-	return slices.DeleteFunc(verified.VolumesOf(d, spec), func(u verified.VolumeUse) bool { return u.ReadOnly })
-}
-
-func anyPair(as, bs []verified.VolumeUse, match func(a, b verified.VolumeUse) bool) bool {
-	return slices.ContainsFunc(as, func(a verified.VolumeUse) bool {
-		return slices.ContainsFunc(bs, func(b verified.VolumeUse) bool { return match(a, b) })
-	})
-}
-
 // previousEndangersData reports whether starting the previous spec of s would endanger data. That
 // can happen in two ways:
 //   - s is exempt from rollbacks, and the previous spec would undo its change of image or volume;
@@ -309,9 +251,13 @@ func (rs *rollbacks) previousEndangersData(s *service) bool {
 		case source == nil:
 			return k.Service == s.key.Service || hasVolume(s.previous)
 		case k.Service == s.key.Service:
-			return changesData(before, source, k.Service, rs.volumes.unnamed[s.key])
+			var unnamed []cluster.Volume
+			for _, d := range rs.volumes.unnamed[s.key] {
+				unnamed = append(unnamed, d.Volume)
+			}
+			return verified.ChangesData(before, source, k.Service, unnamed)
 		}
-		return anyPair(verified.VolumesOf(before.Desired, s.previous), verified.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
+		return verified.AnyPair(verified.VolumesOf(before.Desired, s.previous), verified.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
 			func(a, b verified.VolumeUse) bool { return a.Name == b.Name && a.DockerName != b.DockerName })
 	})
 }

@@ -191,7 +191,7 @@ func TestRollbackDoesNotLeaveNewHostPath(t *testing.T) {
 	revision := func(s desired.Service) *verified.Accepted {
 		return &verified.Accepted{Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{s}}}
 	}
-	if !changesData(revision(dbService("v1")), revision(onPath), "db", nil) || changesData(revision(onPath), revision(onPath), "db", nil) {
+	if !verified.ChangesData(revision(dbService("v1")), revision(onPath), "db", nil) || verified.ChangesData(revision(onPath), revision(onPath), "db", nil) {
 		t.Error("only the switch to the host path must keep db from a rollback")
 	}
 }

@@ -106,14 +106,14 @@ func dataServicesOf(d *desired.Deployment, gate string) []string {
 	var declared, possible []string
 	for i := range d.Services {
 		switch s := &d.Services[i]; {
-		case s.Job || len(writtenVolumes(d, s)) == 0:
+		case s.Job || len(verified.WrittenVolumes(d, s)) == 0:
 		case slices.Contains(dependencies, s.Name):
 			declared = append(declared, s.Name)
 		case !slices.Contains(dependenciesOf(d, s.Name), gate):
 			possible = append(possible, s.Name)
 		}
 	}
-	if len(declared) > 0 || len(writtenVolumes(d, d.Service(gate))) > 0 {
+	if len(declared) > 0 || len(verified.WrittenVolumes(d, d.Service(gate))) > 0 {
 		return declared
 	}
 	return possible

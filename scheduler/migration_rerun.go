@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -60,7 +61,7 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 	d, added := s.accepted.Desired, false
 	for _, name := range append(dataServicesOf(d, s.key.Service), s.key.Service) {
 		spec := d.Service(name)
-		for _, u := range writtenVolumes(d, spec) {
+		for _, u := range verified.WrittenVolumes(d, spec) {
 			if slices.ContainsFunc(data, func(o cluster.DataBranch) bool { return o.DockerName == u.DockerName }) {
 				continue
 			}

@@ -45,7 +45,7 @@ func (as *actions) retryPulls() {
 		a := as.accepted.Deployments[status.Name]
 		as.out.status(a.Retried(status))
 		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed",
-			a.Revision.Short(), a.Name, status.FailedService))
+			a.Revision.Short(), as.accepted.DisplayName(a.Name), status.FailedService))
 	}
 }
 
@@ -85,17 +85,19 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "")
 	}
 	commit := fmt.Sprintf("push a commit that changes a file in %s (an empty commit has no effect)", folder)
+	credentials := "Changing the image's credentials in cluster.yaml retries it, but pushing the image does not.\nAfter any other fix, "
 	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
+	case d.OnRequest:
+		return fmt.Sprintf("The next approved change in %s ends the rollback, so revert or fix the faulty commit first.", folder)
 	case byTag && d.PullCredentials != "":
-		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " +
-			status.RetryCommand(rs.accepted, a, rs.in.Requests)
+		return credentials + "run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case byTag:
-		return "to fix it, " + commit + "; to retry it unchanged, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
+		return "To fix it, " + commit + "\nTo retry it unchanged, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case d.PullCredentials == "" || a.Outdated != nil:
-		return "to fix or retry it, " + commit
+		return "To fix or retry it, " + commit
 	case a.CanRetry(d):
-		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, " + commit
+		return credentials + commit
 	}
-	return "it is not retried automatically, because it changes or backs up a volume; once the image can be pulled, " + commit
+	return "It is not retried automatically, because it changes or backs up a volume.\nOnce the image can be pulled, " + commit
 }

@@ -57,7 +57,7 @@ func TestNewPasswordRetriesHeldRevision(t *testing.T) {
 	m.commit("", svc("web", "v2", 1, stopFirst))
 	m.reportImages("web:v2")
 	m.wantHeld(true)
-	m.wantStatus("changing the image's credentials in cluster.yaml retries it, but pushing the image does not")
+	m.wantStatus("Changing the image's credentials in cluster.yaml retries it, but pushing the image does not")
 
 	m.setPassword("registry.test", "unrelated")
 	m.reportImages()
@@ -146,7 +146,7 @@ func TestRetryLeavesDataAlone(t *testing.T) {
 			m.failPulls(web.SpecHash)
 			m.setPassword("docker.io", "first")
 			m.wantHeld(true)
-			m.wantStatus("it is not retried automatically, because it changes or backs up a volume")
+			m.wantStatus("It is not retried automatically, because it changes or backs up a volume")
 		})
 	}
 }

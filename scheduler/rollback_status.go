@@ -7,19 +7,42 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 )
 
-// heldReasons returns the status text of each deployment whose newest revision was rolled back.
-func (rs *rollbacks) heldReasons() map[string]string {
-	reasons := map[string]string{}
+// reportRollbacks updates the health of each deployment whose newest revision was rolled back. The reason
+// has one line for the cause, one for the revision that runs, and one for each exception and remedy.
+func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 	for _, d := range rs.in.Deployments {
-		if a := rs.accepted.Deployments[d.Name]; a.RolledBack(d) {
-			reasons[d.Name] = fmt.Sprintf("revision %s was rolled back to %s: %s; %s",
-				a.Revision.Short(), a.LastConverged(d).Revision.Short(), rs.describeRollback(a, d), rs.retryAdvice(a, d))
+		a, h := rs.accepted.Deployments[d.Name], byName[d.Name]
+		if !a.RolledBack(d) {
+			continue
+		}
+		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
+		parts[0] = fmt.Sprintf("revision %s was rolled back to %s: %s", a.Revision.Short(), back.Revision.Short(), parts[0])
+		running := fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(), changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason))
+		h.Reason = strings.Join(slices.Concat(parts[:1], []string{running}, parts[1:], []string{rs.retryAdvice(a, d)}), "\n")
+		if !d.OnRequest {
+			h.State = status.HealthDegraded
 		}
 	}
-	return reasons
+}
+
+// changedImages lists the images of the services that a rollback returns to another image, as a suffix.
+func changedImages(from, back *desired.Deployment) string {
+	var images []string
+	for i := range back.Services {
+		s := &back.Services[i]
+		if newer := from.Service(s.Name); newer != nil && newer.Container.Image != s.Container.Image {
+			images = append(images, s.Name+": "+desired.ShortImage(s.Container.Image))
+		}
+	}
+	if len(images) == 0 {
+		return ""
+	}
+	return " (" + cluster.ListNames(images) + ")"
 }
 
 // recordRollbackEvent records an event for the rollback of the given revision. The parameter change
@@ -27,7 +50,7 @@ func (rs *rollbacks) heldReasons() map[string]string {
 // previous event.
 func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.DeploymentStatus, change string) {
 	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s",
-		a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), rs.describeRollback(a, d))
+		a.Revision.Short(), rs.accepted.DisplayName(a.Name), a.LastConverged(d).Revision.Short(), strings.Join(rs.describeRollback(a, d), "; "))
 	if change != "" {
 		message += "; " + change
 	}
@@ -36,7 +59,7 @@ func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.Deploym
 
 // describeRollback describes why the given revision failed, and then lists the changes that the
 // rollback does not undo.
-func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) string {
+func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) []string {
 	parts := []string{d.Failure}
 	kept := a.RollbackTarget(d).Kept
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
@@ -65,7 +88,7 @@ func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.Deployment
 				s.key.Service, last.Revision.Short()))
 		}
 	}
-	return strings.Join(parts, "; ")
+	return parts
 }
 
 // keptChange describes how the set of services that are exempt from a rollback has changed, or

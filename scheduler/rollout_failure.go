@@ -100,9 +100,19 @@ func (p *pass) rollBack(s *service, why string) {
 		return
 	}
 	status.RolledBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
-	status.PullCredentials = p.failedCredentials(s)
+	status.OnRequest, status.FailedReplica, status.PullCredentials = false, p.failedReplica(s), p.failedCredentials(s)
 	p.out.status(status.ForFormat(p.in.Format))
 	p.rollbacks.recordRollbackEvent(a, status, "")
+}
+
+// failedReplica returns the ID of a replica that has failed in the rollout of s and has a log, or "".
+func (p *pass) failedReplica(s *service) string {
+	for i := range s.slots {
+		if r := cmp.Or(s.slots[i].current, s.slots[i].last); r != nil && r.ContainerID != "" && p.slotFailure(s, &s.slots[i]) != "" {
+			return r.ID
+		}
+	}
+	return ""
 }
 
 // blamedServices returns the services whose failure caused a rollback, each with the hash of the

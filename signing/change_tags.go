@@ -185,6 +185,9 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 			return false, err
 		}
 	}
+	if from, to, reviewed := reviewedChange(s.tag); reviewed {
+		return to == s.to.String() && m.resolveReviewed(s, from, onLine), nil
+	}
 	base, err := m.baseOf(s.tag)
 	if err != nil {
 		return false, err
@@ -198,6 +201,15 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 	}
 	hides, err := m.hidesLines(s, bases, named)
 	return !hides, err
+}
+
+// resolveReviewed sets s.from for a tag with a Reviewed trailer, and reports whether the content that the
+// signer has compared with is known. The tag of a pull request must have compared with its merge base.
+func (m *tagMatcher) resolveReviewed(s *statement, from string, onLine bool) bool {
+	if at := slices.IndexFunc(m.list.changes, func(c Change) bool { return c.content().String() == from }); onLine && at >= 0 {
+		s.from = m.list.changes[at].content()
+	}
+	return s.from.String() == from
 }
 
 // hidesLines reports whether a diff from one of the bases to a tagged commit may lack lines that would
@@ -300,12 +312,12 @@ func (m *tagMatcher) limitedHistory() *history {
 // errBadBase means that a tag's Base trailer is invalid. The tag then approves nothing.
 var errBadBase = errors.New("the Base trailer does not name one ancestor of the tagged commit by its full hash")
 
-// namedBases returns the values of a tag's Base trailers. It accepts them anywhere in the message,
-// because a trailer that is overlooked would make the tag approve more.
-func namedBases(tag *Tag) []string {
+// messageValues returns the values of a tag's trailers with the given name. It accepts them anywhere in
+// the message, because a trailer that is overlooked would make the tag approve more.
+func messageValues(tag *Tag, name string) []string {
 	var values []string
 	for line := range strings.Lines(tag.Message) {
-		if key, value, found := strings.Cut(line, ":"); found && strings.EqualFold(strings.TrimSpace(key), BaseTrailer) {
+		if key, value, found := strings.Cut(line, ":"); found && strings.EqualFold(strings.TrimSpace(key), name) {
 			values = append(values, strings.TrimSpace(value))
 		}
 	}
@@ -317,7 +329,7 @@ func (m *tagMatcher) baseOf(o *tagOffer) (Hash, error) {
 	if o == nil {
 		return Hash{}, nil
 	}
-	values := namedBases(o.tag)
+	values := messageValues(o.tag, BaseTrailer)
 	if len(values) == 0 {
 		return Hash{}, nil
 	}

@@ -26,14 +26,14 @@ func TestDocumentedExample(t *testing.T) {
 	b := newBranch(t)
 	b.add("alice", edits{shopFile: "B"})
 	b.want("shop=1 shop?")
-	b.wantReason("1 of 2 approvals; needs a signature from bob or carol")
+	b.wantReason("1 of 2 approvals (alice); waiting for bob or carol")
 	b.add("bob", edits{shopFile: "C"})
 	b.want("shop=1 shop?")
-	b.wantReason("1 of 2 approvals; needs a signature from carol")
+	b.wantReason("1 of 2 approvals (alice, bob signed, but not all of that counts here); waiting for carol")
 	names := []string{b.last.Pending[0].Command}
 	b.approve("alice", "shop", b.tip)
 	b.want("shop=1 shop?")
-	b.wantReason("1 of 2 approvals; needs a signature from bob or carol")
+	b.wantReason("1 of 2 approvals (alice); waiting for bob or carol")
 	if slices.Contains(names, b.last.Pending[0].Command) {
 		t.Errorf("the tag's name is used twice: %s", names)
 	}

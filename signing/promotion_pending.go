@@ -100,9 +100,9 @@ func (t *Trust) describePromotion(p *Pending, name string, state unitState, now 
 		reasons = append(reasons, fmt.Sprintf("%s can add the receipt, with jaco connected to a cluster that runs %s",
 			strings.Join(p.Eligible, " or "), need.Environment))
 		tag := fmt.Sprintf("%s%s/%s-%d-%s", approvePrefix, name, p.Revision.Short(), len(p.Have)+1, promoting.attempt())
-		p.Command = fmt.Sprintf(`receipt=$(jaco status %s --receipt) && git fetch origin && git tag -s -m "Promote %s" -m "$receipt" %s %s && `+
+		p.Command = fmt.Sprintf(`receipt=$(jaco status %s --receipt --healthy-for %[5]s) && git fetch origin && git tag -s -m "Promote %[2]s" -m "$receipt" %s %s && `+
 			`git push origin refs/tags/%[3]s`,
-			QualifiedName(folder, need.Environment), name, tag, p.Revision)
+			QualifiedName(folder, need.Environment), name, tag, p.Revision, need.For)
 	}
 	p.Reason = strings.Join(reasons, "; ")
 }

@@ -194,7 +194,7 @@ func TestPendingPromotionHasACommand(t *testing.T) {
 	r.push("carol", edits{shopCompose: "shop 2"})
 	v := r.sync()
 	r.wantPending(v, "ran healthy in staging for 30m0s; carol or dave can add the receipt")
-	want := `receipt=$(jaco status shop@staging --receipt) && git fetch origin && git tag -s -m "Promote shop@prod" -m "$receipt" approve/shop@prod/`
+	want := `receipt=$(jaco status shop@staging --receipt --healthy-for 30m0s) && git fetch origin && git tag -s -m "Promote shop@prod" -m "$receipt" approve/shop@prod/`
 	if p := v.Pending[0]; !strings.HasPrefix(p.Command, want) || p.Need != 1 || !slices.Equal(p.Have, []string{"carol"}) {
 		t.Errorf("got %+v", p)
 	}
@@ -211,7 +211,7 @@ func TestReceiptIsNoApproval(t *testing.T) {
 		t.Errorf("%d tags counted", len(v.Tags))
 	}
 	// The bot may approve only images.env. Its receipt counts, and stays after its tag is deleted.
-	r.wantPending(r.sync(r.promote("ci", receipt)), "needs a signature from carol or dave")
+	r.wantPending(r.sync(r.promote("ci", receipt)), "waiting for carol or dave")
 	r.wantApproved(r.sync(r.promote("dave", "Looks good")))
 	if p := r.at.Units["shop"].Promotion; p == nil || p.Receipts[0].By.Signer != "ci" || p.Receipts[0].Node != "node-1" {
 		t.Errorf("the promotion is recorded as %+v", p)
@@ -327,7 +327,7 @@ func TestOverride(t *testing.T) {
 	override := OverrideTrailer + ": staging is \x1bdown"
 	r.wantPending(r.sync(r.promote("alice", override), r.promote("alice", override), r.tag("bob", "approve/all@prod/1", r.tip, "All\n\n"+override)),
 		"1 of 2 root signers")
-	r.wantPending(r.sync(r.promote("bob", override)), "needs a signature from carol")
+	r.wantPending(r.sync(r.promote("bob", override)), "waiting for carol")
 	r.wantApproved(r.sync(r.promote("carol", "Looks good")))
 	promoted := r.at.PromotedSince(before)
 	if len(promoted) != 1 || len(promoted[0].Overrides) != 2 || promoted[0].Overrides[1].Reason != "staging is down" {

@@ -19,11 +19,12 @@ type Action string
 
 // The actions.
 const (
-	ActionRun     Action = "run"     // runs a job
-	ActionBackup  Action = "backup"  // backs up a deployment's volumes
-	ActionExec    Action = "exec"    // runs a one-off command
-	ActionRestart Action = "restart" // restarts a service
-	ActionRetry   Action = "retry"   // retries a failed revision
+	ActionRun      Action = "run"      // runs a job
+	ActionBackup   Action = "backup"   // backs up a deployment's volumes
+	ActionExec     Action = "exec"     // runs a one-off command
+	ActionRestart  Action = "restart"  // restarts a service
+	ActionRetry    Action = "retry"    // retries a failed revision
+	ActionRollback Action = "rollback" // returns to the previous revision, to which the tag points
 )
 
 // ApprovalSeparator follows the name of an exec tag in the names of the tags that approve it.
@@ -35,7 +36,8 @@ type RequestKind struct {
 	// Target is "JOB" or "SERVICE" if the tag's name has such a part after the deployment, or "".
 	Target string
 	// HasCommand is set if the tag's message is a Command. Such a request needs as many signers as a
-	// change of the compose files. Other requests run only approved content, and need one signer.
+	// change of the compose files. Other requests run only approved content, and need one signer, except
+	// as described at Trust.SignedRollback.
 	HasCommand bool
 	// BindsContent is set if the request is valid only for the deployment's content at the tagged
 	// commit.
@@ -50,6 +52,7 @@ func RequestKinds() []RequestKind {
 		{Action: ActionExec, Target: "SERVICE", HasCommand: true, BindsContent: true},
 		{Action: ActionRestart, Target: "SERVICE"},
 		{Action: ActionRetry, BindsContent: true},
+		{Action: ActionRollback, BindsContent: true},
 	}
 }
 
@@ -158,16 +161,53 @@ func (t *Trust) SignedRequest(a *RequestTag, src Source, folder string, tree Has
 	if err != nil {
 		return Requirement{}, err
 	}
-	r := Requirement{Need: 1, Paths: paths, Have: []string{who.Signer}, Eligible: t.approvers(paths[0], now)}
+	r, err := t.requestRequirement(a.Action, who.Signer, paths, now)
+	if err == nil && !RequestKindOf(a.Name).HasCommand {
+		r.Need = 1
+	}
+	return r, err
+}
+
+// SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".
+//
+// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. Without
+// the field, a rollback needs the same signers as a commit that changes the compose files and reverts
+// every file that differs.
+func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, target Hash, now time.Time) (Requirement, error) {
+	r, err := t.SignedRequest(a, src, folder, tree, now)
+	if err != nil {
+		return r, err
+	}
+	paths := r.Paths
+	if t.RollbackApprovals == 0 && !tree.IsZero() && !target.IsZero() {
+		files, err := newHistory(src).changedFiles(path.Join(deployDir, folder), tree, target)
+		if err != nil {
+			return Requirement{}, err
+		}
+		for _, file := range files {
+			paths = append(paths, file.Path)
+		}
+	}
+	if r, err = t.requestRequirement(a.Action, r.Have[0], paths, now); err != nil {
+		return r, fmt.Errorf("%w; with rollback_approvals in trust.yaml, the signers of the compose files may roll back every file", err)
+	}
+	if t.RollbackApprovals > 0 {
+		r.Need = min(r.Need, t.RollbackApprovals)
+	}
+	return r, nil
+}
+
+// requestRequirement returns the approvals that a change of all paths needs. It returns an error
+// unless the signer may approve each path.
+func (t *Trust) requestRequirement(action Action, signer string, paths []string, now time.Time) (Requirement, error) {
+	r := Requirement{Paths: paths, Have: []string{signer}, Eligible: t.approvers(paths[0], now)}
 	for _, file := range paths {
-		if t.isForge(who.Signer) || !t.mayApprove(file, who.Signer) {
+		if t.isForge(signer) || !t.mayApprove(file, signer) {
 			return Requirement{}, fmt.Errorf("%s may not sign %s tags, because that requires permission to approve %s (allowed signers: %s)",
-				who.Signer, a.Action, file, joinOrNone(t.approvers(file, now)))
+				signer, action, file, joinOrNone(t.approvers(file, now)))
 		}
 		r.Eligible = slices.DeleteFunc(r.Eligible, func(name string) bool { return !t.mayApprove(file, name) })
-		if RequestKindOf(a.Name).HasCommand {
-			r.Need = max(r.Need, t.needed(file))
-		}
+		r.Need = max(r.Need, t.needed(file))
 	}
 	return r, nil
 }

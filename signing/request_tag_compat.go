@@ -15,7 +15,7 @@ const (
 	BackupPrefix = "backup/"
 )
 
-// ActionOf returns the action of an exec, restart or retry tag, or "" for any other name.
+// ActionOf returns the action of an exec, restart, retry or rollback tag, or "" for any other name.
 func ActionOf(name string) Action {
 	if a := RequestKindOf(name).Action; a != ActionRun && a != ActionBackup {
 		return a

@@ -96,6 +96,9 @@ type Trust struct {
 	// UnsignedWait is set if a commit without a valid signature is a change with no approvals.
 	// Otherwise such a commit is refused.
 	UnsignedWait bool
+	// RollbackApprovals is the highest number of signers that a rollback tag needs, or 0 if the field
+	// is not set; see SignedRollback.
+	RollbackApprovals int
 	// ImagesPinned is set if every image reference must have a digest.
 	ImagesPinned bool
 	// MaxAge is the time without a new commit after which an alert is raised. Zero disables the

@@ -27,6 +27,8 @@ var trustSchema = yamlschema.Mapping(yamlschema.Fields{
 		About("With first-parent, commits on merged side branches need no signature. The default is every-commit."),
 	"unsigned_commits": yamlschema.Words("refuse", "wait").
 		About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
+	"rollback_approvals": numberSchema.
+		About("How many approvers of a deployment must sign a rollback tag. By default, a rollback needs the same approvals as a revert."),
 	"merges_approve":   flagSchema.About("If true, signing a merge on the branch approves all the merged changes."),
 	"require_target":   flagSchema.About("If true, changes must be signed for this branch."),
 	"images":           yamlschema.Words("any", "pinned").About("With pinned, every image reference needs a digest. The default is any."),

@@ -39,6 +39,13 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 	if top["unsigned_commits"] != nil {
 		r.trust.newField = "unsigned_commits"
 	}
+	if n := top["rollback_approvals"]; n != nil {
+		var err error
+		if r.trust.RollbackApprovals, err = number(n, "rollback_approvals"); err != nil {
+			return err
+		}
+		r.trust.newField = "rollback_approvals"
+	}
 	for _, c := range choices {
 		if n := top[c.name]; n != nil {
 			value, err := choice(n, c.name, trustSchema.Fields[c.name].Enum...)

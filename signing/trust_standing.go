@@ -111,6 +111,24 @@ func (t *Trust) outdated(name string, u Unit) string {
 	return ""
 }
 
+// OnlyDeparted reports whether a unit is outdated only because signers or keys were removed from the
+// policy. The result is false if the unit is suspect, or if a rule has become stricter.
+func (t *Trust) OnlyDeparted(name string, u Unit) bool {
+	if s := t.Judge(name, u); s.Suspect || !s.Outdated {
+		return false
+	}
+	return !slices.ContainsFunc(firstPaths(u.Grounds), func(g Ground) bool {
+		from := g.Approvals
+		if len(from) == 0 {
+			from = approvalsOf(u.Signers, g.Signers)
+		}
+		return !g.confirmed() && slices.ContainsFunc(g.Paths, func(path string) bool {
+			counted := slices.DeleteFunc(signerNames(from), func(name string) bool { return t.signer(name) != nil && !t.mayApprove(path, name) })
+			return t.rule(path) == nil || !t.satisfied(path, from) && len(counted) < t.needed(path)
+		})
+	})
+}
+
 // AlsoApproves checks whether the signers who approved one path could also have approved a second
 // path. The parameter "path" is the approved path, in unit u, and the parameter "other" is the
 // second path. In the result:

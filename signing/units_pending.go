@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -110,21 +111,25 @@ func pendingReason(p Pending, strictest string, counted int, stuck string) strin
 	if n := len(p.Paths) - 1; n > 0 {
 		what = fmt.Sprintf("%s and %d more", what, n)
 	}
-	signed := "no valid approval yet"
+	signed := countText(counted, p.Need)
 	if len(p.Have) > 0 {
-		signed = "signed by " + strings.Join(p.Have, ", ")
+		signed += " (" + strings.Join(p.Have, ", ") + ")"
 	}
-	if p.Need > 1 {
-		signed += ", " + countText(counted, p.Need)
+	if len(p.Have) > counted {
+		signed = countText(counted, p.Need) + " (" + strings.Join(p.Have, ", ") + " signed, but not all of that counts here)"
 	}
 	if stuck != "" {
 		return fmt.Sprintf("%s: %s; %s", what, signed, stuck)
 	}
-	signature := "a signature"
-	if lack := p.Need - counted; lack > 1 {
-		signature = fmt.Sprintf("%d signatures", lack)
+	return fmt.Sprintf("%s: %s; waiting for %s", what, signed, AwaitedSigners(p.Need-counted, p.Eligible))
+}
+
+// AwaitedSigners describes who can give the missing approvals, as in "bob or carol" or "2 of alice, bob, carol".
+func AwaitedSigners(missing int, eligible []string) string {
+	if missing > 1 {
+		return fmt.Sprintf("%d of %s", missing, joinOrNone(eligible))
 	}
-	return fmt.Sprintf("%s: %s; needs %s from %s", what, signed, signature, strings.Join(p.Eligible, " or "))
+	return cmp.Or(strings.Join(eligible, " or "), "none")
 }
 
 // stuckReason explains why the available signers cannot approve a path.

@@ -72,11 +72,7 @@ func (t *Trust) describeReapproval(p *Pending, scope string, state unitState, pa
 	}
 	name := fmt.Sprintf("%s%s/%s-again-%d", approvePrefix, scope, p.Revision.Short(), len(state.reapprovals)+1)
 	p.Command = signTagCommand(name, p.Revision, "Approve "+scope+" again")
-	who := strings.Join(p.Eligible, " or ")
-	if n := p.Need - lack.counted; n > 1 {
-		who = fmt.Sprintf("%d of %s", n, strings.Join(p.Eligible, ", "))
-	}
-	return "to clear this, " + who + " must review the content and sign an approval tag"
+	return "to clear this, " + AwaitedSigners(p.Need-lack.counted, p.Eligible) + " must review the content and sign an approval tag"
 }
 
 // approved returns the part of the unit that Trust.Judge reads.
@@ -273,12 +269,15 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 }
 
 // approvesOneChange reports whether a tag is about one change of a unit, and not about all of its
-// content: the tag names a base, has the name that status prints for a change, or has approved the
+// content: the tag names a base or other reviewed content, has the name that status prints for a change, or has approved the
 // unit's revision.
 func approvesOneChange(o *tagOffer, state unitState) bool {
 	_, number, _ := strings.Cut(o.tag.Name, "/"+o.tag.Object.Short()+"-")
 	_, notPrinted := strconv.Atoi(number)
-	return notPrinted == nil || len(namedBases(o.tag)) > 0 || slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
+	from, to, reviewed := reviewedChange(o)
+	partial := reviewed && (from != Content{}.String() || to != Content{state.tree, state.environment}.String())
+	return notPrinted == nil || len(messageValues(o.tag, BaseTrailer)) > 0 || partial ||
+		slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
 }
 
 // reapprovalSite returns the site of a unit, given its state after the step.

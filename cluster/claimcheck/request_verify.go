@@ -46,6 +46,11 @@ func (c *RequestCheck) Verify(tag *signing.RequestTag) (cluster.TagRequest, erro
 	}
 	folder, environment = c.Position.Locate(unit)
 	signed, err := c.Trust.In(environment).SignedRequest(tag, c.Objects, folder, tree, c.Time)
+	if err == nil && tag.Action == signing.ActionRollback {
+		q.Deployment, q.Signer = unit, signed.Have[0]
+		signed, err = c.Trust.In(environment).SignedRollback(tag, c.Objects, folder, tree, c.Revision(unit, tag.Commit).Tree, c.Time)
+		q.Need, q.Eligible, q.Revision = signed.Need, signed.Eligible, tag.Commit
+	}
 	if err != nil {
 		return q, err
 	}
@@ -71,7 +76,7 @@ func (c *RequestCheck) Verify(tag *signing.RequestTag) (cluster.TagRequest, erro
 }
 
 // VerifyRecord verifies the tag of a proposed or recorded request, and checks that the record matches
-// the tag. The result "need" is the number of signers that a command needs under the policy.
+// the tag. The result "need" is the number of signers that a command or rollback needs under the policy.
 func (c *RequestCheck) VerifyRecord(q *cluster.TagRequest) (tag *signing.RequestTag, need int, err error) {
 	if tag, err = signing.DecodeRequestTag(q.Content); err != nil {
 		return nil, 0, err
@@ -83,6 +88,9 @@ func (c *RequestCheck) VerifyRecord(q *cluster.TagRequest) (tag *signing.Request
 	if q.ID != want.ID || q.Tag != want.Tag || q.Deployment != want.Deployment || q.Service != want.Service || q.Job != want.Job || q.Signer != want.Signer ||
 		!q.SignedAt.Equal(want.SignedAt) || q.Command != want.Command || q.Timeout != want.Timeout || (q.Approves == cluster.RunID{}) != (tag.Approves == "") {
 		return nil, 0, fmt.Errorf("the request does not match its tag %s, signed by %s", want.Tag, want.Signer)
+	}
+	if tag.Action == signing.ActionRollback && (q.Revision != want.Revision || q.Need < want.Need) {
+		return nil, 0, fmt.Errorf("tag %s is for revision %s, and needs %d signers", want.Tag, want.Revision.Short(), want.Need)
 	}
 	if signing.RequestKindOf(tag.Name).BindsContent && !c.HasContentOf(q.Deployment, tag.Commit, q.Revision) {
 		return nil, 0, fmt.Errorf("tag %s is for other files than those of revision %s", want.Tag, q.Revision.Short())

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Difference describes how a revision differs from the preceding valid revision. It contains no
-// values other than image references.
+// Difference describes how a revision differs from the last earlier revision that was neither invalid nor rolled back.
+// It contains no values other than image references.
 type Difference struct {
 	// Compared is false if the files of either revision are unavailable or invalid.
 	Compared bool
@@ -55,7 +55,7 @@ func (c *comparer) describe(ctx context.Context, e *entry, earlier []entry) Revi
 		return r
 	}
 	before := &entry{}
-	if i := slices.IndexFunc(earlier, func(e entry) bool { return e.outcome != Invalid }); i >= 0 {
+	if i := slices.IndexFunc(earlier, func(e entry) bool { return e.outcome != Invalid && e.outcome != RolledBack }); i >= 0 {
 		before = &earlier[i]
 	}
 	r.Oldest, r.Difference = before.commit.IsZero(), c.difference(ctx, before, e)

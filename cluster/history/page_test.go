@@ -114,7 +114,7 @@ func TestOutcomesAndImages(t *testing.T) {
 		"retried: Deployed () api:5>api:6",
 		"hasty: Superseded () api:3>api:5",
 		"typo: Invalid (event invalid)",
-		"stuck: Failed (event degraded) api:2>api:3",
+		"stuck: Failed (event degraded) api:1>api:3",
 		"bad: Rolled back (event taken-back) api:1>api:2",
 		"crashed later: Deployed () >api:1",
 	}

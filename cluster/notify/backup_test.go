@@ -30,7 +30,7 @@ func TestFailoverNotice(t *testing.T) {
 // change with each backup.
 func TestBackupWarningNotice(t *testing.T) {
 	warned := func(message string) fact {
-		f, _ := backupFact(&status.Backup{Deployment: "shop", Volume: "data", State: status.BackupOK,
+		f, _ := backupFact(&status.Cluster{}, &status.Backup{Deployment: "shop", Volume: "data", State: status.BackupOK,
 			Warnings: []cluster.BackupWarning{{Kind: cluster.BackupFilesChanged, Message: message, Remedy: "add pause"}}})
 		return f
 	}

@@ -37,7 +37,7 @@ func TestWebhookChannel(t *testing.T) {
 			t.Fatal(err)
 		}
 		pokes := 0
-		handler := gitsync.NewWebhook(secrets, func() { pokes++ }, time.Now)
+		handler := gitsync.NewWebhook(func(context.Context) ([]gitsync.WebhookSecret, error) { return secrets, nil }, func() { pokes++ }, time.Now)
 		for _, body := range []string{calls[0].body + " ", calls[0].body} {
 			request := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
 			request.Header = calls[0].header

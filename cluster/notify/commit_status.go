@@ -88,6 +88,8 @@ func forgeFacts(in input) []fact {
 		switch {
 		case converged(&d):
 			add(d.Name, d.Target, stateSuccess, "", "deployed and healthy")
+		case d.RolledBackOnRequest:
+			add(d.Name, d.Target, stateFailure, "rolled back", d.Reason)
 		case degraded(&d):
 			if f := add(d.Name, d.Target, stateFailure, "degraded", "degraded: "+d.Reason); f != nil {
 				f.delay = degradedDelay

@@ -114,8 +114,8 @@ func channelFacts(in input) []fact {
 			continue
 		}
 		add("pending/"+p.Deployment, "awaiting "+in.pendingID(p), notice{
-			Kind: desired.NoticeAwaiting, Deployment: p.Deployment, Revision: p.Revision, Command: p.Command,
-			Text: fmt.Sprintf("%s at %s needs approval: %s", unitName(p.Deployment), short(p.Revision), describeApprovals(p)),
+			Kind: desired.NoticeAwaiting, Deployment: p.Deployment, Revision: p.Revision, Command: p.NextStep(),
+			Text: fmt.Sprintf("%s at %s needs approval: %s", unitName(in.status.Cluster.DisplayName(p.Deployment)), short(p.Revision), describeApprovals(p)),
 		})
 	}
 	if invalid := in.status.Sync.Invalid; invalid != nil {
@@ -128,25 +128,31 @@ func channelFacts(in input) []fact {
 		if invalid := invalidOf(in.view, d.Name); invalid != nil {
 			add("invalid/"+d.Name, "invalid "+invalid.Revision.String(), notice{
 				Kind: desired.NoticeRefused, Deployment: d.Name, Revision: invalid.Revision.String(),
-				Text: fmt.Sprintf("deployment %s at %s is invalid and was not deployed: %s", d.Name, invalid.Revision.Short(), invalid.Reason),
+				Text: fmt.Sprintf("deployment %s at %s is invalid and was not deployed: %s", d.DisplayName(), invalid.Revision.Short(), invalid.Reason),
 			})
 		}
 		if d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect {
 			add("policy/"+d.Name, string(d.Sync)+" "+d.Target, notice{
 				Kind: desired.NoticeAwaiting, Deployment: d.Name, Revision: d.Target, Command: reapprovalCommand(in.status, d.Name),
-				Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.Name, short(d.Target), d.Sync, d.Reason),
+				Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.DisplayName(), short(d.Target), d.Sync, d.Reason),
+			})
+		}
+		if d.RolledBackOnRequest {
+			add("rollback/"+d.Name, "requested "+d.Target, notice{
+				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
+				Text: fmt.Sprintf("deployment %s was rolled back on request: %s", d.DisplayName(), d.Reason),
 			})
 		}
 		switch {
 		case degraded(&d):
 			add("deployment/"+d.Name, "degraded "+d.Target, notice{
 				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.Name, short(d.Target), d.Reason),
+				Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Reason),
 			}).delay = degradedDelay
 		case converged(&d):
 			add("deployment/"+d.Name, "converged "+d.Target, notice{
 				Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.Name, short(d.Target)),
+				Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.DisplayName(), short(d.Target)),
 			}).healthy = true
 		}
 	}
@@ -166,17 +172,17 @@ func channelFacts(in input) []fact {
 		}
 	}
 	for i := range in.status.Jobs {
-		if f, found := jobFact(&in.status.Jobs[i]); found {
+		if f, found := jobFact(&in.status.Cluster, &in.status.Jobs[i]); found {
 			facts = append(facts, f)
 		}
 	}
 	for i := range in.status.Backups {
-		if f, found := backupFact(&in.status.Backups[i]); found {
+		if f, found := backupFact(&in.status.Cluster, &in.status.Backups[i]); found {
 			facts = append(facts, f)
 		}
 	}
 	for i := range in.status.Volumes {
-		if f, found := failoverFact(&in.status.Volumes[i]); found {
+		if f, found := failoverFact(&in.status.Cluster, &in.status.Volumes[i]); found {
 			facts = append(facts, f)
 		}
 	}
@@ -192,7 +198,7 @@ func channelFacts(in input) []fact {
 func reapprovalCommand(s *status.Status, deployment string) string {
 	for _, o := range s.Sync.Outdated {
 		if o.Deployment == deployment {
-			return o.Command
+			return o.NextStep()
 		}
 	}
 	return ""
@@ -312,12 +318,12 @@ func degraded(d *status.Deployment) bool {
 
 // describeApprovals describes the signatures that a pending change has and needs.
 func describeApprovals(p status.Pending) string {
-	text := fmt.Sprintf("%d of %d signatures", len(p.Have), p.Need)
+	text := fmt.Sprintf("%d of %d approvals", len(p.Have), p.Need)
 	if len(p.Have) > 0 {
 		text += " (" + strings.Join(p.Have, ", ") + ")"
 	}
 	if len(p.Eligible) > 0 {
-		text += "; can still sign: " + strings.Join(p.Eligible, ", ")
+		text += "; waiting for " + signing.AwaitedSigners(p.Need-len(p.Have), p.Eligible)
 	}
 	for i, commit := range p.Unsigned {
 		if i == 0 {

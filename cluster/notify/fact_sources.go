@@ -14,9 +14,10 @@ import (
 
 // backupFact returns the notification for the state of a volume's backups: they have a problem or a
 // warning, or they succeed again. It returns false while the backup is waiting.
-func backupFact(b *status.Backup) (fact, bool) {
+func backupFact(c *status.Cluster, b *status.Backup) (fact, bool) {
 	name := b.Deployment + "/" + b.Volume
 	f := fact{subject: "backup/" + name, notice: notice{Kind: desired.NoticeBackup, Deployment: b.Deployment, Node: b.Node}}
+	name = c.DisplayName(name)
 	if b.State == status.BackupWaits || b.State == status.BackupQueued {
 		return f, false
 	}
@@ -49,7 +50,7 @@ func backupFact(b *status.Backup) (fact, bool) {
 // failoverFact returns the notification that a volume was restored from a backup because its node
 // was lost. The parameter v describes one node's copy of the volume. The result is false unless v
 // is the old copy that the failover replaced.
-func failoverFact(v *status.Volume) (fact, bool) {
+func failoverFact(c *status.Cluster, v *status.Volume) (fact, bool) {
 	if v.RestoredFrom == nil || v.State != cluster.VolumeSuperseded {
 		return fact{}, false
 	}
@@ -57,7 +58,7 @@ func failoverFact(v *status.Volume) (fact, bool) {
 	return fact{subject: "failover/" + name, value: "restored " + from, notice: notice{
 		Kind: desired.NoticeBackup, Deployment: v.Deployment, Node: v.Node,
 		Text: fmt.Sprintf("node %s was lost, so volume %s was restored on another node from its backup of %s: data written after that time exists only on %[1]s",
-			v.Node, name, from),
+			v.Node, c.DisplayName(name), from),
 	}}, true
 }
 
@@ -65,7 +66,7 @@ func failoverFact(v *status.Volume) (fact, bool) {
 // tag started. It returns false if no such run has finished. A run that was lost with its node is
 // skipped, because that run is started again. Jobs that run once per spec are reported through
 // their deployment.
-func jobFact(j *status.Job) (fact, bool) {
+func jobFact(c *status.Cluster, j *status.Job) (fact, bool) {
 	for i := range j.Runs {
 		r := &j.Runs[i]
 		if r.Due == nil || r.EndedAt == nil || r.Phase == cluster.Lost {
@@ -74,6 +75,7 @@ func jobFact(j *status.Job) (fact, bool) {
 		due := r.Due.UTC().Format(time.RFC3339)
 		name := j.Deployment + "/" + j.Job
 		f := fact{subject: "job/" + name, notice: notice{Kind: desired.NoticeJobFailed, Deployment: j.Deployment, Node: r.Node, Revision: r.Revision}}
+		name = c.DisplayName(name)
 		if r.Phase == cluster.Complete {
 			f.value, f.healthy, f.recoveryOnly = string(r.Phase), true, true // reported only after a failure
 			f.notice.Text = fmt.Sprintf("job %s succeeded again in the run due at %s", name, due)

@@ -58,7 +58,7 @@ func TestCommitStatuses(t *testing.T) {
 		r.set(func(st *status.Status, _ *verified.View) {
 			st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revisionB, Have: []string{"alice"}, Need: 2, Eligible: []string{"bob"}}}
 		})
-		r.wantStatuses("awaits", "pending jaco/prod/shop bb needs approval: 1 of 2 signatures (alice); can still sign: bob")
+		r.wantStatuses("awaits", "pending jaco/prod/shop bb needs approval: 1 of 2 approvals (alice); waiting for bob")
 		stop()
 		stop = r.lead()
 		r.wantStatuses("another leader")
@@ -93,7 +93,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 		}
 		stop := r.lead()
 		waits(revisionA)
-		r.wantStatuses("awaits", "pending jaco/prod/shop aa needs approval: 0 of 1 signatures; can still sign: bob")
+		r.wantStatuses("awaits", "pending jaco/prod/shop aa needs approval: 0 of 1 approvals; waiting for bob")
 		waits(revisionB)
 		r.wantStatuses("another push")
 		stop()
@@ -111,7 +111,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 		waits(revisionB)
 		r.want("another content", "*awaiting-approval* [prod] deployment shop at bb")
 		r.set(func(_ *status.Status, view *verified.View) { view.Cluster.Notifications = settings })
-		r.wantStatuses("and at the forge", "error jaco/prod/shop aa superseded by a later commit before it was deployed", "pending jaco/prod/shop bb needs approval: 0 of 1 signatures; can still sign: bob")
+		r.wantStatuses("and at the forge", "error jaco/prod/shop aa superseded by a later commit before it was deployed", "pending jaco/prod/shop bb needs approval: 0 of 1 approvals; waiting for bob")
 		stop()
 	})
 }
@@ -129,7 +129,7 @@ func TestApprovedAfterOtherPushes(t *testing.T) {
 			})
 		}
 		waits(revisionA)
-		r.wantStatuses("awaits", "pending jaco/prod/shop aa needs approval: 0 of 1 signatures; can still sign: bob")
+		r.wantStatuses("awaits", "pending jaco/prod/shop aa needs approval: 0 of 1 approvals; waiting for bob")
 		waits(revisionB)
 		r.wantStatuses("another push")
 		r.set(func(st *status.Status, _ *verified.View) { st.Sync.Pending = nil })

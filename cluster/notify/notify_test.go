@@ -136,7 +136,7 @@ func TestNotices(t *testing.T) {
 				Deployment: "shop", Revision: revisionC, Have: []string{"alice"}, Need: 2, Eligible: []string{"bob", "carol"}, Command: "git tag -s approve/shop/1",
 			}}
 		})
-		r.want("awaiting", "*awaiting-approval* [prod] deployment shop at cc0000000000 needs approval: 1 of 2 signatures (alice); can still sign: bob, carol\n```git tag -s approve/shop/1```")
+		r.want("awaiting", "*awaiting-approval* [prod] deployment shop at cc0000000000 needs approval: 1 of 2 approvals (alice); waiting for bob or carol\n```git tag -s approve/shop/1```")
 		r.set(func(st *status.Status, view *verified.View) {
 			st.Sync.Pending = nil
 			st.Sync.Invalid = &status.Invalid{Revision: revisionC, Reason: "cluster.yaml:3: no"}

@@ -26,6 +26,8 @@ type Client struct {
 	closer  io.Closer
 	api     jacov1.ControlClient
 	explain func(error) error // converts a gRPC status to a readable error
+	// OnStatus, if set before the first call, receives every status that the client reads.
+	OnStatus func(*status.Status)
 }
 
 // DialSocket returns a client for the local daemon. It connects on the first call.
@@ -36,7 +38,7 @@ func DialSocket(path string) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", path, err)
 	}
-	return &Client{connection, jacov1.NewControlClient(connection), func(err error) error { return explainSocket(path, err) }}, nil
+	return &Client{closer: connection, api: jacov1.NewControlClient(connection), explain: func(err error) error { return explainSocket(path, err) }}, nil
 }
 
 // Close closes the connection.
@@ -136,6 +138,9 @@ func (c *Client) status(ctx context.Context, watch bool, each func(*status.Statu
 			if d := &s.Deployments[i]; d.Ignored == nil {
 				d.Ignored = []status.IgnoredField{}
 			}
+		}
+		if c.OnStatus != nil {
+			c.OnStatus(s)
 		}
 		return each(s)
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -175,6 +176,9 @@ func (f *fakeNode) Refresh(_ context.Context, revision string) (string, bool, er
 	return f.refresh(revision)
 }
 
+// Review implements PeerSync.
+func (f *fakeNode) Review(context.Context, string) (*review.Review, error) { return nil, errUnset }
+
 // Logs implements PeerData.
 func (f *fakeNode) Logs(ctx context.Context, request LogsRequest, each func(LogLine) error) error {
 	if f.logs == nil {
@@ -211,11 +215,12 @@ func (f *fakeNode) Copy(ctx context.Context, node string, of CopyOf, stream Copy
 }
 
 // Check implements ReadTokens.
-func (f *fakeNode) Check(_ context.Context, id string, secret Secret) (time.Time, error) {
+func (f *fakeNode) Check(_ context.Context, id string, secret Secret) (*cluster.Token, error) {
 	if f.check == nil {
-		return time.Time{}, errUnset
+		return nil, errUnset
 	}
-	return f.check(id, secret)
+	expires, err := f.check(id, secret)
+	return &cluster.Token{ID: id, ExpiresAt: expires}, err
 }
 
 // fakeJoinServer adapts a fakeNode to JoinServer.

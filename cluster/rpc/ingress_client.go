@@ -33,11 +33,16 @@ const internetTimeout = 15 * time.Second
 // IsURL reports whether server names the dashboard's domain instead of a control port.
 func IsURL(server string) bool { return strings.Contains(server, "://") }
 
-// CheckReadServer returns an error that wraps cluster.ErrInvalid unless server is host:port or
+// CheckReadServer returns an error that wraps cluster.ErrInvalid unless server is a list of host:port, or
 // https://domain[:port].
 func CheckReadServer(server string) error {
 	if !IsURL(server) {
-		return CheckServer(server)
+		for address := range strings.SplitSeq(server, ",") {
+			if err := CheckServer(address); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	_, err := ingressAddress(server)
 	return err

@@ -107,9 +107,12 @@ func (l LogLine) message() *jacov1.LogsResponse {
 
 // Logs implements the Control service.
 func (s *Server) Logs(in *jacov1.LogsRequest, stream grpc.ServerStreamingServer[jacov1.LogsResponse]) error {
-	member, err := s.attached()
+	member, err := s.attachedFor(stream.Context(), in.GetDeployment())
 	if err != nil {
 		return err
+	}
+	if scopeOf(stream.Context()).NoLogs {
+		return toStatus(forbidden("the token was issued with --no-logs"))
 	}
 	request := logsRequest(in)
 	request.From = nil // only peers may set it
@@ -120,7 +123,7 @@ func (s *Server) Logs(in *jacov1.LogsRequest, stream grpc.ServerStreamingServer[
 
 // Usage implements the Control service.
 func (s *Server) Usage(ctx context.Context, in *jacov1.UsageRequest) (*jacov1.UsageResponse, error) {
-	member, err := s.attached()
+	member, err := s.attachedFor(ctx, in.GetDeployment())
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
@@ -61,6 +62,8 @@ type PeerSync interface {
 	Poke(ctx context.Context) error
 	// Refresh polls the git remote now. See Member.Refresh.
 	Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
+	// Review describes the waiting change of a unit, without private values.
+	Review(ctx context.Context, unit string) (*review.Review, error)
 }
 
 // PeerData serves the data that is stored on this node.
@@ -97,6 +100,8 @@ type IssueTokenRequest struct {
 	TTL  time.Duration
 	// Name and Owner are optional, and need cluster.FormatRelease3.
 	Name, Owner string
+	// Scope needs cluster.FormatRelease4 if it is limited.
+	Scope desired.ReadScope
 	// Checkpoint is the requesting node's verified state, which the joining node will start from.
 	// It is set only for join tokens.
 	Checkpoint []byte
@@ -117,7 +122,7 @@ func (r *IssueTokenRequest) PinnedHash() [32]byte {
 
 // check validates a request that the named node sent.
 func (r *IssueTokenRequest) check(node string) error {
-	if err := checkTokenRequest(r.Kind, r.TTL, r.Name); err != nil {
+	if err := checkTokenRequest(r.Kind, r.TTL, r.Name, r.Scope); err != nil {
 		return err
 	}
 	if err := checkOperator(node, r.Operator); err != nil {
@@ -342,7 +347,7 @@ func (s *peerServer) IssueToken(ctx context.Context, in *jacov1.IssueTokenReques
 	node := callerOf(ctx)
 	request := IssueTokenRequest{
 		Kind: cluster.TokenKind(in.GetKind()), TTL: seconds(in.GetTtlSeconds()), Checkpoint: in.GetCheckpoint(), Operator: in.GetOperator(),
-		Name: in.GetName(), Owner: in.GetOwner(),
+		Name: in.GetName(), Owner: in.GetOwner(), Scope: requestedScope(in),
 	}
 	if hash := in.GetCheckpointHash(); len(hash) > 0 {
 		if len(hash) != sha256.Size {

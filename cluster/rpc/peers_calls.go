@@ -170,7 +170,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 	err := p.call(ctx, node, "request a token from", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.IssueToken(ctx, &jacov1.IssueTokenRequest{
 			Kind: string(request.Kind), TtlSeconds: int64(request.TTL / time.Second), Checkpoint: request.Checkpoint, Operator: request.Operator,
-			Name: request.Name, Owner: request.Owner, CheckpointHash: hash,
+			Name: request.Name, Owner: request.Owner, CheckpointHash: hash, Deployments: request.Scope.Deployments, NoLogs: request.Scope.NoLogs,
 		})
 		if err != nil {
 			return err

@@ -6,7 +6,10 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"net"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,11 +17,13 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
 // DialServer returns a client that uses a read token to access any member's control port
-// (host:port), or the dashboard's domain (https://domain). It connects on the first call. The member
+// (host:port), or the dashboard's domain (https://domain). Given several control ports that are separated by
+// commas, it uses the first that answers. It connects on the first call. The member
 // rejects methods that change the cluster. The client uses clock to verify certificates.
 func DialServer(server string, token Token, clock func() time.Time) (*Client, error) {
 	if err := CheckReadServer(server); err != nil {
@@ -31,7 +36,7 @@ func DialServer(server string, token Token, clock func() time.Time) (*Client, er
 		return dialIngress(server, token, clock)
 	}
 	config := identity.StrangerConfig(token.Authority, identity.ProtocolRead, clock)
-	l, err := newLink(func() (string, *tls.Config, error) { return server, config, nil }, nil,
+	l, err := newLink(func() (string, *tls.Config, error) { return server, config, nil }, dialFirst,
 		grpc.WithPerRPCCredentials(bearer{token.ID, token.Secret}))
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", server, err)
@@ -40,6 +45,37 @@ func DialServer(server string, token Token, clock func() time.Time) (*Client, er
 		closer: l, api: jacov1.NewControlClient(l),
 		explain: func(err error) error { return explainRemote(server, l, err) },
 	}, nil
+}
+
+// dialStagger is how long dialFirst waits for an address before it also tries the next.
+const dialStagger = 200 * time.Millisecond
+
+// dialFirst connects to the first of several addresses that accepts a connection. The addresses are separated
+// by commas. If all fail, the error is that of the first address.
+func dialFirst(ctx context.Context, network, list string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	addresses := strings.Split(list, ",")
+	conns, errs := make([]net.Conn, len(addresses)), make([]error, len(addresses))
+	var dialing sync.WaitGroup
+	for i, address := range addresses {
+		dialing.Go(func() {
+			if errs[i] = context.Canceled; wait.Sleep(ctx, time.Duration(i)*dialStagger) || i == 0 {
+				if conns[i], errs[i] = new(net.Dialer).DialContext(ctx, network, address); errs[i] == nil {
+					cancel()
+				}
+			}
+		})
+	}
+	dialing.Wait()
+	conns = slices.DeleteFunc(conns, func(c net.Conn) bool { return c == nil })
+	if len(conns) == 0 {
+		return nil, errs[0]
+	}
+	for _, unused := range conns[1:] {
+		_ = unused.Close() // nothing was sent
+	}
+	return conns[0], nil
 }
 
 const (

@@ -13,13 +13,16 @@ import (
 )
 
 // Commits implements the Control service.
-func (s *Server) Commits(_ context.Context, in *jacov1.CommitsRequest) (*jacov1.CommitsResponse, error) {
-	member, err := s.attached()
+func (s *Server) Commits(ctx context.Context, in *jacov1.CommitsRequest) (*jacov1.CommitsResponse, error) {
+	member, err := s.attachedFor(ctx, in.GetDeployment())
 	if err != nil {
 		return nil, err
 	}
 	out := &jacov1.CommitsResponse{}
 	for _, c := range member.CommitsSince(in.GetSince(), in.GetDeployment()) {
+		if scopeOf(ctx).Partial() && !c.Supersedes {
+			c.Subject = "" // the commit may belong to another deployment
+		}
 		out.Commits = append(out.Commits, &jacov1.BranchCommit{Id: c.ID, Subject: c.Subject, Supersedes: c.Supersedes})
 	}
 	return out, nil
@@ -49,7 +52,7 @@ const maxReceiptName = 128
 
 // Receipt implements the Control service.
 func (s *Server) Receipt(ctx context.Context, in *jacov1.ReceiptRequest) (*jacov1.ReceiptResponse, error) {
-	member, err := s.attached()
+	member, err := s.attachedFor(ctx, in.GetDeployment())
 	if err != nil {
 		return nil, err
 	}

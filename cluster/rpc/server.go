@@ -220,7 +220,7 @@ func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest)
 
 // Recipient implements the Control service.
 func (s *Server) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*jacov1.RecipientResponse, error) {
-	member, err := s.attached()
+	member, err := s.attachedFor(ctx, in.GetUnit())
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +247,8 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 	var last string
 	for {
 		state, view := member.Changed()
-		data, err := json.Marshal(member.Status())
+		all := member.Status()
+		data, err := json.Marshal(status.NewReader(scopeOf(stream.Context()), all).Status(all))
 		if err != nil {
 			return toStatus(fmt.Errorf("encode status: %w", err))
 		}
@@ -296,8 +297,15 @@ func (s *Server) Audit(in *jacov1.AuditRequest, stream grpc.ServerStreamingServe
 	if number := in.GetNumber(); number > 0 {
 		filter.After, filter.Limit = number-1, 1
 	}
-	sent := uint64(0)
+	reader, sent := member.reader(stream.Context()), uint64(0)
+	if reader.Partial() {
+		filter.Last = 0 // the limit would count hidden records, and the client applies it too
+	}
 	send := func(record cluster.AuditRecord) error {
+		record, visible := reader.Record(record)
+		if !visible {
+			return nil
+		}
 		data, err := json.Marshal(record)
 		if err != nil {
 			return fmt.Errorf("encode audit record: %w", err)

@@ -14,8 +14,8 @@ import (
 
 // ReadTokens verifies read tokens.
 type ReadTokens interface {
-	// Check verifies a token and returns its expiry time, or an error that wraps cluster.ErrToken.
-	Check(ctx context.Context, id string, secret Secret) (expires time.Time, err error)
+	// Check verifies a token and returns its record, or an error that wraps cluster.ErrToken.
+	Check(ctx context.Context, id string, secret Secret) (*cluster.Token, error)
 	// WaitRevoked blocks until a token that passed Check is revoked, and returns an error that
 	// wraps cluster.ErrToken. It returns nil when ctx ends.
 	WaitRevoked(ctx context.Context, id string) error
@@ -26,9 +26,9 @@ type tokenGuard struct {
 	tokens ReadTokens
 }
 
-// run verifies the caller's token and then runs the callback. The callback's context is canceled
-// when the token expires or is revoked.
-func (g tokenGuard) run(ctx context.Context, call func(context.Context) error) error {
+// run verifies the caller's token and then runs the callback. The callback's context has the token's scope, and is
+// canceled when the token expires or is revoked.
+func (g tokenGuard) run(ctx context.Context, method string, call func(context.Context) error) error {
 	var header string
 	if values := metadata.ValueFromIncomingContext(ctx, bearerHeader); len(values) == 1 {
 		header = values[0]
@@ -37,10 +37,14 @@ func (g tokenGuard) run(ctx context.Context, call func(context.Context) error) e
 	if err != nil {
 		return toStatus(err)
 	}
-	expires, err := g.tokens.Check(ctx, token.id, token.secret)
+	stored, err := g.tokens.Check(ctx, token.id, token.secret)
 	if err != nil {
 		return toStatus(err)
 	}
+	if ctx, err = withScope(ctx, method, stored.Scope); err != nil {
+		return toStatus(err)
+	}
+	expires := stored.ExpiresAt
 	expired := fmt.Errorf("%w: the token expired at %s: %s", cluster.ErrToken, expires.UTC().Format(time.RFC3339), newTokenAdvice(cluster.TokenRead))
 	ctx, stopTimer := context.WithDeadlineCause(ctx, expires, expired)
 	defer stopTimer()
@@ -55,17 +59,17 @@ func (g tokenGuard) run(ctx context.Context, call func(context.Context) error) e
 	return err
 }
 
-func (g tokenGuard) unary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (g tokenGuard) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	var response any
-	err := g.run(ctx, func(ctx context.Context) (err error) {
+	err := g.run(ctx, info.FullMethod, func(ctx context.Context) (err error) {
 		response, err = handle(ctx, request)
 		return err
 	})
 	return response, err
 }
 
-func (g tokenGuard) stream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	return g.run(stream.Context(), func(ctx context.Context) error {
+func (g tokenGuard) stream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	return g.run(stream.Context(), info.FullMethod, func(ctx context.Context) error {
 		return handle(server, guardedStream{contextStream{stream, ctx}})
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -26,18 +27,29 @@ type TokenIssuer interface {
 type TokenRequest struct {
 	Kind  cluster.TokenKind
 	TTL   time.Duration
-	Name  string // optional
-	Owner string // optional; a signer in trust.yaml
+	Name  string            // optional
+	Owner string            // optional; a signer in trust.yaml
+	Scope desired.ReadScope // only for a read token
 	// Login is the operator's login name. It is only a hint for the default owner.
 	Login string
 }
 
 // checkTokenRequest validates the fields that requests from operators and from peers share.
-func checkTokenRequest(kind cluster.TokenKind, ttl time.Duration, name string) error {
+func checkTokenRequest(kind cluster.TokenKind, ttl time.Duration, name string, scope desired.ReadScope) error {
+	if err := scope.Check(); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrInvalid, err)
+	}
+	if scope.Limited() && kind != cluster.TokenRead {
+		return fmt.Errorf("%w: only a read token can be limited", cluster.ErrInvalid)
+	}
 	if err := CheckTTL(kind, ttl); err != nil || name == "" {
 		return err
 	}
 	return cluster.CheckTokenName(name)
+}
+
+func requestedScope(in *jacov1.IssueTokenRequest) desired.ReadScope {
+	return desired.ReadScope{Deployments: in.GetDeployments(), NoLogs: in.GetNoLogs()}
 }
 
 // maxOperator limits the length of the operator name in a peer's request, in bytes.
@@ -57,10 +69,11 @@ type IssuedToken struct {
 	ExpiresAt time.Time
 	Name      string // "" if an older jacod issued the token
 	Owner     string // "" if no signer owns the token
+	Limited   bool   // the token has the scope that was requested
 }
 
 func (i *IssuedToken) message() *jacov1.IssueTokenResponse {
-	return &jacov1.IssueTokenResponse{Token: i.Token.Text(), Id: i.Token.ID, ExpiresAt: toTimestamp(i.ExpiresAt), Name: i.Name, Owner: i.Owner}
+	return &jacov1.IssueTokenResponse{Token: i.Token.Text(), Id: i.Token.ID, ExpiresAt: toTimestamp(i.ExpiresAt), Name: i.Name, Owner: i.Owner, Limited: i.Limited}
 }
 
 // issuedToken decodes the result of IssuedToken.message.
@@ -69,7 +82,7 @@ func issuedToken(m *jacov1.IssueTokenResponse) (*IssuedToken, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the token in the response: %w", err)
 	}
-	return &IssuedToken{Token: token, ExpiresAt: fromTimestamp(m.GetExpiresAt()), Name: m.GetName(), Owner: m.GetOwner()}, nil
+	return &IssuedToken{Token: token, ExpiresAt: fromTimestamp(m.GetExpiresAt()), Name: m.GetName(), Owner: m.GetOwner(), Limited: m.GetLimited()}, nil
 }
 
 // RevokedToken identifies a token that was revoked.
@@ -102,8 +115,9 @@ func (s *Server) IssueToken(ctx context.Context, in *jacov1.IssueTokenRequest) (
 	}
 	request := TokenRequest{
 		Kind: cluster.TokenKind(in.GetKind()), TTL: seconds(in.GetTtlSeconds()), Name: in.GetName(), Owner: in.GetOwner(), Login: in.GetLogin(),
+		Scope: requestedScope(in),
 	}
-	if err := checkTokenRequest(request.Kind, request.TTL, request.Name); err != nil {
+	if err := checkTokenRequest(request.Kind, request.TTL, request.Name, request.Scope); err != nil {
 		return nil, toStatus(err)
 	}
 	issued, err := member.IssueToken(ctx, operatorOf(ctx), request)
@@ -152,12 +166,16 @@ func (c *Client) IssueToken(ctx context.Context, kind cluster.TokenKind, ttl tim
 func (c *Client) IssueNamedToken(ctx context.Context, request TokenRequest) (*IssuedToken, error) {
 	out, err := c.api.IssueToken(ctx, &jacov1.IssueTokenRequest{
 		Kind: string(request.Kind), TtlSeconds: int64(request.TTL / time.Second), Name: request.Name, Owner: request.Owner, Login: request.Login,
+		Deployments: request.Scope.Deployments, NoLogs: request.Scope.NoLogs,
 	})
 	if err != nil {
 		return nil, c.explain(err)
 	}
 	if out.GetName() == "" && request.Name+request.Owner != "" {
 		return nil, errOldDaemon // an old daemon ignored the name and owner, so discard the token
+	}
+	if request.Scope.Limited() && !out.GetLimited() { // an old daemon issued a token that reads everything, so discard it
+		return nil, fmt.Errorf("the running jacod cannot limit tokens: upgrade it (%w)", cluster.ErrFormat)
 	}
 	return issuedToken(out)
 }

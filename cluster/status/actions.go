@@ -11,15 +11,15 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Action describes an accepted exec, restart or retry tag.
+// Action describes an accepted exec, restart, retry or rollback tag.
 type Action struct {
 	Tag     string         `json:"tag"`
 	Action  signing.Action `json:"action"`
-	Service string         `json:"service"` // "" for a retry
+	Service string         `json:"service"` // "" for a retry or a rollback
 	Signers []string       `json:"signers"`
 	State   TagState       `json:"state"`
 	Reason  string         `json:"reason"`
-	// The remaining fields are set only for a one-off command.
+	// The remaining fields are set only for a one-off command. A rollback has Need and Approve too.
 	Command string `json:"command,omitempty"`
 	Need    int    `json:"need,omitempty"`    // the required number of signers
 	Approve string `json:"approve,omitempty"` // the shell command that adds an approval, if one is missing
@@ -47,12 +47,11 @@ func addActions(in Input, deployments []Deployment) {
 	}
 }
 
-// actionWarnings returns warnings for the exec, restart and retry tags that were refused within the
-// last day.
+// actionWarnings returns warnings for the tags of actions that were refused within the last day.
 func actionWarnings(in Input) []string {
 	var out []string
-	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
-		if q.Action() != "" && q.Refused != "" && in.Now.Sub(q.CreatedAt) < tagWarningPeriod {
+	for _, q := range unresolvedRefusals(in) {
+		if q.Action() != "" {
 			out = append(out, fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused))
 		}
 	}
@@ -92,17 +91,25 @@ func actionStatus(in Input, q *cluster.TagRequest, all []cluster.TagRequest) Act
 		a.State, a.Reason = restartState(in, q)
 	case a.Action == signing.ActionRetry:
 		a.State, a.Reason = retryState(in, q)
+	case a.Action == signing.ActionRollback:
+		a.setRollback(in, q, all)
 	case begun:
 		a.setRun(in, q)
 	case len(a.Signers) < q.Need:
-		others := slices.DeleteFunc(slices.Clone(q.Eligible), func(name string) bool { return slices.Contains(a.Signers, name) })
 		a.State, a.Approve = TagPending, approveCommand(q, all)
-		a.Reason = fmt.Sprintf("the command has %d of %d approvals, and waits for one of: %s", len(a.Signers), q.Need, cmp.Or(strings.Join(others, ", "), "none"))
+		a.Reason = describeApprovals("the command", a.Signers, q)
 	default:
 		service, _ := in.Snapshot.Service(q.Deployment, cluster.ExecService(q.Service))
 		a.State, a.Reason = TagPending, cluster.JoinReasons("the command has not started", service.Reason)
 	}
 	return a
+}
+
+// describeApprovals describes the approvals that a request has and needs.
+func describeApprovals(subject string, signers []string, q *cluster.TagRequest) string {
+	others := slices.DeleteFunc(slices.Clone(q.Eligible), func(name string) bool { return slices.Contains(signers, name) })
+	return fmt.Sprintf("%s has %d of %d approvals (%s); waiting for %s",
+		subject, len(signers), q.Need, strings.Join(signers, ", "), signing.AwaitedSigners(q.Need-len(signers), others))
 }
 
 // setRun describes the replica of a command that has begun.
@@ -115,7 +122,7 @@ func (a *Action) setRun(in Input, q *cluster.TagRequest) {
 	run := runStatus(&r)
 	a.Run = &run
 	if r.ContainerID != "" {
-		a.Logs = "jaco status logs " + r.Deployment + "/" + r.Service
+		a.Logs = "jaco status logs " + in.View.DisplayName(r.Deployment) + "/" + r.Service
 	}
 	switch {
 	case run.Phase == cluster.Complete:

@@ -123,13 +123,8 @@ func (s BackupRequest) done(r *cluster.BackupResult) BackupRequest {
 // reports them.
 func backupTagWarnings(in Input) []string {
 	var out []string
-	accepted := map[string]bool{} // an accepted tag hides earlier refusals of a tag with the same name
-	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
-		switch {
-		case !q.IsBackup():
-		case q.Refused == "":
-			accepted[q.Tag] = true
-		case !accepted[q.Tag] && in.Now.Sub(q.CreatedAt) < tagWarningPeriod:
+	for _, q := range unresolvedRefusals(in) {
+		if q.IsBackup() {
 			out = append(out, fmt.Sprintf("the backup tag %s was refused: %s", q.Tag, q.Refused))
 		}
 	}
@@ -137,12 +132,12 @@ func backupTagWarnings(in Input) []string {
 		out = append(out[:maxTagWarnings], fmt.Sprintf("%d more backup %s refused\nRun `jaco audit --type %s` to list them.",
 			more, cluster.OneOrMany(more, "tag was", "tags were"), cluster.EventBackupRefused))
 	}
-	if len(accepted) == 0 {
+	if !slices.ContainsFunc(in.Snapshot.TagRequests(), func(q cluster.TagRequest) bool { return q.IsBackup() && q.Refused == "" }) {
 		return out
 	}
 	failed := slices.DeleteFunc(backupRequestStatuses(in), func(s BackupRequest) bool { return s.Tag == "" || s.State != BackupRequestFailed })
 	for _, s := range failed[:min(len(failed), maxTagWarnings)] {
-		out = append(out, fmt.Sprintf("the backup of %s/%s for tag %s failed: %s", s.Deployment, s.Volume, s.Tag, s.Reason))
+		out = append(out, fmt.Sprintf("the backup of %s/%s for tag %s failed: %s", in.View.DisplayName(s.Deployment), s.Volume, s.Tag, s.Reason))
 	}
 	if more := len(failed) - maxTagWarnings; more > 0 {
 		out = append(out, fmt.Sprintf("%d more requested %s failed\nRun `jaco status backup-requests` to list them.",

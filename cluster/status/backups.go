@@ -293,10 +293,10 @@ func backupWarnings(in Input) []string {
 			if s.SavedAt != nil {
 				last = "newest backup: " + s.SavedAt.UTC().Format(time.RFC3339)
 			}
-			out = append(out, fmt.Sprintf("backup of %s/%s %s (%s): %s", s.Deployment, s.Volume, problem, last, s.Reason))
+			out = append(out, fmt.Sprintf("backup of %s/%s %s (%s): %s", in.View.DisplayName(s.Deployment), s.Volume, problem, last, s.Reason))
 		}
 		for _, w := range s.OtherWarnings() {
-			others = append(others, fmt.Sprintf("backup of %s/%s: %s", s.Deployment, s.Volume, w))
+			others = append(others, fmt.Sprintf("backup of %s/%s: %s", in.View.DisplayName(s.Deployment), s.Volume, w))
 		}
 	}
 	records := in.Snapshot.Backups()

@@ -69,6 +69,8 @@ type Soft struct {
 	// Undecryptable lists the fields of cluster.yaml that the cluster cannot decrypt. It is set
 	// only on voters.
 	Undecryptable []string
+	// HasWebhookSecret is true if the answering node's jacod.yaml names a webhook secret.
+	HasWebhookSecret bool
 	// RefusedCutOff is a warning that this node recently refused a notice that a disaster recovery
 	// had excluded it from the cluster, or "".
 	RefusedCutOff string
@@ -106,6 +108,7 @@ func Build(in Input) *Status {
 	}
 	addFailoverNotes(in, status.Deployments)
 	addActions(in, status.Deployments)
+	addRollbacks(in, status.Deployments)
 	status.Cluster = Cluster{
 		Version:  in.Soft.Version,
 		Node:     in.Soft.Node,
@@ -128,6 +131,9 @@ func Build(in Input) *Status {
 	}
 	if in.View != nil {
 		status.Cluster.Environments = in.View.Environments
+		if domains := in.View.Cluster.Ingress.ClusterDomains(); len(domains) > 0 {
+			status.Cluster.Domains = domains
+		}
 	}
 	if in.View != nil && in.View.Cluster.Upgrade != nil {
 		status.Cluster.Upgrade = in.View.Cluster.Upgrade.Version
@@ -177,9 +183,7 @@ func syncStatus(in Input) Sync {
 		s.Outdated, s.Tags = outdatedStatuses(v), tagStatuses(in)
 	}
 	for _, p := range pendingChanges(in) {
-		pending := pendingStatus(p)
-		pending.Review = reviewCommand(in.View, p)
-		s.Pending = append(s.Pending, pending)
+		s.Pending = append(s.Pending, reviewedStatus(in.View, p))
 	}
 	if stored.WaitsFor != nil && stored.State == cluster.SyncStalled {
 		s.Pending = append(s.Pending, pendingStatus(*stored.WaitsFor))
@@ -217,10 +221,10 @@ func deploymentStatuses(in Input) []Deployment {
 			names[name] = true
 		}
 	}
-	pending := map[string]*signing.Pending{}
+	pending := map[string]*Pending{}
 	for _, p := range pendingChanges(in) {
 		if p.Unit != signing.ClusterUnit && p.Unit != signing.TrustUnit {
-			names[p.Unit], pending[p.Unit] = true, &p
+			names[p.Unit], pending[p.Unit] = true, new(reviewedStatus(in.View, p))
 		}
 	}
 	replicas := map[string][]cluster.Replica{}
@@ -240,7 +244,7 @@ func deploymentStatuses(in Input) []Deployment {
 	return out
 }
 
-func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending *signing.Pending) Deployment {
+func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending *Pending) Deployment {
 	state := Deployment{Name: name, Signers: []string{}, Services: []Service{}, Ignored: []IgnoredField{}, Sync: AxisOutOfSync}
 	health := in.Health[name]
 	state.Health, state.Reason = health.Health, health.Reason
@@ -282,15 +286,18 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		}
 	}
 	setSyncAxis(&state, accepted, pending)
-	if state.Sync == AxisOutOfSync && accepted.RolledBack(recorded) && !in.View.RetriesPull(recorded) {
+	switch held := accepted.RolledBack(recorded) && !in.View.RetriesPull(recorded); {
+	case held && state.Sync == AxisOutOfSync:
 		state.Sync = AxisHeld
+	case held: // the reason is about a later commit or the trust policy, and must not hide the rollback
+		state.Reason += "\n" + health.Reason
 	}
 	return state
 }
 
 // setSyncAxis sets a deployment's Sync field. Problems with the repository's content or approvals
 // take precedence over an unfinished rollout.
-func setSyncAxis(state *Deployment, accepted *verified.Accepted, pending *signing.Pending) {
+func setSyncAxis(state *Deployment, accepted *verified.Accepted, pending *Pending) {
 	if accepted != nil && accepted.Invalid != nil {
 		state.Sync, state.Reason = AxisInvalid, accepted.Invalid.Reason
 		return

@@ -247,7 +247,6 @@ func TestStatusSync(t *testing.T) {
 		Pending: []Pending{{Deployment: "shop", Revision: newCommit.String(), Have: []string{}, Need: 2, Eligible: []string{}, Command: "git …", Reason: "needs two"}},
 		Invalid: &Invalid{Revision: newCommit.String(), Reason: "cluster.yaml:1: no"},
 	}
-	want.Pending[0].Review = reviewCommand(view, view.Pending[0])
 	for i, detail := range []string{"third", "second", "first"} { // newest first
 		want.Refused = append(want.Refused, Refusal{
 			Revision: signing.Hash{byte(22 - i)}.String(), Head: signing.Hash{byte(12 - i)}.String(), Reason: detail,

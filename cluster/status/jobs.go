@@ -156,6 +156,7 @@ const (
 // day, followed by the result of actionWarnings.
 func runTagWarnings(in Input) []string {
 	var out []string
+	unresolved := unresolvedRefusals(in)
 	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
 		if q.IsBackup() || q.Action() != "" {
 			continue
@@ -163,7 +164,7 @@ func runTagWarnings(in Input) []string {
 		expiry := q.SignedAt.Add(cluster.RunRequestAge)
 		switch {
 		case q.Refused != "":
-			if in.Now.Sub(q.CreatedAt) < tagWarningPeriod {
+			if slices.ContainsFunc(unresolved, func(o cluster.TagRequest) bool { return o.ID == q.ID }) {
 				out = append(out, fmt.Sprintf("the run tag %s was refused: %s", q.Tag, q.Refused))
 			}
 		case q.Replica == "" && !q.Waits(in.Now) && in.Now.Sub(expiry) < tagWarningPeriod:

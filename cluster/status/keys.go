@@ -61,9 +61,10 @@ func keysStatus(in Input) Keys {
 	}
 	ca, secret := &status.CA, &status.Secret
 	ca.Generation, ca.Hash, secret.Generation = meta.CAGeneration(), cluster.CAHashText(meta.CurrentCA()), meta.Keys.Secret.CurrentGeneration()
-	if in.View != nil && len(in.View.Environments) > 0 {
-		status.ClustersEntry = fmt.Sprintf("%s: {id: %s, environments: [%s], ca: [%q]}",
-			in.View.Environments[0], meta.ID, strings.Join(in.View.Environments, ", "), ca.Hash)
+	if in.View != nil {
+		environments := cmp.Or(strings.Join(in.View.Environments, ", "), "ENVIRONMENT")
+		name, _, _ := strings.Cut(environments, ",")
+		status.ClustersEntry = fmt.Sprintf("%s: {id: %s, environments: [%s], ca: [%q]}", name, meta.ID, environments, ca.Hash)
 	}
 
 	stale := meta.Keys.Secret.Stale
@@ -174,6 +175,7 @@ type Token struct {
 	// RevokedAt is null until the log has recorded the revocation.
 	RevokedAt    *time.Time `json:"revoked_at"`
 	RevokeReason string     `json:"revoke_reason"`
+	desired.ReadScope
 }
 
 // tokenStatuses lists the tokens that have not expired, oldest first.
@@ -189,7 +191,7 @@ func tokenStatuses(in Input) []Token {
 		statuses = append(statuses, Token{
 			ID: k.ID, Name: k.DisplayName(), Kind: k.Kind, Owner: k.Owner, State: k.State(in.Now), Node: k.Node,
 			IssuedAt: optionalTime(k.IssuedAt), ExpiresAt: k.ExpiresAt, UsedBy: k.UsedBy,
-			RevokedAt: optionalTime(k.RevokedAt), RevokeReason: k.RevokeReason,
+			RevokedAt: optionalTime(k.RevokedAt), RevokeReason: k.RevokeReason, ReadScope: k.Scope,
 		})
 	}
 	return statuses

@@ -17,6 +17,9 @@ func outdatedStatuses(view *verified.View) []Outdated {
 	var list []Outdated
 	for _, r := range view.Outdated {
 		status := Outdated{Sync: AxisPolicyOutdated, Pending: pendingStatus(r.Pending)}
+		if r.Command != "" {
+			status.Review = verified.ApproveCommand(view.DisplayName(r.Unit))
+		}
 		if r.Suspect {
 			status.Sync = AxisSuspect
 		}
@@ -42,7 +45,7 @@ func clusterFileWarnings(view *verified.View) []string {
 		}
 		text := "cluster.yaml needs a new approval: " + r.Reason
 		if r.Command != "" {
-			text += "\n" + r.Command
+			text += "\n" + verified.ApproveCommand(view.DisplayName(r.Unit))
 		}
 		warnings = append(warnings, text)
 	}

@@ -37,7 +37,7 @@ func addLoginFailures(in Input, status *Status) {
 		}
 	}
 	failRoutes(status, func(r *Route) string { return reasons[routePlace{r.Domain, r.Path}] })
-	status.Cluster.Warnings = append(status.Cluster.Warnings, skippedUserWarnings(status.Nodes)...)
+	status.Cluster.Warnings = append(status.Cluster.Warnings, skippedUserWarnings(in, status.Nodes)...)
 	for _, reason := range slices.Sorted(maps.Keys(affected)) {
 		subject := "route " + affected[reason][0] + " responds"
 		if more := len(affected[reason]) - 1; more > 0 {
@@ -65,7 +65,7 @@ func forwardAuthReasons(in Input, routes []edgestate.Route) map[edgestate.AuthSe
 			reasons[pool.AuthService] = "the auth service " + name + " does not exist: deploy it, or correct auth.forward.service in jaco.yaml"
 		case !slices.ContainsFunc(pool.Backends, func(b edgestate.Backend) bool { return b.Ready }):
 			reasons[pool.AuthService] = "no replica of the auth service " + name + " is ready for traffic" +
-				cmp.Or(closedPortSuffix(in.Snapshot, pool.Backends), ": see `jaco status "+pool.Deployment+"/"+pool.Service+"`")
+				cmp.Or(closedPortSuffix(in.Snapshot, pool.Backends), ": see `jaco status "+in.View.DisplayName(pool.Deployment)+"/"+pool.Service+"`")
 		}
 	}
 	return reasons
@@ -116,13 +116,13 @@ func passwordFileReason(r *edgestate.Route, nodes []Node) string {
 }
 
 // skippedUserWarnings returns one warning for each password file that has both valid and invalid lines.
-func skippedUserWarnings(nodes []Node) []string {
+func skippedUserWarnings(in Input, nodes []Node) []string {
 	var warnings []string
 	for i := range nodes {
 		if n := &nodes[i]; n.State.Alive() && n.Ingress != nil {
 			for _, p := range n.Ingress.PasswordProblems {
 				if p.Partial {
-					warnings = append(warnings, fmt.Sprintf("some users in the password file %s of deployment %s cannot log in: %s", p.Secret, p.Deployment, p.Reason))
+					warnings = append(warnings, fmt.Sprintf("some users in the password file %s of deployment %s cannot log in: %s", p.Secret, in.View.DisplayName(p.Deployment), p.Reason))
 				}
 			}
 		}

@@ -46,6 +46,8 @@ type Cluster struct {
 	Ready   int    `json:"ready"`
 	// Environments lists the answering node's pinned environments, in order.
 	Environments []string `json:"environments,omitempty"`
+	// Domains maps the domains of the dashboard and the webhook to their fields in cluster.yaml.
+	Domains map[string]string `json:"domains,omitempty"`
 	// Upgrade is the jacod version that cluster.yaml requests, or "".
 	Upgrade string `json:"upgrade,omitempty"`
 	// Warnings describe problems that affect the whole cluster, and how to fix them.
@@ -97,8 +99,12 @@ type Pending struct {
 	Eligible   []string `json:"eligible"`
 	Command    string   `json:"command"`
 	Reason     string   `json:"reason"`
-	// Review is the shell command that shows the lines that Command approves.
+	// Review is the command that shows the change and approves it. It is empty if an approval tag would not help.
 	Review string `json:"review,omitempty"`
+	// Base is the approved revision with which Review compares, if there is one. BaseEnvironment is set if
+	// that revision has files for the environment.
+	Base            string `json:"base,omitempty"`
+	BaseEnvironment string `json:"base_environment,omitempty"`
 	// ProposedBy is the forge that proposed the change or a part of it.
 	ProposedBy string `json:"proposed_by,omitempty"`
 	// Unsigned lists the first commits without a valid signature that an approval would cover.
@@ -166,7 +172,13 @@ type Deployment struct {
 	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect.
 	Ignored []IgnoredField `json:"ignored"`
-	// Actions lists the exec, restart and retry tags that are pending or from the last day, newest
+	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.
+	RolledBackOnRequest bool `json:"rolled_back_on_request,omitempty"`
+	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
+	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
+	// Rollback is set if an earlier revision has run, and the newest revision is not rolled back.
+	Rollback *Rollback `json:"rollback,omitempty"`
+	// Actions lists the exec, restart, retry and rollback tags that are pending or from the last day, newest
 	// first.
 	Actions []Action `json:"actions,omitempty"`
 }

@@ -84,7 +84,7 @@ func runTagState(in Input, q *cluster.TagRequest) (TagState, string) {
 	if q.Replica == "" {
 		switch {
 		case !runsOnDemand(in, q):
-			return TagFailed, fmt.Sprintf("deployment %s no longer has an on-demand job %s", q.Deployment, q.Job)
+			return TagFailed, fmt.Sprintf("deployment %s no longer has an on-demand job %s", in.View.DisplayName(q.Deployment), q.Job)
 		case q.Waits(in.Now):
 			service, _ := in.Snapshot.Service(q.Deployment, q.Job)
 			return TagPending, cluster.JoinReasons("the run has not started", service.Reason)
@@ -152,4 +152,28 @@ func ignoredTagWarnings(in Input) []string {
 		return nil
 	}
 	return []string{text}
+}
+
+// unresolvedRefusals returns the tags that were refused within the last day, newest first. A refusal is
+// resolved once the cluster has accepted a later tag of the same name, or of the same kind from the same signer, unless the two
+// tags are for different deployments that both exist.
+func unresolvedRefusals(in Input) (refused []cluster.TagRequest) {
+	type attempt struct {
+		signer, deployment string
+		action             signing.Action
+	}
+	accepted, names := map[attempt]bool{}, map[string]bool{}
+	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
+		own, anywhere := attempt{q.Signer, q.Deployment, signing.RequestKindOf(q.Tag).Action}, attempt{q.Signer, "", signing.RequestKindOf(q.Tag).Action}
+		if in.View == nil || in.View.Deployments[q.Deployment] == nil {
+			own = anywhere
+		}
+		switch {
+		case q.Refused == "":
+			accepted[own], accepted[anywhere], names[q.Tag] = true, true, true
+		case !accepted[own] && !names[q.Tag] && in.Now.Sub(q.CreatedAt) < tagWarningPeriod:
+			refused = append(refused, q)
+		}
+	}
+	return refused
 }

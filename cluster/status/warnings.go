@@ -39,6 +39,7 @@ func clusterWarnings(in Input, nodes []Node) []string {
 		out = append(out, "no node is removed, because "+verified.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
 	}
 	out = append(out, metricsWarnings(in.View)...)
+	out = append(out, webhookWarnings(in)...)
 	out = append(out, giveUpWarnings(in)...)
 	out = append(out, ignoredTagWarnings(in)...)
 	out = append(out, runTagWarnings(in)...)
@@ -117,6 +118,17 @@ func freshnessWarning(in Input) string {
 	return fmt.Sprintf("no commit has been accepted since %s, which exceeds freshness.max_age in trust.yaml (%s)\n"+
 		"Check that the repository's newest commit is %s. If it is not, the git host or the leader may be withholding commits.",
 		v.Advanced.UTC().Format(time.RFC3339), v.MaxAge, v.Commit.Short())
+}
+
+// webhookWarnings returns a warning if the answering node would refuse every delivery to the webhook's domain.
+func webhookWarnings(in Input) []string {
+	if in.View == nil || in.Soft.HasWebhookSecret || !in.View.Cluster.IngressNode(in.Soft.Node) {
+		return nil
+	}
+	if ingress := in.View.Cluster.Ingress; ingress == nil || ingress.WebhookDomain == "" || ingress.WebhookSecret != "" {
+		return nil
+	}
+	return []string{"the webhook refuses all deliveries, because it has no secret\nSet ingress.webhook_secret in cluster.yaml. See docs/approve/git-hosts.md#webhook."}
 }
 
 // giveUpWarningPeriod is how long status warns about a Give-Up trailer that had no effect.
@@ -300,7 +312,7 @@ func metricsWarnings(view *verified.View) []string {
 	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
 		if slices.Contains(view.Deployments[name].Allowed, desired.PrivilegeMetrics) {
 			return []string{fmt.Sprintf("deployment %s has the privilege metrics, but the metrics listener is disabled\n"+
-				"Add `metrics: {enabled: true}` to cluster.yaml, or remove the privilege from trust.yaml.", name)}
+				"Add `metrics: {enabled: true}` to cluster.yaml, or remove the privilege from trust.yaml.", view.DisplayName(name))}
 		}
 	}
 	return nil

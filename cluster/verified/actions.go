@@ -1,6 +1,7 @@
 package verified
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 func ActionRevision(s *cluster.Snapshot, v *View, q *cluster.TagRequest, tagged []signing.Hash) (signing.Hash, error) {
 	newest := v.Deployments[q.Deployment]
 	if newest == nil || newest.Desired == nil {
-		return signing.Hash{}, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", q.Deployment)
+		return signing.Hash{}, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", v.DisplayName(q.Deployment))
 	}
 	if q.Action() == signing.ActionRetry {
 		return newest.Revision, checkRetry(s, newest, tagged)
@@ -30,9 +31,9 @@ func ActionRevision(s *cluster.Snapshot, v *View, q *cluster.TagRequest, tagged 
 		for i := range a.Desired.Services {
 			names = append(names, a.Desired.Services[i].Name)
 		}
-		return signing.Hash{}, fmt.Errorf("deployment %s has no service named %s (available: %s)", q.Deployment, q.Service, strings.Join(names, ", "))
+		return signing.Hash{}, fmt.Errorf("deployment %s has no service named %s (available: %s)", v.DisplayName(q.Deployment), q.Service, strings.Join(names, ", "))
 	case q.Action() == signing.ActionRestart && spec.Job:
-		return signing.Hash{}, fmt.Errorf("%s/%s is a job and cannot be restarted: see docs/deploy/jobs.md for how to run it again", q.Deployment, q.Service)
+		return signing.Hash{}, fmt.Errorf("%s/%s is a job and cannot be restarted: see docs/deploy/jobs.md for how to run it again", v.DisplayName(q.Deployment), q.Service)
 	case q.Action() == signing.ActionRestart:
 		return newest.Revision, nil
 	}
@@ -49,7 +50,9 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
 	status, _ := s.DeploymentStatus(a.Name)
 	switch {
 	case !a.RolledBack(status) && !HasPausedRollout(s, a):
-		return fmt.Errorf("deployment %s has no revision that was rolled back or paused", a.Name)
+		return errors.New("the deployment has no revision that was rolled back or paused")
+	case a.RolledBack(status) && status.OnRequest:
+		return fmt.Errorf("revision %s was rolled back on request, which holds until the next approved change: push a commit that changes the deployment", a.Revision.Short())
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
 	case a.Outdated != nil:
@@ -91,7 +94,7 @@ func (v *View) WaitingRetries(requests []cluster.TagRequest, now time.Time) map[
 }
 
 // Overtaken reports whether the deployment was changed or removed after the request was recorded.
-// A command or a retry then never begins. Pass the view as the node accepted it.
+// A command, retry or rollback then never begins. Pass the view as the node accepted it.
 func Overtaken(q *cluster.TagRequest, v *View) bool {
 	a := v.Deployments[q.Deployment]
 	return a == nil || a.Desired == nil || a.ClaimIndex > q.CreateIndex

@@ -159,7 +159,7 @@ func rankOf(conditions ...bool) (rank int) {
 func (v *View) BackupVolumes(deployment string) ([]string, error) {
 	a := v.Deployments[deployment]
 	if a == nil || a.Desired == nil {
-		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", deployment)
+		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", v.DisplayName(deployment))
 	}
 	var names []string
 	for i := range a.Desired.Volumes {
@@ -168,7 +168,7 @@ func (v *View) BackupVolumes(deployment string) ([]string, error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", deployment)
+		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", v.DisplayName(deployment))
 	}
 	return names, nil
 }

@@ -21,6 +21,14 @@ func (v *View) Locate(deployment string) (folder, environment string) {
 	return signing.SplitUnitName(v.Environments, deployment)
 }
 
+// DisplayName returns the name of a deployment as users write it, such as shop@prod. The view may be nil.
+func (v *View) DisplayName(deployment string) string {
+	if deployment == signing.TrustUnit || deployment == signing.ReanchorUnit || deployment == signing.ClusterUnit {
+		return deployment
+	}
+	return signing.QualifiedName(v.Locate(deployment))
+}
+
 // RestoreOf returns the x-jaco-restore setting of a volume for ChooseRestore. A cluster with
 // environments never falls back to another cluster's backups, which may be from another
 // environment. The parameter self is this cluster's id.

@@ -62,7 +62,7 @@ func (v *View) WithRetries(statuses []cluster.DeploymentStatus, requested map[st
 
 // Retried returns the status with which revision a, which was rolled back, rolls out again.
 func (a *Accepted) Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus {
-	s.RolledBack, s.Failure, s.FailedService, s.PullCredentials = signing.Hash{}, "", "", ""
+	s.RolledBack, s.Failure, s.FailedService, s.FailedReplica, s.PullCredentials = signing.Hash{}, "", "", "", ""
 	if a.Previous.Revision != s.Converged {
 		s.RolledBack = a.Previous.Revision // so that the rollback target stays the fallback; see inForce
 	}
@@ -72,10 +72,11 @@ func (a *Accepted) Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus 
 // CanRetry reports whether revision a, which was rolled back, may roll out again without a commit
 // to its deployment. Clients may have written data since the rollback, so the revision must not
 // restore, replace, move or remove a volume. It must not rely on before_update either, because that
-// backup predates the rollback. The current trust policy must still approve it.
+// backup predates the rollback. The current trust policy must still approve it, and no tag
+// may have requested the rollback.
 func (a *Accepted) CanRetry(s cluster.DeploymentStatus) bool {
 	running := a.RollbackTarget(s)
-	if running == nil || a.Outdated != nil {
+	if running == nil || a.Outdated != nil || s.OnRequest {
 		return false
 	}
 	for _, old := range running.Desired.Volumes {

@@ -49,11 +49,8 @@ type View struct {
 	// Prune lists the volumes that may be removed, provided that no accepted revision declares
 	// them.
 	Prune []PrunedVolume
-	// Approved maps signing.TrustUnit, and each unit that has content, to the commit that was approved last.
-	// It omits a unit whose waiting content comes from another environment's files.
-	Approved map[string]signing.Hash
-	// OwnClusterFile is set if the approved cluster settings come from clusters/ENVIRONMENT.yaml.
-	OwnClusterFile bool
+	// Approved maps signing.TrustUnit, and each unit that has content, to its last approved revision.
+	Approved map[string]ApprovedRevision
 	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
 	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
 	Holders map[string]string
@@ -93,6 +90,30 @@ type View struct {
 	// Refusal is why this node refused the newest claim. It is nil if the claim was accepted.
 	Refusal *signing.Refusal
 }
+
+// ApprovedRevision locates the approved content of a unit, with which a review compares a waiting change.
+type ApprovedRevision struct {
+	Commit      signing.Hash
+	Environment string // see signing.Unit
+	Removed     bool   // the unit's removal is approved, and waits for an Allow-Prune trailer
+}
+
+// WaitingChanges returns the changes that wait for approval, sorted by unit. They include the changes of
+// unsigned commits at the head, which are newer than the view. The view may be nil.
+func (v *View) WaitingChanges(stored cluster.Sync) []signing.Pending {
+	if v == nil {
+		return nil
+	}
+	if len(stored.Unsigned) == 0 || stored.State != cluster.SyncSynced || stored.Head == v.Commit {
+		return v.Pending
+	}
+	all := slices.Concat(stored.Unsigned, v.Pending)
+	slices.SortStableFunc(all, func(a, b signing.Pending) int { return strings.Compare(a.Unit, b.Unit) })
+	return slices.CompactFunc(all, func(a, b signing.Pending) bool { return a.Unit == b.Unit })
+}
+
+// ApproveCommand returns the command that shows the waiting change of a unit, and approves it.
+func ApproveCommand(name string) string { return "jaco audit review " + name + " --sign" }
 
 // PrunedVolume is a volume with x-jaco-prune: true that a signed commit removed, either on its own
 // or with its deployment.
@@ -226,7 +247,7 @@ func (v *View) CheckOnDemand(deployment, job string) error {
 		d = a.Desired
 	}
 	if d == nil {
-		return fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", deployment)
+		return fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", v.DisplayName(deployment))
 	}
 	var names []string
 	for i := range d.Services {
@@ -241,7 +262,7 @@ func (v *View) CheckOnDemand(deployment, job string) error {
 	if len(names) > 0 {
 		have = strings.Join(names, ", ")
 	}
-	return fmt.Errorf("deployment %s has no on-demand job named %s (available: %s): a tag can start the jobs in its compose file, except those with manual: false in triggers", deployment, job, have)
+	return fmt.Errorf("deployment %s has no on-demand job named %s (available: %s): a tag can start the jobs in its compose file, except those with manual: false in triggers", v.DisplayName(deployment), job, have)
 }
 
 // Spec returns a service's spec with the given hash, and the newest accepted revision that contains

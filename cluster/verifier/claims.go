@@ -178,7 +178,7 @@ func (v *Verifier) activate(record *Record, e *Evaluation, claim cluster.Claim, 
 		return err
 	}
 	if newTrust {
-		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, v.cache(e.compiled).deployment)
+		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, e.Rules, v.cache(e.compiled).deployment)
 	} else if e.guarded {
 		e.updateStanding(record.Units, claim.Number, v.cache(e.compiled).deployment)
 	}

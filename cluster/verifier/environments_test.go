@@ -86,7 +86,7 @@ func TestEnvironments(t *testing.T) {
 		"  - {paths: [\"deployments/**\"], environments: [staging], signers: [alice]}\n"+
 			"allow: [{deployment: shop, environments: [prod], privileges: [host-gateway]}]\n")}))
 	prod, staging := b.View().Deployments["shop"], b.View().Deployments["shop--staging"]
-	if prod.Outdated != nil || staging.Outdated == nil || !strings.Contains(staging.Outdated.Reason, "approve/shop@staging/") {
+	if prod.Outdated != nil || staging.Outdated == nil || !strings.Contains(staging.Outdated.Reason, "jaco audit review shop@staging --sign") {
 		t.Errorf("outdated: prod %+v, staging %+v", prod.Outdated, staging.Outdated)
 	}
 	if !prod.HostGateway || staging.HostGateway {

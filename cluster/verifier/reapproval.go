@@ -36,7 +36,7 @@ func (e *Evaluation) applyReapprovals() {
 func (e *Evaluation) updateStanding(units map[string]UnitRecord, claim uint64, content func(string, *Pin) *desired.Deployment) {
 	for name, unit := range units {
 		if unit.Active != nil && (unit.Active.Claim == claim || slices.Contains(e.Verdict.Reapproved, name)) {
-			unit.Active = unit.Active.withStanding(name, e.Trust, e.Verdict.Position, content(name, unit.Active))
+			unit.Active = unit.Active.withStanding(name, e.Trust, e.Verdict.Position, e.Rules, content(name, unit.Active))
 			units[name] = unit
 		}
 	}
@@ -159,7 +159,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		}
 		accepted.Outdated.Reason = r.Reason
 		if r.Command != "" {
-			accepted.Outdated.Reason += "\n" + r.Command
+			accepted.Outdated.Reason += "\n" + verified.ApproveCommand(view.DisplayName(name))
 		}
 		view.Outdated = append(view.Outdated, r)
 	}

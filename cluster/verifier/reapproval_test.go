@@ -82,7 +82,7 @@ func TestDelegatedClusterFile(t *testing.T) {
 	if !b.View().GuardBackupSecrets {
 		t.Error("the secrets of backup are not guarded against the delegate")
 	}
-	if p := b.status().Sync.Pending; len(p) != 1 || !strings.Contains(p[0].Reason, "needs a signature from alice") || p[0].Command == "" {
+	if p := b.status().Sync.Pending; len(p) != 1 || !strings.Contains(p[0].Reason, "waiting for alice") || p[0].Command == "" {
 		t.Errorf("pending: %+v", p)
 	}
 	b.tag(b.alice, "approve/cluster/1", change)
@@ -108,7 +108,7 @@ func TestSectionsAfterUpgrade(t *testing.T) {
 	b.raiseFormat()
 	b.wantCluster("a", "v1")
 	w := strings.Join(b.status().Cluster.Warnings, "\n")
-	if !strings.Contains(w, "cluster.yaml needs a new approval") || !strings.Contains(w, "approve/cluster/") || strings.Contains(w, "can also change") {
+	if !strings.Contains(w, "cluster.yaml needs a new approval") || !strings.Contains(w, "jaco audit review cluster --sign") || strings.Contains(w, "can also change") {
 		t.Errorf("warnings after the format is raised: %q", w)
 	}
 	b.claimWithEvidence(b.commit(bob, clusterFile("b", "v1")))
@@ -181,7 +181,7 @@ func TestTagClearsStanding(t *testing.T) {
 			b.claimWithEvidence(tip)
 			st := b.status()
 			if d, o := st.Deployments[0], st.Sync.Outdated; d.Sync != axis || len(o) != 1 || o[0].Sync != axis ||
-				!strings.Contains(o[0].Command, tip.String()) || !strings.HasSuffix(d.Reason, "\n"+o[0].Command) {
+				!strings.Contains(o[0].Command, tip.String()) || !strings.HasSuffix(d.Reason, "\n"+o[0].Review) {
 				t.Fatalf("deployment %+v, outdated %+v", d, o)
 			}
 

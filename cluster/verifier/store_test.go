@@ -62,6 +62,7 @@ func sampleRecord() *Record {
 		Prune:          []verified.PrunedVolume{{Deployment: "old", Volume: "data", DockerName: "jaco_old_data", Revision: signing.Hash{18}}},
 		GiveUps:        []verified.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
 		GiveUpProblems: []verified.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
+		PastChoices:    verified.PastChoices{Paths: []verified.PathChoice{{Path: "/srv/db", Node: "n2"}}, Originals: []string{"jaco_shop_data"}},
 		Skipped:        []verified.SkippedVolume{{Deployment: "between", Volume: "data", DockerName: "jaco_shop_data"}},
 		Released:       []desired.Released{{Kind: "domain", Name: "example.com", Owner: "old", Environment: "qa", At: noon}},
 		Holders:        map[string]string{"jaco_old_data": "new"},

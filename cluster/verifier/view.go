@@ -22,14 +22,12 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes, Holders: record.Holders, Skipped: record.Skipped,
 		Released: record.Released, PastChoices: record.PastChoices,
 	}
-	view.Approved = map[string]signing.Hash{signing.TrustUnit: record.Position.PolicyCommit()}
+	view.Approved = map[string]verified.ApprovedRevision{signing.TrustUnit: {Commit: record.Position.PolicyCommit()}}
 	for name, unit := range record.Position.Units {
-		// After a change of environment, files apply that the commit had, but that nobody approved.
-		if !unit.Tree.IsZero() && (len(unit.Changes) == 0 || unit.Changes[len(unit.Changes)-1].Environment == unit.Environment) {
-			view.Approved[name] = unit.Revision
+		if !unit.Tree.IsZero() {
+			view.Approved[name] = verified.ApprovedRevision{Commit: unit.Revision, Environment: unit.Environment, Removed: !unit.Removed.IsZero()}
 		}
 	}
-	view.OwnClusterFile = record.Position.Units[signing.ClusterUnit].Environment != ""
 	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {
 		if name == signing.ClusterUnit {

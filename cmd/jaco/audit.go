@@ -27,6 +27,7 @@ type auditFlags struct {
 	before     uint64
 	limit      int
 	follow     bool
+	all        bool
 	output     string
 }
 
@@ -34,7 +35,7 @@ func newAudit(global *globalFlags) *cobra.Command {
 	var flags auditFlags
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "List and verify the audit log",
+		Short: "Review changes, and list and verify the audit log",
 		Args:  usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listAudit(cmd, global, &flags)
@@ -44,7 +45,7 @@ func newAudit(global *globalFlags) *cobra.Command {
 	cmd.Flags().IntVarP(&flags.limit, "limit", "n", 0, "list only the newest `count` entries (default: all)")
 	cmd.Flags().StringVar(&flags.kind, "type", "", "filter by entry `type`")
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
-	cmd.AddCommand(newAuditShow(global, &flags), newAuditTrace(global, &flags), newAuditVerify(global, &flags), newAuditExport(global))
+	cmd.AddCommand(newAuditReview(global, &flags), newAuditShow(global, &flags), newAuditTrace(global, &flags), newAuditVerify(global, &flags), newAuditExport(global))
 	return cmd
 }
 
@@ -55,6 +56,7 @@ func addAuditFilters(cmd *cobra.Command, flags *auditFlags) {
 	cmd.Flags().StringVar(&flags.actor, "actor", "", "filter by `actor`")
 	cmd.Flags().Uint64Var(&flags.before, "before", 0, "list only the entries before this entry `number`")
 	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "follow new entries")
+	cmd.Flags().BoolVarP(&flags.all, "all", "a", false, "include the cluster's routine entries in the table")
 }
 
 // newEvents returns the command "status events", which lists the audit log without its internal

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // recentEvents is the number of entries that "status events" lists without --since or --limit.
@@ -30,6 +31,9 @@ func (f *auditFlags) request(hide []cluster.CommandKind) (rpc.AuditRequest, erro
 	for _, kind := range hide {
 		request.Hide = append(request.Hide, string(kind))
 	}
+	if f.isTable() && !f.all && f.kind == "" {
+		request.Hide = cluster.RoutineTypes()
+	}
 	switch {
 	case f.limit < 0 || f.limit > maxAuditLimit:
 		return request, usagef("invalid --limit %d: must be from 1 to %d, or 0 for all entries", f.limit, maxAuditLimit)
@@ -41,6 +45,8 @@ func (f *auditFlags) request(hide []cluster.CommandKind) (rpc.AuditRequest, erro
 	return request, err
 }
 
+func (f *auditFlags) isTable() bool { return f.output == "table" || f.output == "wide" }
+
 func listAudit(cmd *cobra.Command, global *globalFlags, flags *auditFlags, hide ...cluster.CommandKind) error {
 	if err := checkOutput(flags.output); err != nil {
 		return err
@@ -51,7 +57,18 @@ func listAudit(cmd *cobra.Command, global *globalFlags, flags *auditFlags, hide 
 	}
 	return withDeployment(cmd.Context(), global, &request.Deployment, func(client *rpc.Client) error {
 		list := auditList{out: cmd.OutOrStdout(), output: flags.output, limit: flags.limit}
+		var names *status.Cluster
+		if flags.isTable() {
+			st, err := client.Status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			names = &st.Cluster
+		}
 		err := client.Audit(cmd.Context(), request, func(r cluster.AuditRecord) error {
+			if names != nil {
+				r = names.DisplayRecord(r)
+			}
 			switch {
 			case slices.Contains(request.Hide, r.Type), request.Before > 0 && r.Number >= request.Before:
 				return nil // an older jacod ignores these parts of the request

@@ -41,7 +41,7 @@ func findLostVolumes(st *status.Status) []lostVolume {
 		}
 		for name, reason := range missingVolumes(st, d.Name) {
 			if !backedUp[name] {
-				all = append(all, lostVolume{label: displayName(d) + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", reason)})
+				all = append(all, lostVolume{label: d.DisplayName() + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", reason)})
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func missingVolumes(st *status.Status, deployment string) map[string]string {
 // chooseRestore follows the cluster's advice for a lost volume, unless the operator has to decide.
 func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	lost := b.Lost
-	v := lostVolume{label: displayName(d) + "/" + b.Volume, deployment: d, edit: composeedit.Volume{Name: b.Volume, Value: lost.Restore, Remove: lost.Remove}}
+	v := lostVolume{label: d.DisplayName() + "/" + b.Volume, deployment: d, edit: composeedit.Volume{Name: b.Volume, Value: lost.Restore, Remove: lost.Remove}}
 	switch kept := slices.DeleteFunc(slices.Clone(lost.Remove), composeedit.Removable); {
 	case lost.LaterCopy != "":
 		v.problem = fmt.Sprintf("node %s has a later copy; use it with `x-jaco-home: %[1]s` in place of any x-jaco-node or x-jaco-failover", lost.LaterCopy)

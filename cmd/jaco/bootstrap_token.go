@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 func newToken(global *globalFlags) *cobra.Command {
@@ -25,13 +26,14 @@ func newToken(global *globalFlags) *cobra.Command {
 
 A join token admits one node to the cluster, so treat it like a password. A read
 token gives remote access to the status, the audit log and container logs.
+Limit it with --deployment and --no-logs.
 
 Removing the token's owner from trust.yaml revokes the token. Without --owner,
 the owner is the signer with your login name, or else the only person in
 trust.yaml. If there is neither, the token has no owner.
 
 To list the tokens, run "jaco status tokens".`,
-		Example: "  jaco bootstrap token\n  jaco bootstrap token --read --name ci --owner alice --ttl 720h > ci.token\n  jaco bootstrap token --revoke ci",
+		Example: "  jaco bootstrap token\n  jaco bootstrap token --read --name ci --owner alice --deployment shop@staging --no-logs --ttl 720h > ci.token\n  jaco bootstrap token --revoke ci",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("revoke") {
@@ -48,6 +50,8 @@ To list the tokens, run "jaco status tokens".`,
 	cmd.Flags().BoolVar(&read, "read", false, "issue a read token instead of a join token")
 	cmd.Flags().StringVar(&request.Name, "name", "", "`name` of the token (default: its kind and ID prefix)")
 	cmd.Flags().StringVar(&request.Owner, "owner", "", "`signer` in trust.yaml who owns the token")
+	cmd.Flags().StringSliceVar(&request.Scope.Deployments, "deployment", nil, "with --read, allow only this `deployment`, such as shop, shop@staging or 'team-*' (repeatable)")
+	cmd.Flags().BoolVar(&request.Scope.NoLogs, "no-logs", false, "with --read, do not allow container logs")
 	cmd.Flags().StringVar(&revoke, "revoke", "", "revoke the token with this `name` or ID")
 	return cmd
 }
@@ -59,6 +63,14 @@ func issueToken(cmd *cobra.Command, global *globalFlags, request rpc.TokenReques
 	if err := cluster.CheckTokenName(request.Name); err != nil && cmd.Flags().Changed("name") {
 		return usagef("--name: %v", err)
 	}
+	switch err := request.Scope.Check(); {
+	case err != nil:
+		return usagef("--deployment: %v", err)
+	case cmd.Flags().Changed("deployment") && !request.Scope.Partial():
+		return usagef("--deployment is empty: it must be a deployment or a pattern")
+	case request.Scope.Limited() && request.Kind != cluster.TokenRead:
+		return usagef("--deployment and --no-logs require --read")
+	}
 	if request.Owner == "" && cmd.Flags().Changed("owner") {
 		return usagef("--owner is empty: it must be a signer in trust.yaml")
 	}
@@ -67,7 +79,7 @@ func issueToken(cmd *cobra.Command, global *globalFlags, request rpc.TokenReques
 		if err != nil {
 			return err
 		}
-		printTokenInstructions(cmd.ErrOrStderr(), issued, exampleServer(cmd.Context(), client))
+		printTokenInstructions(cmd.ErrOrStderr(), issued, request.Scope, exampleServer(cmd.Context(), client))
 		printTokenOwner(cmd.ErrOrStderr(), issued)
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), issued.Token.Text())
 		return err
@@ -78,7 +90,7 @@ func revokeToken(cmd *cobra.Command, global *globalFlags, nameOrID string) error
 	if nameOrID == "" {
 		return usagef("--revoke is empty: it must be a name or an ID from `jaco status tokens`")
 	}
-	for _, flag := range []string{"ttl", "read", "name", "owner"} {
+	for _, flag := range []string{"ttl", "read", "name", "owner", "deployment", "no-logs"} {
 		if cmd.Flags().Changed(flag) {
 			return usagef("--revoke cannot be combined with --%s", flag)
 		}
@@ -105,7 +117,7 @@ func printTokenOwner(out io.Writer, issued *rpc.IssuedToken) {
 
 // printTokenInstructions prints how to use a new token. The commands do not contain the token,
 // because other users of a machine can see command lines.
-func printTokenInstructions(out io.Writer, issued *rpc.IssuedToken, server string) {
+func printTokenInstructions(out io.Writer, issued *rpc.IssuedToken, scope desired.ReadScope, server string) {
 	until := issued.ExpiresAt.UTC().Format("2006-01-02 15:04:05 UTC")
 	if issued.Token.Kind == cluster.TokenJoin {
 		fmt.Fprintf(out, "Join token %s admits one node until %s.\n"+
@@ -114,10 +126,14 @@ func printTokenInstructions(out io.Writer, issued *rpc.IssuedToken, server strin
 			"  jaco bootstrap join --server %s --token-file -\n\n", issued.Token.ID, until, server)
 		return
 	}
-	fmt.Fprintf(out, "Read token %s gives access to the status, audit log and container logs until %s.\n"+
+	access := "the status, audit log and container logs"
+	if scope.Limited() {
+		access = scope.String() + ","
+	}
+	fmt.Fprintf(out, "Read token %s gives access to %s until %s.\n"+
 		"Store it in a private file (chmod 600 FILE). To use it from another machine, run:\n\n"+
 		"  jaco --server %s --token-file FILE status\n\n"+
-		"CA hash, for --ca-hash: sha256:%x\n", issued.Token.ID, until, server, issued.Token.Authority)
+		"CA hash, for --ca-hash: sha256:%x\n", issued.Token.ID, access, until, server, issued.Token.Authority)
 }
 
 // exampleServer returns a node address for the printed example commands. It prefers the leader,

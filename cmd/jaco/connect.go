@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/text/encoding/unicode"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // withClient calls fn with a client for the selected endpoint.
@@ -56,7 +58,15 @@ func (g *globalFlags) dial() (*rpc.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rpc.DialServer(selected.server, token, time.Now)
+	if selected.context == "" || rpc.IsURL(selected.server) {
+		return rpc.DialServer(selected.server, token, time.Now)
+	}
+	client, err := rpc.DialServer(strings.Join(append([]string{selected.server}, selected.nodes...), ","), token, time.Now)
+	if err == nil {
+		var once sync.Once
+		client.OnStatus = func(st *status.Status) { once.Do(func() { rememberNodes(selected, st) }) }
+	}
+	return client, err
 }
 
 // checkSocket returns an error that explains remote access if this machine has no local daemon, as on

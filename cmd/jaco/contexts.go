@@ -10,6 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // localContext is the name of the built-in context, which selects the local socket.
@@ -27,6 +32,29 @@ type contextFile struct {
 type storedContext struct {
 	Server string `json:"server"`
 	Token  string `json:"token"`
+	// Nodes lists the addresses of other members, which are tried if the server does not answer.
+	Nodes []string `json:"nodes,omitempty"`
+}
+
+// rememberNodes stores the addresses of a cluster's members in a context, unless its server has changed. Failing
+// to store them does not matter to the command that runs.
+func rememberNodes(e endpoint, st *status.Status) {
+	var nodes []string
+	for i := range st.Nodes {
+		if address := st.Nodes[i].Address; address != e.server && rpc.CheckServer(address) == nil && !strings.Contains(address, ",") {
+			nodes = append(nodes, address)
+		}
+	}
+	if len(nodes) == 0 || slices.Equal(nodes, e.nodes) {
+		return
+	}
+	_ = updateContexts(func(f *contextFile) error {
+		if stored := f.Contexts[e.context]; stored.Server == e.server && stored.Token == e.token {
+			stored.Nodes = nodes
+			f.Contexts[e.context] = stored
+		}
+		return nil
+	})
 }
 
 // contextFilePath returns the path of the context file, which need not exist.

@@ -19,10 +19,11 @@ const (
 // endpoint is the daemon that the flags, the environment or the current context select. The zero
 // value is the local socket.
 type endpoint struct {
-	server  string // empty for the local socket
-	origin  string // the setting that selected the server, for messages
-	context string // the name of the context, if the server comes from a context
-	token   string // the context's token
+	server  string   // empty for the local socket
+	origin  string   // the setting that selected the server, for messages
+	context string   // the name of the context, if the server comes from a context
+	token   string   // the context's token
+	nodes   []string // the context's other servers
 }
 
 // selectEndpoint applies the first of these settings that is present: --server or --context,
@@ -65,7 +66,7 @@ func contextEndpoint(name, origin string) (endpoint, error) {
 		return endpoint{}, err
 	}
 	stored, err := contexts.find(name)
-	return endpoint{server: stored.Server, origin: origin, context: name, token: stored.Token}, err
+	return endpoint{server: stored.Server, origin: origin, context: name, token: stored.Token, nodes: stored.Nodes}, err
 }
 
 // requireLocal returns an error if a remote server is selected. Commands that act on this machine

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -52,11 +50,6 @@ func withDeployment(ctx context.Context, global *globalFlags, name *string, use 
 		}
 		return use(client)
 	})
-}
-
-// displayName returns the name of a deployment with its environment, if the cluster has any.
-func displayName(d *status.Deployment) string {
-	return signing.QualifiedName(cmp.Or(d.Folder, d.Name), d.Environment)
 }
 
 // checkUnitArgument checks an argument of the form DEPLOYMENT, DEPLOYMENT@ENVIRONMENT or "cluster".

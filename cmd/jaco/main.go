@@ -68,7 +68,10 @@ func main() {
 func run(ctx context.Context, args []string) int {
 	root := newRoot()
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := explainGuess(root, args)
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
 	if err == nil {
 		return 0
 	}
@@ -96,15 +99,17 @@ func newRoot() *cobra.Command {
 
 JACO runs the compose files of a signed git repository on Docker hosts. This
 command does not deploy anything: to change what runs, push a signed commit.`,
+		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          usageArgs(cobra.NoArgs),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+	root.SetVersionTemplate("jaco {{.Version}}\n")
 	global.stdin, global.changed = root.InOrStdin, root.PersistentFlags().Changed
 	root.PersistentFlags().StringVar(&global.socket, "socket", "/run/jaco/jaco.sock", "`path` of the local jacod socket")
 	root.PersistentFlags().StringVar(&global.server, "server", "",
-		"read from the node at `HOST:PORT`, or from the dashboard at https://DOMAIN (default $JACO_SERVER)")
+		"read from the node at `HOST:PORT` (or several, with commas), or from the dashboard at https://DOMAIN (default $JACO_SERVER)")
 	root.PersistentFlags().StringVar(&global.tokenFile, "token-file", "", "read token `file` for --server, or - for stdin (default: the token in $JACO_TOKEN)")
 	root.PersistentFlags().StringVar(&global.context, "context", "", "use the server and token of the context with this `name` (default $JACO_CONTEXT)")
 	root.PersistentFlags().StringVar(&global.caHash, "ca-hash", "", "expected SHA-256 `hash` of the cluster's CA, for --server or --bundle")

@@ -21,6 +21,7 @@ import (
 func newPlan(global *globalFlags, flags *statusFlags) *cobra.Command {
 	var offline bool
 	var environments []string
+	var base, config string
 	cmd := &cobra.Command{
 		Use:   "plan [DIR]",
 		Short: "Preview what a commit of the working tree would change",
@@ -32,6 +33,8 @@ DIR is any directory in the repository. The default is the current directory.
 
 With --offline, no cluster is needed. The files are checked against the
 trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
+With --base, they are compared with that commit instead, and the signatures of
+the commits since then are verified.
 
 The plan covers the cluster's environments. With --offline, it covers all
 environments that trust.yaml declares, unless you pass --environment.`,
@@ -41,6 +44,9 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			if len(environments) > 0 && !offline {
 				return usagef("--environment requires --offline: a cluster plans its own environments")
 			}
+			if cmd.Flags().Changed("base") && (!offline || base == "") {
+				return usagef("--base requires --offline and a commit")
+			}
 			dir, err := fleetRoot(append(args, ".")[0])
 			if err != nil {
 				return err
@@ -49,14 +55,17 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			if err != nil {
 				return err
 			}
+			if config != "" {
+				return showConfig(cmd.OutOrStdout(), files, config)
+			}
 			var plan *preview.Plan
 			if offline {
-				plan, err = planOffline(cmd.Context(), dir, files, environments)
+				plan, err = planOffline(cmd.Context(), dir, files, environments, base)
 			} else {
 				plan, err = planOnline(cmd.Context(), global, files)
-				if err == nil {
-					err = verifyCommits(cmd.Context(), dir, plan, time.Now())
-				}
+			}
+			if err == nil {
+				err = addCloneDetails(cmd.Context(), dir, plan, base != "")
 			}
 			if err != nil {
 				return err
@@ -68,6 +77,8 @@ environments that trust.yaml declares, unless you pass --environment.`,
 		},
 	}
 	cmd.Flags().BoolVar(&offline, "offline", false, "check only syntax and trust policy, without a cluster")
+	cmd.Flags().StringVar(&base, "base", "", "with --offline, compare with this `commit`, and verify the signatures since then")
+	cmd.Flags().StringVar(&config, "config", "", "only print the merged configuration of this `deployment`, such as shop@prod")
 	cmd.Flags().StringArrayVar(&environments, "environment", nil, "with --offline, plan for a cluster with this environment `name` (repeatable)")
 	return cmd
 }
@@ -106,26 +117,46 @@ func planOnline(ctx context.Context, global *globalFlags, files []preview.File) 
 	return plan, err
 }
 
-// planOffline computes a plan without a cluster. It uses the trust policy of HEAD. If there is no
-// commit with a valid trust policy, it uses the trust policy among the given files.
-func planOffline(ctx context.Context, dir string, files []preview.File, environments []string) (plan *preview.Plan, err error) {
+// planOffline computes a plan without a cluster. It uses the trust policy of the commit base, if given, or of
+// HEAD. If HEAD has no valid trust policy, it uses the trust policy among the given files.
+func planOffline(ctx context.Context, dir string, files []preview.File, environments []string, base string) (plan *preview.Plan, err error) {
 	tree, err := preview.NewTree(files)
 	if err != nil {
 		return nil, err
 	}
 	in := preview.Input{Tree: tree, Environments: environments, Now: time.Now()}
 	head, err := openHead(ctx, dir)
-	if errors.Is(err, errNoHead) {
+	if errors.Is(err, errNoHead) && base == "" {
 		return planFirstCommit(ctx, in, "there is no git commit to compare with")
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, head.Close()) }()
+	if base != "" {
+		return planSince(ctx, &reviewClone{gitHead: head, dir: dir}, in, base)
+	}
 	if in.Trust, err = signing.LoadTreeTrust(head, head.tree); err != nil {
 		return planFirstCommit(ctx, in, "the HEAD commit has no valid trust.yaml")
 	}
 	in.Accepted, in.Against, in.Base = head, head.commit, head.tree
+	return preview.ComputeOffline(ctx, in)
+}
+
+// planSince computes an offline plan of the changes since HEAD forked from a commit, under that commit's trust policy.
+func planSince(ctx context.Context, repo *reviewClone, in preview.Input, base string) (*preview.Plan, error) {
+	tip, fork, _, err := repo.fork(ctx, base, "HEAD")
+	if err != nil {
+		return nil, err
+	}
+	if in.Trust, err = signing.LoadTrust(repo, tip); err != nil {
+		return nil, fmt.Errorf("--base: read trust.yaml in commit %s: %w", tip.Short(), err)
+	}
+	commit, err := signing.ReadCommit(repo, fork)
+	if err != nil {
+		return nil, err
+	}
+	in.Accepted, in.Against, in.Base = repo, fork, commit.Tree
 	return preview.ComputeOffline(ctx, in)
 }
 

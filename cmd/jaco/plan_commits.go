@@ -1,9 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,44 +14,42 @@ import (
 
 // verifyCommits verifies the commits between the cluster's accepted commit and HEAD, as the nodes
 // would. It adds errors and warnings to the plan. It does nothing unless dir is the root of a
-// repository.
-func verifyCommits(ctx context.Context, dir string, plan *preview.Plan, now time.Time) (err error) {
-	head, err := openHead(ctx, dir)
-	if errors.Is(err, errNoHead) || plan.Against.IsZero() {
+// repository. If strict is set, a commit that is unsigned or cannot be verified is an error, unless a merge may replace it.
+func verifyCommits(ctx context.Context, dir string, head *gitHead, plan *preview.Plan, strict bool) error {
+	if top, err := gitHash(ctx, dir, "rev-parse", "HEAD^{tree}"); err != nil || top != head.tree || plan.Against.IsZero() {
+		return err
+	}
+	unverified := func(format string, args ...any) error {
+		message := "commit signatures were not verified: " + fmt.Sprintf(format, args...)
+		if strict {
+			plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(signing.ReasonUnsigned), Message: message})
+		} else {
+			plan.Warnings = slices.Insert(plan.Warnings, 0, message)
+		}
 		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, head.Close()) }()
-	if top, err := gitHash(ctx, dir, "rev-parse", "HEAD^{tree}"); err != nil || top != head.tree {
-		return err
 	}
 	// Start at the merge base, because the branch may have forked before the accepted commit.
 	base, err := gitHash(ctx, dir, "merge-base", plan.Against.String(), "HEAD")
 	if err != nil {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("commit signatures were not verified: this clone has no history between HEAD and the "+
-			"accepted commit %s\nFetch the full history with `git fetch --unshallow`, or set `fetch-depth: 0` in CI.", plan.Against.Short()))
-		return nil
+		return unverified("this clone has no history between HEAD and commit %s, which cluster %s has accepted\n"+
+			"Check that this is the right cluster (jaco bootstrap context ls), and run `git fetch`.\n"+
+			"In a shallow clone, run `git fetch --unshallow`, or set `fetch-depth: 0` in CI.", plan.Against.Short(), cmp.Or(plan.ClusterID, plan.Cluster))
 	}
-	refusal, trust, err := verifyCommitRange(ctx, dir, head, base, now)
+	refusal, trust, err := verifyCommitRange(ctx, dir, head, base, time.Now())
 	if err != nil {
-		plan.Warnings = append(plan.Warnings, "commit signatures were not verified: "+err.Error())
-		return nil
+		return unverified("%v", err)
 	}
 	if trust.Version != plan.TrustVersion {
 		// After the merge, the nodes verify these commits with the current policy, which may list
 		// different signers.
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("commit signatures were not verified: "+
-			"this branch forked at %s, which has the older version %d of trust.yaml\nMerge the accepted commit into this branch.",
-			base.Short(), trust.Version))
-		return nil
+		return unverified("this branch forked at %s, which has the older version %d of trust.yaml\nMerge the accepted commit into this branch.",
+			base.Short(), trust.Version)
 	}
 	if refusal == nil {
 		return nil
 	}
 	message := fmt.Sprintf("commit %s: %s", refusal.Commit.Short(), refusal.Detail)
-	if trust.UnsignedWait && refusal.Reason != signing.ReasonMalformed && refusal.Reason != signing.ReasonTooLarge && refusal.Reason != signing.ReasonTampered {
+	if trust.UnsignedWait && !strict && refusal.Reason != signing.ReasonMalformed && refusal.Reason != signing.ReasonTooLarge && refusal.Reason != signing.ReasonTampered {
 		plan.Warnings = append(plan.Warnings, message+"\nThe deployments that this commit changes will wait for an approval tag.")
 		return nil
 	}

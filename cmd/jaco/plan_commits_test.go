@@ -20,7 +20,7 @@ func TestCommitsOfAnOlderPolicy(t *testing.T) {
 		warning string
 	}{1: {1, ""}, 2: {0, "older version 1 of trust.yaml"}} {
 		plan := &preview.Plan{Against: accepted, TrustVersion: version}
-		check(t, verifyCommits(t.Context(), s.repo.Dir, plan, noon))
+		check(t, addCloneDetails(t.Context(), s.repo.Dir, plan, false))
 		if warnings := strings.Join(plan.Warnings, "\n"); len(plan.Refused) != want.refused || !strings.Contains(warnings, want.warning) || want.warning == "" && warnings != "" {
 			t.Errorf("under version %d: refused %+v, warnings %q", version, plan.Refused, warnings)
 		}

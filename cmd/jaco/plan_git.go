@@ -67,6 +67,11 @@ func gitHash(ctx context.Context, dir string, args ...string) (signing.Hash, err
 	return signing.ParseHash(strings.TrimSpace(string(out)))
 }
 
+// resolveCommit returns the commit that a user's argument names.
+func resolveCommit(ctx context.Context, dir, revision string) (signing.Hash, error) {
+	return gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "--end-of-options", revision+"^{commit}")
+}
+
 // Close stops the git process and waits for it to exit.
 func (h *gitHead) Close() error {
 	return errors.Join(h.in.Close(), h.cmd.Wait())

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // renderPlan prints a plan: first the reasons why the commit would be refused, then the required
@@ -56,7 +58,7 @@ func planTitle(p *preview.Plan) string {
 	if p.Offline {
 		return title + ", offline"
 	}
-	return title + ", cluster " + p.Cluster
+	return strings.TrimSuffix(title+", cluster "+p.Cluster+" ("+p.ClusterID+")", " ()")
 }
 
 func refusalLine(r preview.Refusal) string {
@@ -84,7 +86,7 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 	}
 	t := newTable(out, "UNIT", "CHANGE", "NEEDS", "SIGNED", "FILES")
 	for _, u := range p.Units {
-		name, change := qualifiedName(u.Unit, u.Environment), string(u.Change)
+		name, change := planName(p, u.Unit, u.Environment), string(u.Change)
 		for _, n := range u.Needs {
 			needs := strconv.Itoa(n.Need) + " of " + cmp.Or(strings.Join(n.Eligible, ", "), "(none)")
 			colour := noColour
@@ -104,21 +106,47 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 	return t.flush()
 }
 
-func renderChanges(out io.Writer, p *preview.Plan, _ bool) error {
+func renderChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	if len(p.Deployments) == 0 {
 		return nil
 	}
 	fmt.Fprintln(out)
 	t := newTable(out, "DEPLOYMENT", "SERVICE", "CHANGE", "FIELDS")
 	for _, d := range p.Deployments {
+		name := planName(p, d.Name, d.Environment)
 		if len(d.Services) == 0 {
-			t.add(textCell(qualifiedName(d.Name, d.Environment)), textCell(""), textCell("no service changes"), textCell(""))
+			t.add(textCell(name), textCell(""), textCell("no service changes"), textCell(""))
 		}
 		for _, s := range d.Services {
-			t.add(textCell(qualifiedName(d.Name, d.Environment)), textCell(s.Service), textCell(string(s.Kind)), textCell(strings.Join(s.Fields, ", ")))
+			if len(s.Values) == 0 { // from an older node
+				t.add(textCell(name), textCell(s.Service), textCell(string(s.Kind)), textCell(strings.Join(s.Fields, ", ")))
+			}
+			for _, value := range s.Values {
+				if !wide {
+					value.Old, value.New = shortValue(value.Old, value.New), shortValue(value.New, value.Old)
+				}
+				t.add(textCell(name), textCell(s.Service), textCell(string(s.Kind)), textCell(value.String()))
+			}
 		}
 	}
 	return t.flush()
+}
+
+// shortValue abbreviates a long value, unless that would hide how it differs from the other value.
+func shortValue(value, other string) string {
+	const width = 120
+	if short := fmt.Sprintf("%.*s", width, value); len(short) < len(value) && !strings.HasPrefix(other, short) {
+		return short + "…"
+	}
+	return value
+}
+
+// planName returns the name of a deployment or another unit in a plan, as users write it.
+func planName(p *preview.Plan, unit, environment string) string {
+	if environment == "" && !p.Offline && unit != signing.ClusterUnit {
+		return (&status.Cluster{Environments: p.Environments}).DisplayName(unit)
+	}
+	return qualifiedName(unit, environment)
 }
 
 // renderIgnoredFields prints the fields that JACO ignores in the changed deployments.
@@ -149,7 +177,7 @@ func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	if wide {
 		t := newTable(out, "REPLICA", "ACTION", "FROM", "TO")
 		for _, r := range p.Replicas {
-			t.add(textCell(fmt.Sprintf("%s/%s.%d", r.Deployment, r.Service, r.Slot)), textCell(string(r.Action)), textCell(r.From), textCell(r.To))
+			t.add(textCell(fmt.Sprintf("%s/%s.%d", planName(p, r.Deployment, ""), r.Service, r.Slot)), textCell(string(r.Action)), textCell(r.From), textCell(r.To))
 		}
 		return t.flush()
 	}
@@ -158,7 +186,7 @@ func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 		if i > 0 && p.Replicas[i-1].Deployment == r.Deployment && p.Replicas[i-1].Service == r.Service {
 			continue
 		}
-		row := []cell{textCell(r.Deployment + "/" + r.Service)}
+		row := []cell{textCell(planName(p, r.Deployment, "") + "/" + r.Service)}
 		for _, action := range []preview.Action{preview.ActionCreate, preview.ActionReplace, preview.ActionMove, preview.ActionRemove} {
 			row = append(row, textCell(strconv.Itoa(p.Count(r.Deployment, r.Service, action))))
 		}

@@ -38,12 +38,12 @@ type readTokens map[string]*cluster.Token
 var _ rpc.ReadTokens = readTokens(nil)
 
 // Check implements rpc.ReadTokens.
-func (t readTokens) Check(_ context.Context, id string, secret rpc.Secret) (time.Time, error) {
+func (t readTokens) Check(_ context.Context, id string, secret rpc.Secret) (*cluster.Token, error) {
 	now := time.Now()
 	if err := rpc.CheckToken(t[id], id, secret, cluster.TokenRead, now); err != nil {
-		return time.Time{}, err
+		return nil, err
 	}
-	return t[id].ExpiresAt, nil
+	return t[id], nil
 }
 
 // WaitRevoked implements rpc.ReadTokens.

@@ -42,7 +42,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	}
 	for _, p := range pendingSettings(&st.Sync) {
 		fmt.Fprintf(out, "Waiting  %s  %s\n", shortID(p.Revision), p.Reason)
-		renderCommand(out, p.Command)
+		renderCommand(out, p.NextStep())
 	}
 	fmt.Fprintln(out)
 	if len(st.Deployments) == 0 {
@@ -52,18 +52,23 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	t := newTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY", "REASON")
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
-		t.add(textCell(displayName(d)), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d.Services)),
-			textCell(revisionText(d.Revision, wide)), textCell(revisionText(d.Target, wide)), textCell(strings.Join(d.Signers, ",")), reasonCell(d.Reason, wide))
+		reason := reasonCell(d.Reason, wide)
+		if d.Sync == status.AxisAwaitingApproval || d.Sync == status.AxisHeld || d.Sync == status.AxisInvalid || pausedService(d) != "" {
+			reason = t.reason(d.DisplayName(), d.Reason) // a person must act
+		}
+		t.add(textCell(d.DisplayName()), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d)),
+			textCell(revisionText(d.Revision, wide)), textCell(revisionText(d.Target, wide)), textCell(strings.Join(d.Signers, ",")), reason)
 	}
 	if err := t.flush(); err != nil {
 		return err
 	}
 	for _, o := range st.Sync.Outdated {
 		if o.Deployment != signing.ClusterUnit { // the warnings already cover cluster.yaml
-			renderOutdated(out, o)
+			renderOutdated(out, &c, o)
 		}
 	}
-	renderSchedules(out, st.Jobs)
+	renderReviewAll(out, &st.Sync)
+	renderSchedules(out, st)
 	renderActions(out, st.Deployments, "")
 	renderNotes(out, st.Deployments, "")
 	renderIgnored(out, st.Deployments, "", wide)
@@ -90,8 +95,8 @@ func renderSyncLine(out io.Writer, s *status.Sync) {
 }
 
 // renderSync prints the repository's sync state, including the changes that await approval and the
-// advice for each refused commit.
-func renderSync(out io.Writer, st *status.Status, _ bool) error {
+// advice for a refused head. Wide output adds earlier refusals, and the git commands that approve without a review.
+func renderSync(out io.Writer, st *status.Status, wide bool) error {
 	s := &st.Sync
 	renderSyncLine(out, s)
 	if s.Reason != "" {
@@ -111,19 +116,20 @@ func renderSync(out io.Writer, st *status.Status, _ bool) error {
 		fmt.Fprintf(out, "\nInvalid  cluster.yaml at %s; the last valid version stays in force\n%s\n", shortID(s.Invalid.Revision), indent(s.Invalid.Reason))
 	}
 	for _, p := range s.Pending {
-		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", p.Deployment, shortID(p.Revision), p.Reason)
-		if !p.Invalid {
-			fmt.Fprintf(out, "  signed by %s; needs %d of %s\n", orDash(strings.Join(p.Have, ", ")), p.Need, orDash(strings.Join(p.Eligible, ", ")))
+		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", st.Cluster.DisplayName(p.Deployment), shortID(p.Revision), p.Reason)
+		renderCommand(out, p.Review)
+		if p.Command != "" && (p.Review == "" || wide || strings.HasPrefix(p.Command, "receipt=")) {
+			renderCommand(out, p.Command)
 		}
-		if p.Review != "" {
-			fmt.Fprintf(out, "  Review:  %s\n", p.Review)
-		}
-		renderCommand(out, p.Command)
 	}
 	for _, o := range s.Outdated {
-		renderOutdated(out, o)
+		renderOutdated(out, &st.Cluster, o)
 	}
+	renderReviewAll(out, s)
 	for _, r := range s.Refused {
+		if !wide && (r.Head != s.Head || s.Accepted == s.Head) { // the branch has moved on
+			continue
+		}
 		fmt.Fprintf(out, "\nRefused  %s  at %s (%s)\n", shortID(r.Revision), r.At.Local().Format("2006-01-02 15:04:05"), r.Code)
 		fmt.Fprintln(out, indent(r.Reason))
 		if r.Advice != "" {
@@ -142,9 +148,16 @@ func pendingSettings(s *status.Sync) []status.Pending {
 
 // renderOutdated prints why a deployment or cluster.yaml is in the state PolicyOutdated or Suspect,
 // and the command that clears the state.
-func renderOutdated(out io.Writer, o status.Outdated) {
-	fmt.Fprintf(out, "\n%s  %s\n%s\n", o.Sync, o.Deployment, indent(o.Reason))
-	renderCommand(out, o.Command)
+func renderOutdated(out io.Writer, c *status.Cluster, o status.Outdated) {
+	fmt.Fprintf(out, "\n%s  %s\n%s\n", o.Sync, c.DisplayName(o.Deployment), indent(o.Reason))
+	renderCommand(out, o.NextStep())
+}
+
+// renderReviewAll prints the command that approves several outdated deployments at once.
+func renderReviewAll(out io.Writer, s *status.Sync) {
+	if len(s.Outdated) > 1 && s.Outdated[0].Review != "" {
+		fmt.Fprintln(out, "\nTo review and approve all of these at once, run: jaco audit review --sign")
+	}
 }
 
 // renderCommand prints command on an indented line, unless it is empty.
@@ -157,7 +170,7 @@ func renderCommand(out io.Writer, command string) {
 // renderDeployment prints one deployment with its replicas.
 func renderDeployment(out io.Writer, d *status.Deployment, service string, wide bool) error {
 	colours := newTable(out).colours
-	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", displayName(d),
+	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		paint(string(d.Sync), syncCell(d.Sync).colour, colours), paint(string(d.Health), healthCell(d.Health).colour, colours),
 		orDash(shortID(d.Revision)), orDash(shortID(d.Target)), orDash(strings.Join(d.Signers, ", ")))
 	if d.Reason != "" {
@@ -181,10 +194,27 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	if err := t.flush(); err != nil {
 		return err
 	}
+	renderNextCommands(out, d, service)
 	renderActions(out, []status.Deployment{*d}, service)
 	renderNotes(out, []status.Deployment{*d}, service)
 	renderIgnored(out, []status.Deployment{*d}, service, true)
 	return nil
+}
+
+// renderNextCommands prints the command that rolls a deployment back or, for a service, the commands that open a shell.
+func renderNextCommands(out io.Writer, d *status.Deployment, service string) {
+	if service == "" && d.Rollback != nil && d.Rollback.Command != "" {
+		fmt.Fprintf(out, "\nTo return to revision %s, run: %s\n", shortID(d.Rollback.Revision), sanitize(d.Rollback.Command))
+	}
+	prefix := "\n"
+	for _, s := range d.Services {
+		for _, r := range s.Replicas {
+			if s.Name == service && r.Phase.Live() && r.ContainerID != "" {
+				fmt.Fprintf(out, "%sShell    %s.%d, on %s: docker exec -it %s sh\n", prefix, s.Name, r.Slot, r.Node, status.ShellQuote(shortID(r.ContainerID)))
+				prefix = ""
+			}
+		}
+	}
 }
 
 // replicaReason returns a replica's reason, followed by its restart count and the cause of the last
@@ -240,12 +270,13 @@ func phaseCell(p cluster.Phase) cell {
 	return cell{string(p), yellow}
 }
 
-// replicaCount returns "healthy/desired", summed over all services.
-func replicaCount(services []status.Service) string {
+// replicaCount returns "healthy/desired", summed over the services that should keep running.
+func replicaCount(d *status.Deployment) string {
 	healthy, desired := 0, 0
-	for _, s := range services {
-		healthy += s.Healthy
-		desired += s.Desired
+	for _, s := range d.Services {
+		if !s.Completed() || len(d.Services) == 1 {
+			healthy, desired = healthy+s.Healthy, desired+s.Desired
+		}
 	}
 	return fmt.Sprintf("%d/%d", healthy, desired)
 }
@@ -306,7 +337,7 @@ func renderIgnored(out io.Writer, deployments []status.Deployment, service strin
 				continue
 			}
 			if shown++; shown > maxIgnoredShown && !wide {
-				fmt.Fprintf(out, "Ignored  %d more in %s: run `jaco status %s` to list them\n", len(d.Ignored)-maxIgnoredShown, d.Name, d.Name)
+				fmt.Fprintf(out, "Ignored  %d more in %s: run `jaco status %s` to list them\n", len(d.Ignored)-maxIgnoredShown, d.DisplayName(), d.DisplayName())
 				break
 			}
 			fmt.Fprintf(out, "%sIgnored  %s\n", prefix, ignoredLine(f.File, f.Line, f.Field, f.Message))
@@ -329,7 +360,7 @@ func ignoredLine(file string, line int, field, message string) string {
 // maxFinishedActions is the number of finished actions that status prints for each deployment.
 const maxFinishedActions = 5
 
-// renderActions prints the pending and the last finished exec, restart and retry tags. If service is
+// renderActions prints the pending and the last finished exec, restart, retry and rollback tags. If service is
 // not empty, it omits the tags for other services.
 func renderActions(out io.Writer, deployments []status.Deployment, service string) {
 	prefix := "\n"

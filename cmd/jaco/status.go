@@ -23,6 +23,8 @@ type statusFlags struct {
 	timeout  time.Duration
 	exitCode bool
 	receipt  bool
+	// healthyFor is the shortest period that a receipt must cover.
+	healthyFor time.Duration
 }
 
 func newStatus(global *globalFlags) *cobra.Command {
@@ -78,6 +80,7 @@ func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "time limit for --wait")
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with 3 unless everything shown is synced and healthy")
 	cmd.Flags().BoolVar(&f.receipt, "receipt", false, "print a signed receipt that the deployment is healthy, for a promotion")
+	cmd.Flags().DurationVar(&f.healthyFor, "healthy-for", 0, "with --receipt, fail unless the deployment has been healthy for this long")
 }
 
 // target is the deployment or service that the positional argument selects. The zero value selects
@@ -122,6 +125,9 @@ func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFl
 	if flags.revision != "" && !flags.wait {
 		return usagef("--revision requires --wait")
 	}
+	if flags.healthyFor != 0 && !flags.receipt {
+		return usagef("--healthy-for requires --receipt")
+	}
 	if flags.receipt {
 		return showReceipt(ctx, client, t, flags, out)
 	}
@@ -140,13 +146,12 @@ func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFl
 	if err != nil {
 		return err
 	}
-	if err := showStatus(st, t, flags.output, out); err != nil {
+	unconverged := convergedError(st, t)
+	addFailedLogs(ctx, client, st, t, flags.output)
+	if err := showStatus(st, t, flags.output, out); err != nil || !flags.exitCode {
 		return err
 	}
-	if flags.exitCode {
-		return convergedError(st, t)
-	}
-	return nil
+	return unconverged
 }
 
 // showStatus prints the whole status, or the selected part of it.
@@ -184,9 +189,9 @@ func selectTarget(st *status.Status, t target) (*status.Deployment, error) {
 				return &d, nil
 			}
 		}
-		return nil, fmt.Errorf("deployment %s has no service %s", t.deployment, t.service)
+		return nil, fmt.Errorf("deployment %s has no service %s", d.DisplayName(), t.service)
 	}
-	return nil, withHint(fmt.Errorf("no deployment named %s", t.deployment),
+	return nil, withHint(fmt.Errorf("no deployment named %s", st.Cluster.DisplayName(t.deployment)),
 		"Run `jaco status` to list the deployments. A new deployment appears once its commit is accepted.")
 }
 

@@ -95,6 +95,7 @@ func parseBefore(text string) (time.Time, error) {
 
 // listBackups prints every backup of one deployment.
 func listBackups(out io.Writer, st *status.Status, deployment, format string) error {
+	c := &st.Cluster
 	volumes := withRestoreLines(slices.DeleteFunc(st.Backups, func(b status.Backup) bool { return b.Deployment != deployment }))
 	if len(volumes) == 0 {
 		if _, err := selectTarget(st, target{deployment: deployment}); err != nil && deployment != cluster.StateBackup {
@@ -105,7 +106,7 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 	if encoded, err := encodeOutput(out, format, volumes); encoded {
 		return err
 	}
-	if err := renderBackupSummary(out, volumes); err != nil {
+	if err := renderBackupSummary(out, c, volumes); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(volumes, func(b status.Backup) bool { return len(b.Entries) > 0 }) {
@@ -120,7 +121,7 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 			if e.Size > 0 {
 				size = sizeText(&e.Size)
 			}
-			t.add(textCell(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume)), textCell(timeText(&e.At)), textCell(size), textCell(cmp.Or(e.Cluster, "this")),
+			t.add(textCell(c.DisplayName(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume))), textCell(timeText(&e.At)), textCell(size), textCell(cmp.Or(e.Cluster, "this")),
 				textCell(e.Verification.Describe()), textCell(timeText(e.KeepUntil)), textCell(e.Reason), textCell(e.Restore))
 		}
 	}
@@ -128,31 +129,32 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 		return err
 	}
 	for i := range volumes {
-		printRestoreSteps(out, &volumes[i])
+		printRestoreSteps(out, c, &volumes[i])
 	}
 	return nil
 }
 
 // printRestoreSteps prints what a volume's restore needs besides its x-jaco-restore line.
-func printRestoreSteps(out io.Writer, b *status.Backup) {
+func printRestoreSteps(out io.Writer, c *status.Cluster, b *status.Backup) {
 	if b.Lost != nil && !b.Lost.Listed {
-		fmt.Fprintln(out, sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", b.Deployment, b.Volume, b.Lost.Advice)))
+		fmt.Fprintln(out, sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", c.DisplayName(b.Deployment), b.Volume, b.Lost.Advice)))
 	}
 	if b.RestoreSteps != "" && len(b.Entries)+len(b.Kept) > 0 {
-		fmt.Fprintln(out, sanitize(fmt.Sprintf("To restore %s/%s, %s.", b.Deployment, b.Volume, b.RestoreSteps)))
+		fmt.Fprintln(out, sanitize(fmt.Sprintf("To restore %s/%s, %s.", c.DisplayName(b.Deployment), b.Volume, b.RestoreSteps)))
 	}
 }
 
 // renderBackups prints one line per volume. Wide output also shows how to restore each backup.
 func renderBackups(out io.Writer, st *status.Status, wide bool) error {
-	if err := renderBackupSummary(out, st.Backups); err != nil || !wide {
+	c := &st.Cluster
+	if err := renderBackupSummary(out, c, st.Backups); err != nil || !wide {
 		return err
 	}
 	for i := range st.Backups {
 		b := &st.Backups[i]
 		for k, at := range b.Kept {
 			if k == 0 {
-				fmt.Fprintf(out, "\nTo restore a backup of %s/%s, use one of:\n", b.Deployment, b.Volume)
+				fmt.Fprintf(out, "\nTo restore a backup of %s/%s, use one of:\n", c.DisplayName(b.Deployment), b.Volume)
 			}
 			line := restoreLine(b, at, "")
 			if slices.ContainsFunc(b.Entries, func(e status.BackupEntry) bool {
@@ -162,7 +164,7 @@ func renderBackups(out io.Writer, st *status.Status, wide bool) error {
 			}
 			fmt.Fprintln(out, "  "+line)
 		}
-		printRestoreSteps(out, b)
+		printRestoreSteps(out, c, b)
 	}
 	return nil
 }
@@ -180,7 +182,7 @@ func backupStateText(state status.BackupState) string {
 }
 
 // renderBackupSummary prints one line per volume, followed by the warnings.
-func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
+func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Backup) error {
 	if len(volumes) == 0 {
 		_, err := fmt.Fprintln(out, "No backups are configured. Add `x-jaco-backup` to a volume, or `backup.cluster` to cluster.yaml (docs/data/backups.md).")
 		return err
@@ -198,9 +200,9 @@ func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
 		if b.Verification.Passed() {
 			verified += " (" + b.Verification.Describe() + ")"
 		}
-		t.add(textCell(b.Deployment+"/"+b.Volume), textCell(b.Node), textCell(b.Target),
+		t.add(textCell(c.DisplayName(b.Deployment+"/"+b.Volume)), textCell(b.Node), textCell(b.Target),
 			textCell(backupStateText(b.State)), textCell(timeText(b.SavedAt)), textCell(took),
-			textCell(size), textCell(added), textCell(verified), textCell(timeText(b.Next)), t.reason(b.Deployment+"/"+b.Volume, b.Reason))
+			textCell(size), textCell(added), textCell(verified), textCell(timeText(b.Next)), t.reason(c.DisplayName(b.Deployment+"/"+b.Volume), b.Reason))
 	}
 	if err := t.flush(); err != nil {
 		return err
@@ -208,7 +210,7 @@ func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
 	for i := range volumes {
 		b := &volumes[i]
 		for _, w := range b.OtherWarnings() {
-			fmt.Fprintln(out, sanitize(fmt.Sprintf("warning: %s/%s: %s", b.Deployment, b.Volume, w)))
+			fmt.Fprintln(out, sanitize(fmt.Sprintf("warning: %s/%s: %s", c.DisplayName(b.Deployment), b.Volume, w)))
 		}
 	}
 	return nil
@@ -216,6 +218,7 @@ func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
 
 // renderBackupRequests prints one line per request and volume.
 func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
+	c := &st.Cluster
 	if len(st.BackupRequests) == 0 {
 		_, err := fmt.Fprintln(out,
 			"No backup requests. To request a backup, push a signed tag backup/DEPLOYMENT/NAME, or set before_update: true (docs/data/backups.md#backups-on-demand).")
@@ -228,7 +231,7 @@ func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 		if request == "" {
 			request = fmt.Sprintf("%s %.12s", cluster.BeforeUpdate, b.Revision)
 		}
-		t.add(textCell(b.Deployment+"/"+b.Volume), textCell(request), textCell(b.Signer), textCell(b.Node), textCell(string(b.State)),
+		t.add(textCell(c.DisplayName(b.Deployment+"/"+b.Volume)), textCell(request), textCell(b.Signer), textCell(b.Node), textCell(string(b.State)),
 			textCell(timeText(b.SavedAt)), textCell(timeText(b.KeepUntil)), reasonCell(b.Reason, wide))
 	}
 	return t.flush()

@@ -19,7 +19,7 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 	t := newTable(out, "JOB", "DUE", "PHASE", "EXIT", "NODE", "STARTED", "DURATION", "RUN", "REQUESTED BY", "REASON")
 	for i := range st.Jobs {
 		j := &st.Jobs[i]
-		name := j.Deployment + "/" + j.Job
+		name := st.Cluster.DisplayName(j.Deployment) + "/" + j.Job
 		addUpcoming := func(at *time.Time, phase, requester, reason string) {
 			t.add(textCell(name), textCell(timeText(at)), textCell(phase), textCell(""), textCell(""), textCell(""),
 				textCell(""), textCell(""), textCell(requester), reasonCell(reason, wide))
@@ -67,10 +67,10 @@ func durationText(r *status.Run) string {
 }
 
 // renderSchedules prints the next and the last run of each scheduled job for the status overview.
-func renderSchedules(out io.Writer, jobs []status.Job) {
+func renderSchedules(out io.Writer, st *status.Status) {
 	prefix := "\n"
-	for i := range jobs {
-		j := &jobs[i]
+	for i := range st.Jobs {
+		j := &st.Jobs[i]
 		if j.Next == nil {
 			continue
 		}
@@ -81,7 +81,7 @@ func renderSchedules(out io.Writer, jobs []status.Job) {
 		if j.Reason != "" {
 			parts = append(parts, j.Reason)
 		}
-		fmt.Fprintf(out, "%sJob      %s/%s: %s\n", prefix, j.Deployment, j.Job, strings.Join(parts, "; "))
+		fmt.Fprintf(out, "%sJob      %s/%s: %s\n", prefix, st.Cluster.DisplayName(j.Deployment), j.Job, strings.Join(parts, "; "))
 		prefix = ""
 	}
 }

@@ -34,7 +34,7 @@ func renderKeys(out io.Writer, st *status.Status, _ bool) error {
 	}
 	fmt.Fprintf(out, "\nCA hash: %s\n", keys.CA.Hash)
 	if keys.ClustersEntry != "" {
-		fmt.Fprintf(out, "\nTo let this cluster sign receipts, add it to trust.yaml:\nclusters:\n  %s\n", sanitize(keys.ClustersEntry))
+		fmt.Fprintf(out, "\nTo give this cluster environments, or to let it sign receipts, add it to trust.yaml:\nclusters:\n  %s\n", sanitize(keys.ClustersEntry))
 	}
 	if keys.Secret.StaleCount == 0 {
 		return nil

@@ -48,6 +48,7 @@ including the saved logs of containers that were removed in the last 24 hours.`,
 	cmd.Flags().IntVar(&request.Tail, "tail", -1, "show the last `N` matching lines of each replica, or all for -1")
 	cmd.Flags().StringVar(&request.Grep, "grep", "", "filter by `regex` (RE2); start it with (?i) to ignore case")
 	cmd.Flags().IntVar(&printer.slot, "slot", 0, "show only the replicas in slot `N`")
+	cmd.Flags().StringVar(&printer.replica, "replica", "", "show only the replica with this `ID`")
 	cmd.Flags().BoolVar(&printer.merge, "merge-streams", false, "write the containers' stderr to stdout too")
 	cmd.Flags().BoolVar(&printer.noPrefix, "no-prefix", false, "print only the text of each line")
 	return cmd
@@ -70,6 +71,7 @@ type logPrinter struct {
 	stdout, stderr io.Writer
 	output         string // output format
 	slot           int    // the only slot to print; 0 means all
+	replica        string // the only replica to print; "" means all
 	merge          bool   // write both of a container's streams to stdout
 	noPrefix       bool
 }
@@ -85,7 +87,7 @@ func (p *logPrinter) printLine(line rpc.LogLine) (err error) {
 	switch {
 	case line.Notice && line.Slot == 0:
 		_, err = fmt.Fprintf(p.stderr, "jaco: %s: %s\n", line.Service, line.Text)
-	case p.slot != 0 && line.Slot != p.slot:
+	case p.slot != 0 && line.Slot != p.slot, p.replica != "" && line.Replica != p.replica:
 	case line.Notice:
 		_, err = fmt.Fprintf(p.stderr, "jaco: %s.%d: %s\n", line.Service, line.Slot, line.Text)
 	case p.output == "json" || p.output == "yaml":

@@ -35,6 +35,10 @@ func showReceipt(ctx context.Context, client *rpc.Client, t target, flags status
 	if err != nil {
 		return fmt.Errorf("read the node's receipt: %w", err)
 	}
+	if covered := r.Until.Sub(r.From); covered < flags.healthyFor {
+		return &exitCodeError{exitNotConverged, fmt.Errorf("the deployment has been healthy for only %s, and the receipt must cover %s: try again in %s",
+			covered.Truncate(time.Second), flags.healthyFor, (flags.healthyFor-covered).Truncate(time.Second)+time.Second)}
+	}
 	document := receiptOutput{Receipt: text, HealthyFrom: r.From, HealthyUntil: r.Until, HealthySeconds: int64(r.Until.Sub(r.From) / time.Second)}
 	if encoded, err := encodeOutput(out, flags.output, document); encoded {
 		return err

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +14,7 @@ import (
 // renderRoutes prints the routes of the accepted revisions. Wide output adds the TLS setting, and
 // shows allow lists in full.
 func renderRoutes(out io.Writer, st *status.Status, wide bool) error {
-	if len(st.Routes) == 0 {
+	if len(st.Routes)+len(st.Cluster.Domains) == 0 {
 		_, err := fmt.Fprintln(out, "No routes. Define them in a deployment's jaco.yaml (docs/network/ingress.md).")
 		return err
 	}
@@ -29,13 +31,18 @@ func renderRoutes(out io.Writer, st *status.Status, wide bool) error {
 			service, port, endpoints = "-> "+r.RedirectTo, "", ""
 		}
 		row := []cell{
-			textCell(routeName(r)), textCell(r.Deployment), textCell(service), textCell(port), textCell(endpoints),
+			textCell(routeName(r)), textCell(st.Cluster.DisplayName(r.Deployment)), textCell(service), textCell(port), textCell(endpoints),
 			routeCell(r.Ready), textCell(protectionText(r, wide)),
 		}
 		if wide {
 			row = append(row, textCell(r.TLS))
 		}
 		t.add(append(row, t.reason(routeName(r), r.Reason))...)
+	}
+	for _, domain := range slices.Sorted(maps.Keys(st.Cluster.Domains)) {
+		row := slices.Repeat([]cell{textCell("")}, len(header))
+		row[0], row[len(row)-1] = textCell("https://"+domain), textCell(st.Cluster.Domains[domain]+" in cluster.yaml")
+		t.add(row...)
 	}
 	return t.flush()
 }

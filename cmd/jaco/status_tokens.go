@@ -15,7 +15,7 @@ func renderTokens(out io.Writer, st *status.Status, _ bool) error {
 		_, err := fmt.Fprintln(out, "No tokens. To issue one, run `jaco bootstrap token`.")
 		return err
 	}
-	t := newTable(out, "NAME", "ID", "KIND", "OWNER", "ISSUED VIA", "ISSUED", "EXPIRES", "STATE")
+	t := newTable(out, "NAME", "ID", "KIND", "OWNER", "ISSUED VIA", "ISSUED", "EXPIRES", "READS", "STATE")
 	ownerless := false
 	for i := range st.Tokens {
 		k := &st.Tokens[i]
@@ -24,11 +24,15 @@ func renderTokens(out io.Writer, st *status.Status, _ bool) error {
 			owner = cell{"(no owner)", yellow}
 			ownerless = ownerless || k.State == cluster.TokenActive
 		}
+		reads := ""
+		if k.Kind == cluster.TokenRead {
+			reads = k.ReadScope.String()
+		}
 		if k.IssuedAt != nil {
 			issued = k.IssuedAt.UTC().Format(time.DateTime)
 		}
 		t.add(textCell(k.Name), textCell(k.ID), textCell(string(k.Kind)), owner, textCell(k.Node), textCell(issued),
-			textCell(k.ExpiresAt.UTC().Format(time.DateTime)), tokenStateCell(k))
+			textCell(k.ExpiresAt.UTC().Format(time.DateTime)), textCell(reads), tokenStateCell(k))
 	}
 	if err := t.flush(); err != nil || !ownerless {
 		return err

@@ -42,6 +42,7 @@ func newUsage(global *globalFlags, flags *statusFlags) *cobra.Command {
 				if encoded, err := encodeOutput(cmd.OutOrStdout(), flags.output, usage); encoded {
 					return err
 				}
+				usage.Deployment = args[0]
 				return renderUsage(cmd.OutOrStdout(), usage, time.Now())
 			})
 		},

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -27,8 +26,8 @@ func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
 			state = cell{string(h.State), grey}
 		case status.HostPathLive, status.HostPathShared:
 		}
-		t.add(textCell(h.Path), textCell(h.Node), state, textCell(strings.Join(h.Writers, ", ")),
-			textCell(strings.Join(h.UsedBy, ", ")), t.reason(h.Path+" on "+h.Node, h.Reason))
+		t.add(textCell(h.Path), textCell(h.Node), state, textCell(st.Cluster.DisplayList(h.Writers)),
+			textCell(st.Cluster.DisplayList(h.UsedBy)), t.reason(h.Path+" on "+h.Node, h.Reason))
 	}
 	return t.flush()
 }
@@ -45,8 +44,8 @@ func renderVolumeTable(out io.Writer, st *status.Status) error {
 		if len(v.UsedBy) > 0 {
 			used = "now"
 		}
-		t.add(textCell(v.Engine), textCell(v.Node), textCell(volumeOwner(v)), volumeCell(v), textCell(timeText(&v.Since)), textCell(volumeSizeText(v.Size)),
-			textCell(strings.Join(v.UsedBy, ", ")), textCell(used), t.reason(v.Engine+" on "+v.Node, v.Reason))
+		t.add(textCell(v.Engine), textCell(v.Node), textCell(st.Cluster.DisplayName(volumeOwner(v))), volumeCell(v), textCell(timeText(&v.Since)), textCell(volumeSizeText(v.Size)),
+			textCell(st.Cluster.DisplayList(v.UsedBy)), textCell(used), t.reason(v.Engine+" on "+v.Node, v.Reason))
 	}
 	return t.flush()
 }
@@ -119,7 +118,7 @@ func renderNotes(out io.Writer, deployments []status.Deployment, service string)
 			if s.Note == "" || service != "" && s.Name != service {
 				continue
 			}
-			fmt.Fprintf(out, "%sNote     %s/%s: %s (docs/data/volumes.md)\n", prefix, deployments[i].Name, s.Name, s.Note)
+			fmt.Fprintf(out, "%sNote     %s/%s: %s (docs/data/volumes.md)\n", prefix, deployments[i].DisplayName(), s.Name, s.Note)
 			prefix = ""
 		}
 	}

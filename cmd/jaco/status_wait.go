@@ -46,8 +46,12 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 	if outcome.note != "" {
 		defer fmt.Fprintln(retry.notes, outcome.note)
 	}
+	addFailedLogs(ctx, client, last, t, flags.output)
 	if err := showStatus(last, t, flags.output, out); err != nil && outcome.converged {
 		return err
+	}
+	if flags.output == "table" || flags.output == "wide" {
+		outcome.message = cmp.Or(outcome.summary, outcome.message)
 	}
 	if !outcome.converged {
 		return &exitCodeError{exitNotConverged, errors.New(outcome.message)}
@@ -178,6 +182,7 @@ type waitOutcome struct {
 	done      bool
 	converged bool
 	message   string // why the commit has not converged
+	summary   string // replaces the message if the printed status already has the reason
 	note      string // printed whether or not the commit has converged
 }
 
@@ -216,20 +221,22 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 		if t.deployment != "" && d.Name != t.deployment {
 			continue
 		}
-		switch {
+		switch name, healthy := d.DisplayName(), d.Health == status.HealthHealthy || d.Health == status.HealthSuspended; {
 		case d.Target == "" && d.Sync == status.AxisOutOfSync:
-			pending = append(pending, d.Name+" is being removed")
+			pending = append(pending, name+" is being removed")
 		case d.Sync == status.AxisInvalid:
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
+			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", name, d.Reason)}
 		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect: // waiting cannot resolve these states
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s is %s: %s", d.Name, d.Sync, d.Reason)}
+			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s is %s: %s", name, d.Sync, d.Reason)}
 		case awaitsRetry(d):
-			pending = append(pending, d.Name+" is being retried")
-		case d.Sync == status.AxisHeld:
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
+			pending = append(pending, name+" is being retried or rolled back")
+		case d.Sync == status.AxisHeld && d.RolledBackOnRequest && healthy: // as requested
+		case d.Sync == status.AxisHeld && !d.RolledBackOnRequest:
+			return heldOutcome(d)
 		case pausedService(d) != "":
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: the rollout is paused: %s", d.Name, pausedService(d))}
-		case d.Sync != status.AxisSynced || d.Health != status.HealthHealthy && d.Health != status.HealthSuspended:
+			summary := "deployment " + name + ": the rollout is paused"
+			return waitOutcome{done: true, message: summary + ": " + pausedService(d), summary: summary}
+		case d.Sync != status.AxisSynced || !healthy:
 			pending = append(pending, describeUnconverged(d))
 		}
 	}
@@ -249,6 +256,12 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 	return waitOutcome{done: true, converged: true}
 }
 
+// heldOutcome returns the outcome for a deployment whose newest revision is rolled back.
+func heldOutcome(d *status.Deployment) waitOutcome {
+	summary, _, _ := strings.Cut(d.Reason, ": ")
+	return waitOutcome{done: true, message: "deployment " + d.DisplayName() + ": " + d.Reason, summary: "deployment " + d.DisplayName() + ": " + summary}
+}
+
 // pausedService returns the reason of a paused rollout, or "".
 func pausedService(d *status.Deployment) string {
 	for _, s := range d.Services {
@@ -260,7 +273,7 @@ func pausedService(d *status.Deployment) string {
 }
 
 func describeUnconverged(d *status.Deployment) string {
-	s := fmt.Sprintf("%s is %s, %s", d.Name, d.Sync, d.Health)
+	s := fmt.Sprintf("%s is %s, %s", d.DisplayName(), d.Sync, d.Health)
 	if d.Reason != "" {
 		s += " (" + d.Reason + ")"
 	}
@@ -274,7 +287,13 @@ func convergedError(st *status.Status, t target) error {
 	if st.Sync.State == cluster.SyncStalled {
 		return &exitCodeError{exitNotConverged, fmt.Errorf("sync is stalled: %s", st.Sync.Reason)}
 	}
-	if outcome := checkConvergence(st, st.Sync.Accepted, t); !outcome.converged {
+	outcome := checkConvergence(st, st.Sync.Accepted, t)
+	for i := range st.Deployments {
+		if d := &st.Deployments[i]; d.RolledBackOnRequest && (t.deployment == "" || t.deployment == d.Name) {
+			outcome = heldOutcome(d)
+		}
+	}
+	if !outcome.converged {
 		return &exitCodeError{exitNotConverged, errors.New(outcome.message)}
 	}
 	return nil
@@ -315,6 +334,9 @@ func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t target
 		return waitOutcome{}, false, nil
 	}
 	runs := a.index(d.Target)
+	if runs >= 0 && d.RolledBackOnRequest {
+		return heldOutcome(d), true, nil
+	}
 	if runs >= 0 && d.Sync == status.AxisAwaitingApproval && d.Revision == d.Target {
 		// The revision is approved and rolled out, so the pending change is from a later commit.
 		d.Sync = status.AxisSynced
@@ -362,10 +384,12 @@ func checkRequests(st *status.Status, t target) waitOutcome {
 	return waitOutcome{done: true, converged: true}
 }
 
-// awaitsRetry reports whether a deployment is held or paused, but a retry tag is about to end that.
+// awaitsRetry reports whether a deployment is held or paused, but a retry or rollback tag is about to end that.
 func awaitsRetry(d *status.Deployment) bool {
 	return (d.Sync == status.AxisHeld || pausedService(d) != "") &&
-		slices.ContainsFunc(d.Actions, func(a status.Action) bool { return a.Action == signing.ActionRetry && a.State == status.TagPending })
+		slices.ContainsFunc(d.Actions, func(a status.Action) bool {
+			return (a.Action == signing.ActionRetry || a.Action == signing.ActionRollback && a.Approve == "") && a.State == status.TagPending
+		})
 }
 
 // upgradingNodes returns the nodes that have not completed the upgrade that cluster.yaml requests.

@@ -46,7 +46,7 @@ func TestAwaitedRevision(t *testing.T) {
 		},
 		{
 			name: "later build failed", accepted: commitC, revision: commitA, target: commitC, sync: status.AxisHeld, supersedes: true,
-			want: waitOutcome{done: true, message: "deployment shop: ", note: note},
+			want: waitOutcome{done: true, message: "deployment shop: ", summary: "deployment shop: ", note: note},
 		},
 		{
 			name: "revision is pending", accepted: commitC, revision: commitA, target: commitA, sync: status.AxisAwaitingApproval,

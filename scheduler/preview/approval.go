@@ -1,12 +1,13 @@
 package preview
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -25,15 +26,8 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 	if u.Unit != signing.ClusterUnit {
 		return
 	}
-	command := "the command that `jaco status sync` prints" // a command for HEAD would cover later commits too
-	waiting := false
-	if p.view() != nil && p.Units[u.Unit].Waits == u.Tree {
-		for _, pending := range p.State.View.Pending {
-			if pending.Unit == u.Unit && pending.Command != "" {
-				command, waiting = pending.Command, true
-			}
-		}
-	}
+	waiting := p.view() != nil && p.Units[u.Unit].Waits == u.Tree &&
+		slices.ContainsFunc(p.State.View.Pending, func(pending signing.Pending) bool { return pending.Unit == u.Unit && pending.Command != "" })
 	if !waiting && !p.Trust.RuleExceedsRoot() && len(u.Needs) == 1 && u.Needs[0].Need == 1 && p.Units[u.Unit].Waits.IsZero() {
 		return // the author's commit signature also approves the section
 	}
@@ -41,7 +35,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 		for _, section := range signing.KnownGuardedSections() {
 			if !need.Met() && slices.Contains(need.Paths, signing.SectionPath(section)) {
 				p.warnf("the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
-					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), command)
+					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), verified.ApproveCommand(u.Unit))
 			}
 		}
 	}
@@ -61,15 +55,19 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 	switch {
 	case waiting >= 0 && (u.Unit == signing.TrustUnit || p.Units[u.Unit].Waits != u.Tree):
 		p.warnf("%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
-			"After the push, `jaco status sync` prints the command that approves both changes.", u.Scope, pending[waiting].Reason)
+			"After the push, `%s` approves both changes.", u.Scope, pending[waiting].Reason, verified.ApproveCommand(u.Scope))
 	case waiting < 0 && len(forges) > 0 && u.Unit != signing.TrustUnit:
-		// The tag's name contains the time, so that several signers can run the same command. The
-		// branch has its full name, because git would prefer a tag named origin/BRANCH. The command does
-		// not fetch, so that the base is the commit that the signer compared with.
-		p.warnf("a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
-			`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && `+
-			`git push origin refs/tags/$tag`,
-			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main"))
+		p.plan.Proposers = forges
+	}
+}
+
+// warnOfUnpinnedImages warns if a change needs a receipt that cannot exist. The new revision may be nil.
+func (p *planner) warnOfUnpinnedImages(name string, d *desired.Deployment) {
+	for i := 0; d != nil && len(p.changed[name].VerifiedIn) > 0 && i < len(d.Services); i++ {
+		if s := &d.Services[i]; !strings.Contains(s.Container.Image, "@sha256:") {
+			p.warnf("%s needs a receipt, but no receipt can match, because the image of service %s is not pinned by digest\n"+
+				"Write it as NAME:TAG@sha256:…, or run `jaco bootstrap images --promote`.", p.changed[name].Scope, s.Name)
+		}
 	}
 }
 

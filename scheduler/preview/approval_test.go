@@ -18,7 +18,8 @@ func TestGuardedSectionInPlan(t *testing.T) {
 		t.Fatal(refused)
 	}
 	f.write("cluster.yaml", "backup: {targets: {main: {path: /backup}}}\n")
-	for _, command := range []string{"the command that `jaco status sync` prints", "refs/tags/approve/cluster/"} {
+	const command = "jaco audit review cluster --sign"
+	for range 2 {
 		plan := f.plan()
 		if got := fmt.Sprint(plan.Units[0].Needs); got != "[{1 [bob] [] [cluster.yaml#backup]}]" {
 			t.Errorf("needs: %s", got)
@@ -27,6 +28,6 @@ func TestGuardedSectionInPlan(t *testing.T) {
 			t.Errorf("warnings: %s", w)
 		}
 		f.write("README", command)
-		f.push() // the change is now pending, so the plan shows the command for its commit
+		f.push() // the change is now pending, and the plan still warns
 	}
 }

@@ -256,9 +256,9 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 	if h.Since != nil {
 		which = "writes made since " + h.Since.UTC().Format(time.RFC3339) + " to"
 	}
-	name, fate := h.Deployment+"/"+cmp.Or(h.Volume, "(unnamed)"), "kept"
+	name, fate := p.displayName(h.Deployment)+"/"+cmp.Or(h.Volume, "(unnamed)"), "kept"
 	if next != nil {
-		name = next.Deployment + "/" + next.Name
+		name = p.displayName(next.Deployment) + "/" + next.Name
 	}
 	if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool { return v.Engine == h.Engine && v.Action == VolumePrune }) {
 		fate = "deleted"

@@ -28,7 +28,7 @@ func (p *planner) warnLogins() {
 		for i := range after[name].Routes {
 			r := &after[name].Routes[i]
 			if problem := p.loginProblem(r, protected[r.Key()], after); problem != "" {
-				p.warnf("route %s of deployment %s %s", r.Key(), name, problem)
+				p.warnf("route %s of deployment %s %s", r.Key(), p.displayName(name), problem)
 			}
 		}
 	}

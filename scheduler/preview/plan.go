@@ -8,7 +8,11 @@ import (
 // Plan is the result of a preview. Its JSON form is stable: fields may be added but are never
 // renamed, and lists are never null.
 type Plan struct {
-	Cluster string `json:"cluster"` // the cluster's name; "" if offline
+	Cluster   string `json:"cluster"` // the cluster's name; "" if offline
+	ClusterID string `json:"cluster_id,omitempty"`
+	Branch    string `json:"branch,omitempty"` // the branch that the cluster follows
+	// Proposers lists the forges whose squash merge would not approve the changes.
+	Proposers []string `json:"proposers,omitempty"`
 	// Environments lists the environments that the plan covers.
 	Environments []string `json:"environments,omitempty"`
 	// Against is the commit that the tree is compared with. That is the commit that the cluster has
@@ -93,8 +97,9 @@ type Deployment struct {
 	Name        string     `json:"name"`
 	Environment string     `json:"environment,omitempty"`
 	Change      ChangeKind `json:"change"`
-	// Services lists the changes to each service. It names fields but not their values, which may
-	// be secret.
+	// Base is the commit that has the values marked as Withheld. It is zero if there is no such commit.
+	Base signing.Hash `json:"base,omitzero"`
+	// Services lists the changes to each service.
 	Services []ServiceChange `json:"services"`
 	// Ignored lists the fields that are accepted but have no effect.
 	Ignored []Note `json:"ignored"`
@@ -105,6 +110,23 @@ type ServiceChange struct {
 	Service string             `json:"service"`
 	Kind    desired.ChangeKind `json:"kind"`
 	Fields  []string           `json:"fields"`
+	// Values has the old and new values of the fields, without anything that looks like a secret.
+	Values []desired.FieldChange `json:"values,omitempty"`
+}
+
+// Withheld replaces an old value that is free text, such as a variable. A node does not reveal such values,
+// because a read token gives no access to the repository.
+const Withheld = "(not shown)"
+
+// RevealOldValues replaces the withheld values with those of the revision in d.Base.
+func (d *Deployment) RevealOldValues(old *desired.Deployment) {
+	for _, s := range d.Services {
+		for i, v := range s.Values {
+			if v.Old == Withheld {
+				s.Values[i].Old = desired.Change{Service: s.Service, Fields: []string{v.Field}}.Values(old, nil)[0].Old
+			}
+		}
+	}
 }
 
 // Note is a remark about a location in a file.

@@ -53,11 +53,14 @@ type Input struct {
 // that is not Settled.
 func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p := &planner{Input: in, source: layers{in.Tree}, neverApproved: map[string]bool{}, plan: &Plan{
-		Cluster: in.ClusterName, Environments: in.Environments, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
+		Cluster: in.ClusterName, Branch: in.Branch, Environments: in.Environments, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
 		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{},
 		Volumes: []Volume{}, HiddenWrites: []HiddenWrites{}, Warnings: []string{},
 		Settled: true,
 	}}
+	if in.State != nil {
+		p.plan.ClusterID = in.State.ClusterID
+	}
 	if in.Stalled != "" {
 		reason, _, _ := strings.Cut(in.Stalled, "\n")
 		p.warn("the cluster accepts no new commits until this is resolved: " + reason + " (see jaco status sync)")
@@ -434,10 +437,15 @@ func (p *planner) warnPolicyEffects() {
 			p.warn("this adds the environment " + name + " to the cluster, which cannot be undone (docs/deploy/environments.md)")
 		}
 	}
+	for _, signer := range p.Trust.Signers {
+		if !slices.ContainsFunc(p.policy.Signers, func(s signing.Signer) bool { return s.Name == signer.Name }) {
+			p.warn("this removes the signer " + signer.Name + ", but not their access to secrets or the git host (docs/security/incidents.md#a-colleague-leaves)")
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {
 		now, then := p.objections(p.Trust, name), p.objections(p.policy, name)
 		if then != "" && now == "" {
-			p.warn(name + " will keep running, but no longer satisfies the trust policy (PolicyOutdated): " + then)
+			p.warn(p.displayName(name) + " will keep running, but no longer satisfies the trust policy (PolicyOutdated): " + then)
 		}
 	}
 }
@@ -514,9 +522,17 @@ func (p *planner) addDeployments() {
 		case after == nil:
 			d.Change = Removed
 		}
-		for _, c := range desired.Diff(p.inForce(name), after) {
-			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields)})
+		running, base := p.inForce(name)
+		for _, c := range desired.Diff(running, after) {
+			values := c.Values(running, after)
+			for i := range values {
+				if values[i].Private && values[i].Old != "" && p.State != nil {
+					values[i].Old, d.Base = Withheld, base
+				}
+			}
+			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields), Values: values})
 		}
+		p.warnOfUnpinnedImages(name, after)
 		if after != nil {
 			for _, n := range after.Notes(p.privileges(p.policy, name)) {
 				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
@@ -528,17 +544,30 @@ func (p *planner) addDeployments() {
 	}
 }
 
-// inForce returns the revision of a deployment that runs now. If the newest revision was rolled
-// back, that is the target of the rollback.
-func (p *planner) inForce(name string) *desired.Deployment {
-	if a := p.accepted(name); a != nil {
-		for _, s := range p.State.Deployments {
-			if s.Name == name && a.RolledBack(s) {
-				return a.RollbackTarget(s).Desired
-			}
+// inForce returns the revision of a deployment that runs now. If the newest revision was rolled back, that is
+// the target of the rollback. The commit is zero offline, and if the services run different revisions.
+func (p *planner) inForce(name string) (_ *desired.Deployment, commit signing.Hash) {
+	a := p.accepted(name)
+	if a == nil {
+		return p.old[name], commit
+	}
+	for _, s := range p.State.Deployments {
+		if s.Name == name && a.RolledBack(s) {
+			a = a.RollbackTarget(s)
 		}
 	}
-	return p.old[name]
+	if len(a.Kept) == 0 {
+		commit = a.Revision
+	}
+	return a.Desired, commit
+}
+
+// displayName returns the name of a deployment as users write it.
+func (p *planner) displayName(deployment string) string {
+	if p.State == nil { // mergePlans names the environment
+		return deployment
+	}
+	return signing.QualifiedName(signing.SplitUnitName(p.Environments, deployment))
 }
 
 // simulate simulates the scheduler, first on the current view and then on the new view. It adds the
@@ -569,7 +598,7 @@ func (p *planner) simulate(ctx context.Context) {
 		record, _ := w.state.Service(key.Deployment, key.Service)
 		stillBlocked := p.next[key.Deployment] != nil && record.Code() == cluster.ServiceVolumeUnavailable
 		if earlier[key] != reason || stillBlocked {
-			p.warn(key.Deployment + "/" + key.Service + ": " + reason)
+			p.warn(p.displayName(key.Deployment) + "/" + key.Service + ": " + reason)
 		}
 	}
 	slices.Sort(p.plan.Warnings)

@@ -53,7 +53,7 @@ func isUnlisted(w *verified.Witness, deployment string, v *desired.Volume) bool 
 
 // describeRestore names the backup that a volume is restored from, and the expected downtime.
 func (p *planner) describeRestore(view *verified.View, deployment string, v *desired.Volume) string {
-	name := deployment + "/" + v.Name
+	name := p.displayName(deployment) + "/" + v.Name
 	if source := verified.RestoreSource(deployment, v); source.Deployment != deployment {
 		name += ", which gets a copy of the data of " + source.String() + ","
 	}

@@ -130,7 +130,7 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 		if _, known := before[key]; known || v.Name == "" || v.IsCopy() || v.Generation > 0 && v.HasData {
 			continue
 		}
-		place := fmt.Sprintf("%s/%s: volume %s will start empty on node %s", v.Deployment, v.Service, v.Name, v.Node)
+		place := fmt.Sprintf("%s/%s: volume %s will start empty on node %s", p.displayName(v.Deployment), v.Service, v.Name, v.Node)
 		if sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.DockerName }); len(sets) > 0 {
 			p.warnf("%s, although it has data on %s", place, joinCopies(sets))
 			continue

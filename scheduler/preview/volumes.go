@@ -169,7 +169,7 @@ func (p *planner) leftVolumes() {
 				}
 			}
 			view.Deployments[l.Deployment] = &verified.Accepted{Desired: p.next[l.Deployment], Privileges: p.privileges(p.policy, l.Deployment)}
-			p.warn(l.Deployment + ": " + l.Advice(view))
+			p.warn(p.displayName(l.Deployment) + ": " + l.Advice(view))
 		}
 	}
 }

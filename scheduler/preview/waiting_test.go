@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,16 +10,15 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-func TestSquashWarningNamesTheBase(t *testing.T) {
+func TestPlanNamesForgesThatMaySquash(t *testing.T) {
 	const (
-		file    = "deployments/shop/compose.yaml"
-		command = `git tag -s -m "Approve shop" -m "Base: $(git merge-base refs/remotes/origin/main HEAD)" $tag HEAD`
-		hub     = `  hub: {class: forge, commits: propose, keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"]}`
+		file = "deployments/shop/compose.yaml"
+		hub  = `  hub: {class: forge, commits: propose, keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"]}`
 	)
 	for trust, want := range map[string]bool{trust1: false, strings.Replace(trust1, "rules:", hub+"\nrules:", 1): true} {
 		p := offline(t, fileTree(t, "trust.yaml", trust, file, one), fileTree(t, "trust.yaml", trust, file, one+"#\n"), func(*Input) {})
-		if got := strings.Join(p.Warnings, "\n"); strings.Contains(got, command) != want {
-			t.Errorf("warnings %q; want the command: %t", got, want)
+		if slices.Contains(p.Proposers, "hub") != want {
+			t.Errorf("proposers %q; want hub: %t", p.Proposers, want)
 		}
 	}
 }

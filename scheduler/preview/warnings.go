@@ -40,7 +40,8 @@ func (p *planner) warnLimits() {
 func (p *planner) backupsBeforeUpdate(w *simulation, view *verified.View) {
 	for name, hold := range scheduler.BackupHolds(w.input(view)) {
 		for _, b := range hold.Pending {
-			p.warnf("volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded", name, b.Volume, name)
+			p.warnf("volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded",
+				p.displayName(name), b.Volume, p.displayName(name))
 		}
 	}
 }

@@ -6,6 +6,7 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -48,6 +50,8 @@ type History interface {
 	// Revisions returns one page of a deployment's revisions. The result is never nil.
 	Revisions(ctx context.Context, query history.Query) *history.Page
 	TraceRevision(ctx context.Context, revision string, nodes []status.Node) (*proof.RevisionTrace, error)
+	// Review describes the waiting change of a deployment, of cluster.yaml or of the trust policy.
+	Review(ctx context.Context, unit string) (*review.Review, error)
 	ProveEntry(ctx context.Context, number uint64) (*cluster.EntryProof, error)
 	// Usage returns a deployment's resource usage over the last day.
 	//
@@ -177,6 +181,24 @@ func (d *Dashboard) cachedStatus() *status.Status {
 	return d.status
 }
 
+// statusFor returns the part of the status that the viewer may see, or nil if there is no status.
+func (d *Dashboard) statusFor(r *http.Request) *status.Status {
+	all := d.cachedStatus()
+	return status.NewReader(viewerOf(r).scope, all).Status(all)
+}
+
+// readerFor returns the filter for the viewer.
+func (d *Dashboard) readerFor(r *http.Request) status.Reader {
+	return status.NewReader(viewerOf(r).scope, d.cachedStatus())
+}
+
+// names returns the last known description of the cluster, whose methods convert the names of deployments.
+func (d *Dashboard) names() *status.Cluster {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return &cmp.Or(d.status, &status.Status{}).Cluster
+}
+
 func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
@@ -202,7 +224,7 @@ type page struct {
 // statusPage returns the handler of a page whose template needs only the status.
 func (d *Dashboard) statusPage(name, title string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		d.renderPage(w, r, name+".html", page{Title: title, Menu: "/" + name, Status: d.cachedStatus()})
+		d.renderPage(w, r, name+".html", page{Title: title, Menu: "/" + name, Status: d.statusFor(r)})
 	}
 }
 

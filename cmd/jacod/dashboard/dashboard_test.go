@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -37,17 +38,30 @@ type source struct {
 	proof     cluster.EntryProof
 	usage     status.Usage
 	lines     []LogLine
+	review    *review.Review
+	scope     desired.ReadScope // of every login
 
 	checks  atomic.Int32 // calls of CheckToken
 	revoked atomic.Bool  // whether the token "right" is revoked
 }
 
-func (s *source) CheckToken(_ context.Context, text string) (string, time.Time, error) {
+func (s *source) CheckToken(_ context.Context, text string) (*cluster.Token, error) {
 	s.checks.Add(1)
 	if text != "right" {
-		return "", time.Time{}, errors.New("this cluster knows no such token")
+		return nil, errors.New("this cluster knows no such token")
 	}
-	return "id", noon.Add(time.Hour), s.RecheckToken("id")
+	return &cluster.Token{ID: "id", ExpiresAt: noon.Add(time.Hour), Scope: s.scope}, s.RecheckToken("id")
+}
+
+func (s *source) UserScope(email string, _ []string) (desired.ReadScope, bool) {
+	return s.scope, email != "stranger@example.com"
+}
+
+func (s *source) Review(context.Context, string) (*review.Review, error) {
+	if s.review == nil {
+		return nil, cluster.ErrNotFound
+	}
+	return s.review, nil
 }
 
 func (s *source) RecheckToken(id string) error {

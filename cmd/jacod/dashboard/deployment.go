@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -24,11 +25,12 @@ type deploymentPage struct {
 	Volumes      []status.Volume
 	Jobs         []status.Job
 	Backups      []status.Backup
-	Pending      []status.Pending
+	Pending      []pendingCard
 	Repository   string // the clone URL, for links to the forge
 	History      *history.Page
 	Records      []cluster.AuditRecord // newest first
 	Lines        []LogLine             // most recent log lines; nil without a login
+	FailedLines  []LogLine             // the end of the log of Deployment.FailedReplica
 	LinesProblem string                // why Lines may be incomplete, or ""
 }
 
@@ -60,42 +62,68 @@ const (
 )
 
 func (d *Dashboard) serveDeployment(w http.ResponseWriter, r *http.Request) {
-	name, st := r.PathValue("name"), d.cachedStatus()
-	p := page{Title: name, Menu: "/", Status: st, RefreshSeconds: 10}
+	st := d.statusFor(r)
+	name := d.names().Deployment(r.PathValue("name"))
+	p := page{Title: d.names().DisplayName(name), Menu: "/", Status: st, RefreshSeconds: 10}
 	if st == nil {
 		d.renderPage(w, r, "deployment.html", p)
 		return
 	}
 	i := slices.IndexFunc(st.Deployments, func(s status.Deployment) bool { return s.Name == name })
 	if i < 0 {
-		d.renderNotFound(w, r, p, "There is no deployment named "+name+".")
+		d.renderNotFound(w, r, p, "There is no deployment named "+p.Title+".")
 		return
 	}
 	one := &deploymentPage{Deployment: &st.Deployments[i], Selection: parseSelection(&st.Deployments[i], r.URL.Query()), Repository: st.Sync.Repo}
 	ctx, cancel := context.WithTimeout(r.Context(), historyTimeout)
 	defer cancel()
 	one.History = d.source.Revisions(ctx, history.Query{Deployment: name, Offset: (one.Selection.Page - 1) * revisionsPerPage, Limit: revisionsPerPage})
+	one.History = restrictHistory(d.readerFor(r), one.History)
 	one.addServices(cmp.Or(d.usage(r.Context(), name), &status.Usage{}), d.clock())
 	one.Actions = viewerOf(r).visibleActions(one.Deployment.Actions)
 	one.Routes = filterSlice(st.Routes, func(v *status.Route) bool { return v.Deployment == name })
 	one.Volumes = filterSlice(st.Volumes, func(v *status.Volume) bool { return v.Deployment == name })
 	one.Jobs = filterSlice(st.Jobs, func(v *status.Job) bool { return v.Deployment == name })
 	one.Backups = filterSlice(st.Backups, func(v *status.Backup) bool { return v.Deployment == name })
-	one.Pending = filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name })
+	one.Pending = d.pendingCards(r.Context(), filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
 	var err error
-	if viewerOf(r).loggedIn() {
+	if viewerOf(r).mayReadLogs() {
 		ctx, cancel := context.WithTimeout(r.Context(), remoteDataTimeout)
 		defer cancel()
 		if one.Lines, err = d.logLines(ctx, logFilter{Deployment: name}, maxLines); err != nil && ctx.Err() != nil {
 			one.LinesProblem = "Some nodes have not responded yet."
 		}
+		if failed := one.FailedReplica; failed != nil {
+			one.FailedLines, _ = d.logLines(ctx, logFilter{Deployment: name, Service: failed.Service, Replica: failed.ID}, maxLines) // as above
+		}
 	}
-	if one.Records, _, err = d.auditRecords(r, cluster.AuditFilter{Deployment: name, NewestFirst: true, Limit: maxRecords}, maxRecords); err != nil {
+	if one.Records, _, err = d.auditRecords(r, cluster.AuditFilter{Deployment: name, NewestFirst: true, Hide: cluster.RoutineTypes()}, maxRecords); err != nil {
 		d.renderError(w, r, p, err)
 		return
 	}
 	p.Data = one
 	d.renderPage(w, r, "deployment.html", p)
+}
+
+// restrictHistory removes the names of hidden deployments from a page of revisions.
+func restrictHistory(reader status.Reader, all *history.Page) *history.Page {
+	shown := *all
+	shown.Revisions = slices.Clone(all.Revisions)
+	for i := range shown.Revisions {
+		r := &shown.Revisions[i]
+		r.Reason, r.NoReturn = reader.Text(r.Reason), reader.Text(r.NoReturn)
+	}
+	return &shown
+}
+
+// Explanation splits the reason into the lines before and after the log of a failed replica.
+func (p *deploymentPage) Explanation() [2]string {
+	cause, rest, _ := strings.Cut(p.Reason, "\n")
+	if len(p.Pending) > 0 { // its card has the first lines
+		_, rest, _ = strings.Cut(rest, "\n")
+		cause, rest, _ = strings.Cut(rest, "\n")
+	}
+	return [2]string{cause, rest}
 }
 
 // addServices sets the fields Services and Unmeasured. The field History must be set.

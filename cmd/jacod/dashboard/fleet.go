@@ -14,6 +14,7 @@ import (
 
 // fleetPage is the data of fleet.html: one page of the deployment list, most urgent first.
 type fleetPage struct {
+	Pending []pendingCard
 	Find    string
 	Filters []fleetFilter
 	Rows    []fleetRow
@@ -39,6 +40,20 @@ func newFleetRow(d *status.Deployment, routes []*status.Route) fleetRow {
 	return fleetRow{Deployment: d, Route: routes[max(i, 0)], MoreRoutes: len(routes) - 1}
 }
 
+// Image returns the image that runs behind the row's route, or in its first service, without the registry and path.
+func (r fleetRow) Image() string {
+	if len(r.Services) == 0 {
+		return ""
+	}
+	s := &r.Services[max(0, slices.IndexFunc(r.Services, func(s status.Service) bool { return r.Route != nil && s.Name == r.Route.Service }))]
+	image := s.Image
+	if i := slices.IndexFunc(s.Replicas, func(r status.Replica) bool { return tone(string(r.Phase)) == "good" }); i >= 0 {
+		image = cmp.Or(s.Replicas[i].Image, image)
+	}
+	image = shortImage(image)
+	return image[strings.LastIndex(image, "/")+1:]
+}
+
 func routesByDeployment(all []status.Route) map[string][]*status.Route {
 	routes := map[string][]*status.Route{}
 	for i := range all {
@@ -59,9 +74,11 @@ const maxRows = 100
 
 // serveFleet serves the start page, which lists the deployments.
 func (d *Dashboard) serveFleet(w http.ResponseWriter, r *http.Request) {
-	p := page{Title: "Fleet", Menu: "/", Status: d.cachedStatus()}
+	p := page{Title: "Fleet", Menu: "/", Status: d.statusFor(r)}
 	if p.Status != nil {
-		p.Data = newFleetPage(p.Status.Deployments, routesByDeployment(p.Status.Routes), r.URL.Query())
+		data := newFleetPage(p.Status.Deployments, routesByDeployment(p.Status.Routes), r.URL.Query())
+		data.Pending = d.pendingCards(r.Context(), p.Status.Sync.Pending)
+		p.Data = data
 	}
 	d.renderPage(w, r, "fleet.html", p)
 }

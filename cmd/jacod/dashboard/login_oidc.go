@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"net/http"
+	"strings"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 // userHeader, so it must be served only on a socket to which the ingress sends no other requests.
 func (d *Dashboard) Trusted() http.Handler {
 	mux := http.NewServeMux()
-	d.register(mux, requireUser, withSecurityHeaders)
+	d.register(mux, d.requireUser, withSecurityHeaders)
 	mux.Handle("POST /logout", withSecurityHeaders(func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, ingressLogoutPath, http.StatusSeeOther)
 	}))
@@ -25,14 +26,19 @@ func (d *Dashboard) Trusted() http.Handler {
 
 // requireUser serves a page to requests that name a user. The ingress checks the session only when a
 // request starts, so an event stream ends after sessionLifetime at the latest.
-func requireUser(next http.HandlerFunc) http.Handler {
+func (d *Dashboard) requireUser(next http.HandlerFunc) http.Handler {
 	return withSecurityHeaders(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(userHeader) == "" {
 			http.Error(w, "The ingress did not name a user.", http.StatusUnauthorized)
 			return
 		}
+		scope, admitted := d.source.UserScope(r.Header.Get("Remote-Email"), strings.Split(r.Header.Get("Remote-Groups"), ","))
+		if !admitted {
+			http.Error(w, "The section oidc of cluster.yaml gives this user no access.", http.StatusForbidden)
+			return
+		}
 		ctx, cancel := context.WithTimeout(r.Context(), sessionLifetime)
 		defer cancel()
-		next(w, withViewer(r.WithContext(ctx), viewer{recheck: func() error { return nil }}))
+		next(w, withViewer(r.WithContext(ctx), viewer{scope: scope, recheck: func() error { return nil }}))
 	})
 }

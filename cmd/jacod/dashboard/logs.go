@@ -20,10 +20,11 @@ const (
 	logPageTimeout = 5 * time.Second
 )
 
-// logFilter selects the log lines of a deployment. Service, Slot and Find are optional.
+// logFilter selects the log lines of a deployment. The other fields are optional.
 type logFilter struct {
 	Deployment, Service string
 	Slot                int
+	Replica             string
 	Find                string // text that a line must contain, ignoring case
 }
 
@@ -46,11 +47,18 @@ type logPage struct {
 }
 
 func (d *Dashboard) serveLogs(w http.ResponseWriter, r *http.Request) {
-	name, st, filter := r.PathValue("name"), d.cachedStatus(), parseLogFilter(r)
-	p := page{Title: "Log of " + name, Menu: "/", Status: st, RefreshSeconds: 2}
+	st, filter := d.statusFor(r), parseLogFilter(r)
+	name := d.names().Deployment(filter.Deployment)
+	filter.Deployment = name
+	p := page{Title: "Log of " + d.names().DisplayName(name), Menu: "/", Status: st, RefreshSeconds: 2}
 	if v := viewerOf(r); !v.loggedIn() {
 		p.RefreshSeconds, p.Data = 0, loginForm{Deployment: name, Service: filter.Service, Slot: filter.Slot, Problem: v.problem}
 		d.render(w, r, http.StatusUnauthorized, "login.html", p)
+		return
+	}
+	if !viewerOf(r).mayReadLogs() {
+		p.RefreshSeconds, p.Data = 0, "This login gives no access to logs."
+		d.render(w, r, http.StatusForbidden, "message.html", p)
 		return
 	}
 	if st != nil {
@@ -79,6 +87,7 @@ type LogLine struct {
 	Time    time.Time
 	Service string
 	Slot    int
+	Replica string
 	Stderr  bool
 	Text    string
 }
@@ -96,7 +105,7 @@ func (d *Dashboard) logLines(ctx context.Context, f logFilter, most int) ([]LogL
 	find := strings.ToLower(f.Find)
 	var out []LogLine
 	err := d.source.LastLines(ctx, f.Deployment, f.Service, tail, func(line LogLine) error {
-		if (f.Slot == 0 || line.Slot == f.Slot) && (find == "" || strings.Contains(strings.ToLower(line.Text), find)) {
+		if (f.Slot == 0 || line.Slot == f.Slot) && (f.Replica == "" || line.Replica == f.Replica) && (find == "" || strings.Contains(strings.ToLower(line.Text), find)) {
 			line.Text = display.Shorten(line.Text, maxShownBytes)
 			if out = append(out, line); len(out) > 2*most {
 				out = append(out[:0], out[len(out)-most:]...)

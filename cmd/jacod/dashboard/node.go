@@ -93,7 +93,7 @@ func replicasByNode(deployments []status.Deployment) map[string][]placedReplica 
 
 // serveNode serves the page with one node's resources, replicas and volumes.
 func (d *Dashboard) serveNode(w http.ResponseWriter, r *http.Request) {
-	name, st := r.PathValue("name"), d.cachedStatus()
+	name, st := r.PathValue("name"), d.statusFor(r)
 	p := page{Title: name, Menu: "/nodes", Status: st, RefreshSeconds: 10}
 	if st != nil {
 		i := slices.IndexFunc(st.Nodes, func(n status.Node) bool { return n.Name == name })

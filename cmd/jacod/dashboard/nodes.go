@@ -60,7 +60,7 @@ type link struct {
 const maxMesh = 16
 
 func (d *Dashboard) serveNodes(w http.ResponseWriter, r *http.Request) {
-	p := page{Title: "Nodes", Menu: "/nodes", Status: d.cachedStatus(), RefreshSeconds: 10}
+	p := page{Title: "Nodes", Menu: "/nodes", Status: d.statusFor(r), RefreshSeconds: 10}
 	if p.Status != nil {
 		data := nodesPage{Nodes: nodeRows(p.Status)}
 		for i := range data.Nodes {

@@ -1,8 +1,6 @@
 package dashboard
 
-import (
-	"github.com/jaco-sh/jaco/cluster/status"
-)
+import "github.com/jaco-sh/jaco/cluster/status"
 
 // bar draws the health of replicas as a row of cells, with the healthy replicas first.
 type bar struct {
@@ -29,6 +27,9 @@ func newBar(services []status.Service) bar {
 	b := bar{}
 	for i := range services {
 		s := &services[i]
+		if s.Completed() && len(services) > 1 {
+			continue
+		}
 		b.Healthy, b.Desired = b.Healthy+s.Healthy, b.Desired+s.Desired
 		counts["good"] += min(s.Healthy, s.Desired)
 		missing := max(s.Desired-s.Healthy, 0)

@@ -21,14 +21,19 @@ type revisionPage struct {
 	Forge *forgeLink // nil if the repository is not on a forge
 	// Revisions holds the commit's outcome and changes, by deployment.
 	Revisions map[string]*history.Revision
+	// Pending lists the waiting changes that end at this commit.
+	Pending []pendingCard
 }
 
 // serveRevision serves the page that traces a commit from its approval to the nodes.
 func (d *Dashboard) serveRevision(w http.ResponseWriter, r *http.Request) {
-	id, status := r.PathValue("id"), d.cachedStatus()
-	p := page{Title: "Revision " + short(id), Menu: "/", Status: status}
-	if status != nil {
-		trace, err := d.source.TraceRevision(r.Context(), id, status.Nodes)
+	id, st, reader := r.PathValue("id"), d.statusFor(r), d.readerFor(r)
+	p := page{Title: "Revision " + short(id), Menu: "/", Status: st}
+	if st != nil {
+		trace, err := d.source.TraceRevision(r.Context(), id, st.Nodes)
+		if err == nil && reader.Partial() {
+			trace, err = restrictTrace(reader, *trace)
+		}
 		switch {
 		case errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrSegmentMissing):
 			d.renderNotFound(w, r, p, "Revision "+short(id)+" was not found in this cluster.")
@@ -37,18 +42,38 @@ func (d *Dashboard) serveRevision(w http.ResponseWriter, r *http.Request) {
 			d.renderError(w, r, p, err)
 			return
 		}
-		data := revisionPage{trace, linkToCommit(status.Sync.Repo, trace.Revision), map[string]*history.Revision{}}
+		data := revisionPage{trace, linkToCommit(st.Sync.Repo, trace.Revision), map[string]*history.Revision{}, nil}
+		data.Pending = d.pendingCards(r.Context(), filterSlice(st.Sync.Pending, func(p *status.Pending) bool { return p.Revision == trace.Revision.String() }))
 		ctx, cancel := context.WithTimeout(r.Context(), historyTimeout)
 		defer cancel()
 		for i := range trace.Deployments {
 			name := trace.Deployments[i].Name
-			if found := d.source.Revisions(ctx, history.Query{Deployment: name, Commit: trace.Revision}).Revisions; len(found) > 0 {
+			if found := restrictHistory(reader, d.source.Revisions(ctx, history.Query{Deployment: name, Commit: trace.Revision})).Revisions; len(found) > 0 {
 				data.Revisions[name] = &found[0]
 			}
 		}
 		p.Data = data
 	}
 	d.renderPage(w, r, "revision.html", p)
+}
+
+// restrictTrace returns the part of a trace about the deployments that a reader may see. It returns
+// cluster.ErrNotFound if the commit changes no such deployment.
+func restrictTrace(reader status.Reader, trace proof.RevisionTrace) (*proof.RevisionTrace, error) {
+	trace.Refusal, trace.Deployments, trace.Nodes = nil, slices.Clone(trace.Deployments), slices.Clone(trace.Nodes)
+	for i := len(trace.Deployments) - 1; i >= 0; i-- {
+		d := &trace.Deployments[i]
+		if d.Reason = reader.Text(d.Reason); !reader.MayRead(d.Name) {
+			trace.Deployments = slices.Delete(trace.Deployments, i, i+1)
+		}
+	}
+	for i := range trace.Nodes {
+		trace.Nodes[i].Reason = ""
+	}
+	if len(trace.Deployments) == 0 {
+		return nil, cluster.ErrNotFound
+	}
+	return &trace, nil
 }
 
 // revisionFunctions returns the template functions that format revisions, images and requests.

@@ -13,12 +13,16 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Tokens verifies read tokens. Its errors are shown to the user.
 type Tokens interface {
-	// CheckToken verifies a read token in constant time, and returns its ID and expiry.
-	CheckToken(ctx context.Context, text string) (id string, expires time.Time, err error)
+	// CheckToken verifies a read token in constant time, and returns its record.
+	CheckToken(ctx context.Context, text string) (*cluster.Token, error)
+	// UserScope returns what a user of the OIDC login may read, and whether the user may log in.
+	UserScope(email string, groups []string) (desired.ReadScope, bool)
 	// RecheckToken returns an error if a token that passed CheckToken has since been revoked.
 	// The result can change only when a channel returned by Source.Changed is closed.
 	RecheckToken(id string) error
@@ -44,6 +48,7 @@ const sessionEndedText = "Your session has expired. Please log in again."
 type session struct {
 	tokenID string
 	expires time.Time
+	scope   desired.ReadScope
 }
 
 // sessionStore holds the sessions of one listener.
@@ -63,12 +68,12 @@ func (d *Dashboard) newSessionStore() *sessionStore {
 // key.
 func (s *sessionStore) create(w http.ResponseWriter, r *http.Request) (key string, expires time.Time, err error) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	id, expires, err := s.tokens.CheckToken(r.Context(), r.PostFormValue("token"))
+	token, err := s.tokens.CheckToken(r.Context(), r.PostFormValue("token"))
 	if err != nil {
 		return "", time.Time{}, err
 	}
-	if limit := s.clock().Add(sessionLifetime); limit.Before(expires) {
-		expires = limit
+	if expires = s.clock().Add(sessionLifetime); token.ExpiresAt.Before(expires) {
+		expires = token.ExpiresAt
 	}
 	key = rand.Text()
 	s.mu.Lock()
@@ -76,7 +81,7 @@ func (s *sessionStore) create(w http.ResponseWriter, r *http.Request) (key strin
 	if len(s.sessions) >= maxSessions {
 		s.evict()
 	}
-	s.sessions[sha256.Sum256([]byte(key))] = session{id, expires}
+	s.sessions[sha256.Sum256([]byte(key))] = session{token.ID, expires, token.Scope}
 	return key, expires, nil
 }
 
@@ -116,6 +121,7 @@ type viewer struct {
 	recheck func() error
 	// problem explains why a login was refused or has ended.
 	problem string
+	scope   desired.ReadScope
 }
 
 type viewerKey struct{}
@@ -126,6 +132,8 @@ func viewerOf(r *http.Request) viewer {
 }
 
 func (v viewer) loggedIn() bool { return v.recheck != nil }
+
+func (v viewer) mayReadLogs() bool { return v.loggedIn() && !v.scope.NoLogs }
 
 // sessionEnded reports whether the request had a session that is no longer valid.
 func (v viewer) sessionEnded() bool { return v.loggedIn() && v.recheck() != nil }
@@ -148,7 +156,7 @@ func (s *sessionStore) serve(w http.ResponseWriter, r *http.Request, key string,
 	default:
 		ctx, cancel := context.WithTimeout(r.Context(), found.expires.Sub(s.clock()))
 		defer cancel()
-		next(w, withViewer(r.WithContext(ctx), viewer{recheck: func() error {
+		next(w, withViewer(r.WithContext(ctx), viewer{scope: found.scope, recheck: func() error {
 			_, err := s.lookup(key)
 			return err
 		}}))
@@ -159,7 +167,7 @@ func (s *sessionStore) serve(w http.ResponseWriter, r *http.Request, key string,
 // can be as sensitive as its output, so they need the same login.
 func (v viewer) visibleRecord(record cluster.AuditRecord) cluster.AuditRecord {
 	kind := cluster.CommandKind(record.Type)
-	if !v.loggedIn() && (kind == cluster.KindRequestExec || kind == cluster.KindApproveExec) {
+	if !v.mayReadLogs() && (kind == cluster.KindRequestExec || kind == cluster.KindApproveExec) {
 		record.Message = fmt.Sprintf("a one-off command in %s/%s; log in on the deployment's page to see the command and its signer",
 			record.Deployment, record.Service)
 	}
@@ -169,12 +177,14 @@ func (v viewer) visibleRecord(record cluster.AuditRecord) cluster.AuditRecord {
 // visibleActions returns a deployment's actions as the viewer may see them. It does not modify the
 // argument, which belongs to the cached status.
 func (v viewer) visibleActions(actions []status.Action) []status.Action {
-	if v.loggedIn() {
+	if v.mayReadLogs() {
 		return actions
 	}
 	actions = slices.Clone(actions)
 	for i := range actions {
-		actions[i].Command, actions[i].Approve = "", ""
+		if actions[i].Action == signing.ActionExec {
+			actions[i].Command, actions[i].Approve = "", ""
+		}
 	}
 	return actions
 }

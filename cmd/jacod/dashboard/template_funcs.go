@@ -31,6 +31,8 @@ func (d *Dashboard) functions() template.FuncMap {
 			}
 			return "not ready"
 		},
+		"name":       func(deployment string) string { return d.names().DisplayName(deployment) },
+		"names":      func(deployments []string) string { return d.names().DisplayList(deployments) },
 		"volumeSize": volumeSize, "text": func(v any) string { return fmt.Sprint(v) },
 	}
 }

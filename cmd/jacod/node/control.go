@@ -43,6 +43,7 @@ func (a controlService) status(query liveness.StatusQuery) *status.Status {
 		input.Soft.Voters[server.Name] = server.Voter
 	}
 	input.Soft.FromLeader = m.queryLeader(leader, query)
+	input.Soft.HasWebhookSecret = m.config.Webhook.SecretFile != ""
 	input.Soft.AddressChange = m.addressChange.Load()
 	a.addProblems(&input.Soft)
 	input.Soft.Undecryptable = m.secrets.Undecryptable(snapshot, view)

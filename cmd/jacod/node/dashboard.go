@@ -5,18 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -74,25 +75,42 @@ func (r dashboardSource) ProveEntry(ctx context.Context, number uint64) (*cluste
 // LastLines implements dashboard.History.
 func (r dashboardSource) LastLines(ctx context.Context, deployment, service string, tail int, each func(dashboard.LogLine) error) error {
 	return r.Logs(ctx, rpc.LogsRequest{Deployment: deployment, Service: service, Tail: tail}, func(line rpc.LogLine) error {
-		return each(dashboard.LogLine{Time: line.Time, Service: line.Service, Slot: line.Slot, Stderr: line.Stderr, Text: string(line.Text)})
+		return each(dashboard.LogLine{Time: line.Time, Service: line.Service, Slot: line.Slot, Replica: line.Replica, Stderr: line.Stderr, Text: string(line.Text)})
 	})
 }
 
 // CheckToken implements dashboard.Tokens.
-func (r dashboardSource) CheckToken(ctx context.Context, text string) (id string, expires time.Time, err error) {
+func (r dashboardSource) CheckToken(ctx context.Context, text string) (*cluster.Token, error) {
 	token, err := rpc.ParseToken(text)
 	if err == nil {
 		err = token.WantKind(cluster.TokenRead)
 	}
 	if err != nil {
-		return "", time.Time{}, err
+		return nil, err
 	}
 	m := r.member.Load()
 	if m == nil {
-		return "", time.Time{}, rpc.ErrNotInitialized
+		return nil, rpc.ErrNotInitialized
 	}
-	expires, err = m.tokens.Check(ctx, token.ID, token.Secret)
-	return token.ID, expires, err
+	return m.tokens.Check(ctx, token.ID, token.Secret)
+}
+
+// UserScope implements dashboard.Tokens.
+func (r dashboardSource) UserScope(email string, groups []string) (desired.ReadScope, bool) {
+	if m := r.member.Load(); m != nil {
+		if view := m.verifier.View(); view != nil && view.Cluster.Ingress != nil && view.Cluster.Ingress.Dashboard != nil {
+			return view.Cluster.DashboardAccess.ScopeOf(email, groups)
+		}
+	}
+	return desired.ReadScope{}, false
+}
+
+// Review implements dashboard.History.
+func (r dashboardSource) Review(ctx context.Context, unit string) (*review.Review, error) {
+	if m := r.member.Load(); m != nil {
+		return m.repo.Review(ctx, unit)
+	}
+	return nil, rpc.ErrNotInitialized
 }
 
 // RecheckToken implements dashboard.Tokens.
@@ -161,16 +179,16 @@ type ingressTokens struct{ node *Node }
 var _ rpc.ReadTokens = ingressTokens{}
 
 // Check implements rpc.ReadTokens.
-func (t ingressTokens) Check(ctx context.Context, id string, secret rpc.Secret) (time.Time, error) {
+func (t ingressTokens) Check(ctx context.Context, id string, secret rpc.Secret) (*cluster.Token, error) {
 	m := t.node.member.Load()
 	if m == nil {
-		return time.Time{}, rpc.ErrStarting
+		return nil, rpc.ErrStarting
 	}
-	expires, err := m.tokens.Check(ctx, id, secret)
+	token, err := m.tokens.Check(ctx, id, secret)
 	if errors.Is(err, tokens.ErrNotCurrent) {
 		err = fmt.Errorf("%w: %w", rpc.ErrStarting, err)
 	}
-	return expires, err
+	return token, err
 }
 
 // WaitRevoked implements rpc.ReadTokens.

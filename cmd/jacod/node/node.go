@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -366,7 +367,33 @@ func (d *Node) newWebhook() (http.Handler, error) {
 			m.repo.Poke()
 		}
 	}
-	return gitsync.NewWebhook(secrets, poke, d.clock), nil
+	return gitsync.NewWebhook(func(ctx context.Context) ([]gitsync.WebhookSecret, error) {
+		shared, err := d.clusterWebhookSecrets(ctx)
+		if err != nil {
+			d.logger.Warn("cannot read ingress.webhook_secret of cluster.yaml", "error", err)
+			if len(secrets) == 0 {
+				return nil, err
+			}
+		}
+		return slices.Concat(secrets, shared), nil
+	}, poke, d.clock), nil
+}
+
+// clusterWebhookSecrets returns the secrets in ingress.webhook_secret of cluster.yaml, if any.
+func (d *Node) clusterWebhookSecrets(ctx context.Context) ([]gitsync.WebhookSecret, error) {
+	m := d.member.Load()
+	if m == nil {
+		return nil, nil
+	}
+	view := m.verifier.View()
+	if view == nil || view.Cluster.Ingress == nil || view.Cluster.Ingress.WebhookSecret == "" {
+		return nil, nil
+	}
+	data, err := m.secrets.Secret(ctx, view.Cluster.Ingress.WebhookSecret)
+	if err != nil {
+		return nil, err
+	}
+	return gitsync.ParseWebhookSecrets(data)
 }
 
 // onlyWebhook returns a handler that serves only the webhook, for a port that is exposed to the

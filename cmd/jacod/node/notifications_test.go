@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -63,7 +64,7 @@ func newHookServer(t *testing.T, secret string) *hookServer {
 			note(err.Error())
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
-		gitsync.NewWebhook(secrets, func() {
+		gitsync.NewWebhook(func(context.Context) ([]gitsync.WebhookSecret, error) { return secrets, nil }, func() {
 			var said struct {
 				Type string
 				Data struct{ Deployment, Revision string }

@@ -23,5 +23,5 @@ jobs:
           if [ -n "$JACO_TOKEN" ]; then
             jaco status plan
           else # a pull request from a fork gets no secrets
-            jaco status plan --offline
+            jaco status plan --offline --base "refs/remotes/origin/$GITHUB_BASE_REF"
           fi

@@ -12,5 +12,5 @@ plan:
       if [ -n "$STAGING_READ_TOKEN" ]; then
         jaco --server https://status.staging.example.com --token-file "$STAGING_READ_TOKEN" status plan
       else # a pipeline in a fork gets no variables
-        jaco status plan --offline
+        jaco status plan --offline --base "$CI_MERGE_REQUEST_DIFF_BASE_SHA"
       fi

@@ -4563,8 +4563,12 @@ type Token struct {
 	RevokeReason string                 `protobuf:"bytes,14,opt,name=revoke_reason,json=revokeReason,proto3" json:"revoke_reason,omitempty"`
 	// From format 13 on, a join token has the SHA-256 of its checkpoint instead of the checkpoint.
 	CheckpointHash []byte `protobuf:"bytes,15,opt,name=checkpoint_hash,json=checkpointHash,proto3" json:"checkpoint_hash,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// From format 14 on: the patterns of the deployments that a read token may read. Empty means all.
+	Deployments []string `protobuf:"bytes,16,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	// From format 14 on: set if a read token may not read container logs.
+	NoLogs        bool `protobuf:"varint,17,opt,name=no_logs,json=noLogs,proto3" json:"no_logs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Token) Reset() {
@@ -4700,6 +4704,20 @@ func (x *Token) GetCheckpointHash() []byte {
 		return x.CheckpointHash
 	}
 	return nil
+}
+
+func (x *Token) GetDeployments() []string {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+func (x *Token) GetNoLogs() bool {
+	if x != nil {
+		return x.NoLogs
+	}
+	return false
 }
 
 type Claim struct {
@@ -7264,8 +7282,14 @@ type DeploymentStatus struct {
 	FailedService string `protobuf:"bytes,9,opt,name=failed_service,json=failedService,proto3" json:"failed_service,omitempty"`
 	// From format 12 on: a fingerprint of the registry credentials, if the failure was a pull.
 	PullCredentials string `protobuf:"bytes,10,opt,name=pull_credentials,json=pullCredentials,proto3" json:"pull_credentials,omitempty"`
-	// From format 13 on: the id of the RunRequest of the last retry.
-	Request       []byte `protobuf:"bytes,11,opt,name=request,proto3" json:"request,omitempty"`
+	// From format 13 on: the id of the RunRequest of the last retry or rollback.
+	Request []byte `protobuf:"bytes,11,opt,name=request,proto3" json:"request,omitempty"`
+	// From format 14 on: the revision that converged before the revision in converged.
+	ConvergedBefore []byte `protobuf:"bytes,12,opt,name=converged_before,json=convergedBefore,proto3" json:"converged_before,omitempty"`
+	// From format 14 on: set if a tag requested the rollback of taken_back.
+	OnRequest bool `protobuf:"varint,13,opt,name=on_request,json=onRequest,proto3" json:"on_request,omitempty"`
+	// From format 14 on: the replica that failure refers to.
+	FailedReplica string `protobuf:"bytes,14,opt,name=failed_replica,json=failedReplica,proto3" json:"failed_replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7375,6 +7399,27 @@ func (x *DeploymentStatus) GetRequest() []byte {
 		return x.Request
 	}
 	return nil
+}
+
+func (x *DeploymentStatus) GetConvergedBefore() []byte {
+	if x != nil {
+		return x.ConvergedBefore
+	}
+	return nil
+}
+
+func (x *DeploymentStatus) GetOnRequest() bool {
+	if x != nil {
+		return x.OnRequest
+	}
+	return false
+}
+
+func (x *DeploymentStatus) GetFailedReplica() string {
+	if x != nil {
+		return x.FailedReplica
+	}
+	return ""
 }
 
 type KeptService struct {
@@ -9071,7 +9116,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05as_of\x18\x1c \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12\x16\n" +
 	"\x06branch\x18\x1d \x01(\x04R\x06branch\x12\x18\n" +
 	"\awritten\x18\x1e \x01(\bR\awritten\x12\x12\n" +
-	"\x04path\x18\x1f \x01(\tR\x04path\"\xf9\x03\n" +
+	"\x04path\x18\x1f \x01(\tR\x04path\"\xb4\x04\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -9092,7 +9137,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\trevokedAt\x12#\n" +
 	"\rrevoke_reason\x18\x0e \x01(\tR\frevokeReason\x12'\n" +
-	"\x0fcheckpoint_hash\x18\x0f \x01(\fR\x0echeckpointHash\"\xd3\x01\n" +
+	"\x0fcheckpoint_hash\x18\x0f \x01(\fR\x0echeckpointHash\x12 \n" +
+	"\vdeployments\x18\x10 \x03(\tR\vdeployments\x12\x17\n" +
+	"\ano_logs\x18\x11 \x01(\bR\x06noLogs\"\xd3\x01\n" +
 	"\x05Claim\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x16\n" +
@@ -9357,7 +9404,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\x98\x03\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\x89\x04\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -9371,7 +9418,11 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0efailed_service\x18\t \x01(\tR\rfailedService\x12)\n" +
 	"\x10pull_credentials\x18\n" +
 	" \x01(\tR\x0fpullCredentials\x12\x18\n" +
-	"\arequest\x18\v \x01(\fR\arequest\"]\n" +
+	"\arequest\x18\v \x01(\fR\arequest\x12)\n" +
+	"\x10converged_before\x18\f \x01(\fR\x0fconvergedBefore\x12\x1d\n" +
+	"\n" +
+	"on_request\x18\r \x01(\bR\tonRequest\x12%\n" +
+	"\x0efailed_replica\x18\x0e \x01(\tR\rfailedReplica\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +

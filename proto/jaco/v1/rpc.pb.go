@@ -7,13 +7,12 @@
 package jacov1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -722,6 +721,96 @@ func (x *BranchCommit) GetSupersedes() bool {
 	return false
 }
 
+type ReviewRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A deployment, "cluster" or "trust".
+	Unit          string `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReviewRequest) Reset() {
+	*x = ReviewRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReviewRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReviewRequest) ProtoMessage() {}
+
+func (x *ReviewRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReviewRequest.ProtoReflect.Descriptor instead.
+func (*ReviewRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ReviewRequest) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+type ReviewResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One review.Review as JSON.
+	ReviewJson    []byte `protobuf:"bytes,1,opt,name=review_json,json=reviewJson,proto3" json:"review_json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReviewResponse) Reset() {
+	*x = ReviewResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReviewResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReviewResponse) ProtoMessage() {}
+
+func (x *ReviewResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReviewResponse.ProtoReflect.Descriptor instead.
+func (*ReviewResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ReviewResponse) GetReviewJson() []byte {
+	if x != nil {
+		return x.ReviewJson
+	}
+	return nil
+}
+
 type AuditRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Since      *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
@@ -745,7 +834,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +846,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +859,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{12}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AuditRequest) GetSince() *timestamppb.Timestamp {
@@ -853,7 +942,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +954,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +967,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{13}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AuditResponse) GetRecordJson() []byte {
@@ -898,7 +987,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +999,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +1012,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{14}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TraceRequest) GetId() string {
@@ -943,7 +1032,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1044,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1057,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{15}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TraceResponse) GetTraceJson() []byte {
@@ -986,7 +1075,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1087,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1100,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{16}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{18}
 }
 
 type ExportResponse struct {
@@ -1023,7 +1112,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1124,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1137,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{17}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExportResponse) GetChunk() []byte {
@@ -1073,7 +1162,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1174,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1187,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{18}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlanRequest) GetPath() string {
@@ -1131,7 +1220,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1232,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1245,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{19}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlanResponse) GetPlanJson() []byte {
@@ -1186,7 +1275,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1287,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1300,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{20}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LogsRequest) GetDeployment() string {
@@ -1280,7 +1369,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1381,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1394,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{21}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogsResponse) GetService() string {
@@ -1366,7 +1455,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1467,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1480,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{22}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UsageRequest) GetDeployment() string {
@@ -1411,7 +1500,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1512,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1525,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UsageResponse) GetUsageJson() []byte {
@@ -1455,7 +1544,7 @@ type FindVolumesRequest struct {
 
 func (x *FindVolumesRequest) Reset() {
 	*x = FindVolumesRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1556,7 @@ func (x *FindVolumesRequest) String() string {
 func (*FindVolumesRequest) ProtoMessage() {}
 
 func (x *FindVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1569,7 @@ func (x *FindVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumesRequest.ProtoReflect.Descriptor instead.
 func (*FindVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FindVolumesRequest) GetNames() []string {
@@ -1499,7 +1588,7 @@ type FindVolumesResponse struct {
 
 func (x *FindVolumesResponse) Reset() {
 	*x = FindVolumesResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1600,7 @@ func (x *FindVolumesResponse) String() string {
 func (*FindVolumesResponse) ProtoMessage() {}
 
 func (x *FindVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1613,7 @@ func (x *FindVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumesResponse.ProtoReflect.Descriptor instead.
 func (*FindVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FindVolumesResponse) GetNames() []string {
@@ -1552,13 +1641,17 @@ type IssueTokenRequest struct {
 	Login string `protobuf:"bytes,7,opt,name=login,proto3" json:"login,omitempty"`
 	// The SHA-256 of the checkpoint. It replaces checkpoint from log format 13 on.
 	CheckpointHash []byte `protobuf:"bytes,8,opt,name=checkpoint_hash,json=checkpointHash,proto3" json:"checkpoint_hash,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The patterns of the deployments that a read token may read. Empty means all.
+	Deployments []string `protobuf:"bytes,9,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	// Set if a read token may not read container logs.
+	NoLogs        bool `protobuf:"varint,10,opt,name=no_logs,json=noLogs,proto3" json:"no_logs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1663,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1676,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IssueTokenRequest) GetKind() string {
@@ -1642,6 +1735,20 @@ func (x *IssueTokenRequest) GetCheckpointHash() []byte {
 	return nil
 }
 
+func (x *IssueTokenRequest) GetDeployments() []string {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+func (x *IssueTokenRequest) GetNoLogs() bool {
+	if x != nil {
+		return x.NoLogs
+	}
+	return false
+}
+
 type IssueTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The encoded token, including its secret.
@@ -1650,14 +1757,16 @@ type IssueTokenResponse struct {
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	Name      string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// Empty if no signer owns the token.
-	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Set if the token has the requested deployments and no_logs, which an older jacod ignores.
+	Limited       bool `protobuf:"varint,6,opt,name=limited,proto3" json:"limited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1778,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1791,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -1720,6 +1829,13 @@ func (x *IssueTokenResponse) GetOwner() string {
 	return ""
 }
 
+func (x *IssueTokenResponse) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
+}
+
 type RevokeTokenRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	NameOrId string                 `protobuf:"bytes,1,opt,name=name_or_id,json=nameOrId,proto3" json:"name_or_id,omitempty"`
@@ -1731,7 +1847,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +1859,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +1872,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RevokeTokenRequest) GetNameOrId() string {
@@ -1786,7 +1902,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1914,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1927,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RevokeTokenResponse) GetId() string {
@@ -1853,7 +1969,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +1981,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +1994,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JoinClusterRequest) GetServer() string {
@@ -1908,7 +2024,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2036,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2049,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JoinClusterResponse) GetClusterId() string {
@@ -1974,7 +2090,7 @@ type ReceiptRequest struct {
 
 func (x *ReceiptRequest) Reset() {
 	*x = ReceiptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2102,7 @@ func (x *ReceiptRequest) String() string {
 func (*ReceiptRequest) ProtoMessage() {}
 
 func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2115,7 @@ func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRequest.ProtoReflect.Descriptor instead.
 func (*ReceiptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReceiptRequest) GetDeployment() string {
@@ -2019,7 +2135,7 @@ type ReceiptResponse struct {
 
 func (x *ReceiptResponse) Reset() {
 	*x = ReceiptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2147,7 @@ func (x *ReceiptResponse) String() string {
 func (*ReceiptResponse) ProtoMessage() {}
 
 func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2160,7 @@ func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptResponse.ProtoReflect.Descriptor instead.
 func (*ReceiptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReceiptResponse) GetReceipt() string {
@@ -2064,7 +2180,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2192,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2205,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -2109,7 +2225,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2121,7 +2237,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2134,7 +2250,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -2154,7 +2270,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2282,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2295,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -2201,7 +2317,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2329,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2342,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -2253,7 +2369,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2265,7 +2381,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2278,7 +2394,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -2297,7 +2413,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2425,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2438,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -2342,7 +2458,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2470,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2483,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2394,7 +2510,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2522,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,7 +2535,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2448,7 +2564,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2576,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2589,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2544,7 +2660,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2672,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2685,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2596,7 +2712,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2724,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2737,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -2644,7 +2760,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2772,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2785,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -2703,7 +2819,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2831,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2844,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -2748,7 +2864,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2876,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2889,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -2798,7 +2914,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2926,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +2939,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SoftRequest) GetBrief() bool {
@@ -2857,7 +2973,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +2985,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +2998,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -2906,7 +3022,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3034,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3047,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -2963,7 +3079,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3091,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3104,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 type PokeRequest struct {
@@ -2999,7 +3115,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3127,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3140,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 type PokeResponse struct {
@@ -3035,7 +3151,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3047,7 +3163,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3060,7 +3176,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 type ProbeRequest struct {
@@ -3072,7 +3188,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3200,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3213,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -3116,7 +3232,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3128,7 +3244,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3141,7 +3257,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -3167,7 +3283,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3295,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3308,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -3239,7 +3355,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3367,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3380,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -3286,7 +3402,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3414,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3427,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -3338,7 +3454,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3350,7 +3466,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3363,7 +3479,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CheckpointRequest) GetTokenId() string {
@@ -3383,7 +3499,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3511,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3524,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CheckpointResponse) GetChunk() []byte {
@@ -3426,7 +3542,7 @@ type CopyCheckpointResponse struct {
 
 func (x *CopyCheckpointResponse) Reset() {
 	*x = CopyCheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3438,7 +3554,7 @@ func (x *CopyCheckpointResponse) String() string {
 func (*CopyCheckpointResponse) ProtoMessage() {}
 
 func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3451,7 +3567,7 @@ func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CopyCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 type HelloResponse struct {
@@ -3471,7 +3587,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3599,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3612,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -3562,7 +3678,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3574,7 +3690,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3587,7 +3703,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -3659,7 +3775,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3671,7 +3787,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3684,7 +3800,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -3714,7 +3830,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +3842,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +3855,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MemberKey) GetName() string {
@@ -3774,7 +3890,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3786,7 +3902,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3799,7 +3915,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -3818,7 +3934,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3830,7 +3946,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3843,7 +3959,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -3863,7 +3979,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3875,7 +3991,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3888,7 +4004,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -3908,7 +4024,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3920,7 +4036,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3933,7 +4049,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -3964,7 +4080,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4092,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4105,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -4066,7 +4182,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4194,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4207,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -4177,7 +4293,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4305,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4318,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -4243,7 +4359,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4255,7 +4371,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4268,7 +4384,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -4293,7 +4409,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4421,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4434,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 type ReadIndexResponse struct {
@@ -4330,7 +4446,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4342,7 +4458,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4355,7 +4471,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -4378,7 +4494,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4506,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4403,7 +4519,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -4444,7 +4560,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4572,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4585,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -4488,7 +4604,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4616,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4629,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -4535,7 +4651,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4663,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4676,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4597,7 +4713,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4725,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4738,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -4658,7 +4774,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4786,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4799,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -4718,7 +4834,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4846,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4859,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -4791,7 +4907,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +4919,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +4932,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -4841,7 +4957,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4969,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +4982,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
 }
 
 type BackupKeysResponse struct {
@@ -4880,7 +4996,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4892,7 +5008,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4905,7 +5021,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -4933,7 +5049,7 @@ type BackupKeyFailure struct {
 
 func (x *BackupKeyFailure) Reset() {
 	*x = BackupKeyFailure{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5061,7 @@ func (x *BackupKeyFailure) String() string {
 func (*BackupKeyFailure) ProtoMessage() {}
 
 func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5074,7 @@ func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeyFailure.ProtoReflect.Descriptor instead.
 func (*BackupKeyFailure) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *BackupKeyFailure) GetTarget() string {
@@ -4987,7 +5103,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4999,7 +5115,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5012,7 +5128,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -5044,7 +5160,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5172,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5185,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
 }
 
 type LogEndResponse struct {
@@ -5089,7 +5205,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5217,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5230,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -5169,7 +5285,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5297,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5310,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -5219,7 +5335,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5347,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5360,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -5302,7 +5418,12 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x1e\n" +
 	"\n" +
 	"supersedes\x18\x03 \x01(\bR\n" +
-	"supersedes\"\x96\x02\n" +
+	"supersedes\"#\n" +
+	"\rReviewRequest\x12\x12\n" +
+	"\x04unit\x18\x01 \x01(\tR\x04unit\"1\n" +
+	"\x0eReviewResponse\x12\x1f\n" +
+	"\vreview_json\x18\x01 \x01(\fR\n" +
+	"reviewJson\"\x96\x02\n" +
 	"\fAuditRequest\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1e\n" +
@@ -5365,7 +5486,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x12FindVolumesRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"+\n" +
 	"\x13FindVolumesResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xed\x01\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xa8\x02\n" +
 	"\x11IssueTokenRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1f\n" +
 	"\vttl_seconds\x18\x02 \x01(\x03R\n" +
@@ -5377,14 +5498,18 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05login\x18\a \x01(\tR\x05login\x12'\n" +
-	"\x0fcheckpoint_hash\x18\b \x01(\fR\x0echeckpointHash\"\x9f\x01\n" +
+	"\x0fcheckpoint_hash\x18\b \x01(\fR\x0echeckpointHash\x12 \n" +
+	"\vdeployments\x18\t \x03(\tR\vdeployments\x12\x17\n" +
+	"\ano_logs\x18\n" +
+	" \x01(\bR\x06noLogs\"\xb9\x01\n" +
 	"\x12IssueTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x129\n" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05owner\x18\x05 \x01(\tR\x05owner\"N\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x18\n" +
+	"\alimited\x18\x06 \x01(\bR\alimited\"N\n" +
 	"\x12RevokeTokenRequest\x12\x1c\n" +
 	"\n" +
 	"name_or_id\x18\x01 \x01(\tR\bnameOrId\x12\x1a\n" +
@@ -5633,13 +5758,14 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRecover\x12\x17.jaco.v1.RecoverRequest\x1a\x18.jaco.v1.RecoverResponse\x12E\n" +
 	"\n" +
 	"BackupKeys\x12\x1a.jaco.v1.BackupKeysRequest\x1a\x1b.jaco.v1.BackupKeysResponse\x12<\n" +
-	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\xe4\f\n" +
+	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\x9f\r\n" +
 	"\x04Peer\x12<\n" +
 	"\aPropose\x12\x17.jaco.v1.ProposeRequest\x1a\x18.jaco.v1.ProposeResponse\x12B\n" +
 	"\tHeartbeat\x12\x19.jaco.v1.HeartbeatRequest\x1a\x1a.jaco.v1.HeartbeatResponse\x123\n" +
 	"\x04Soft\x12\x14.jaco.v1.SoftRequest\x1a\x15.jaco.v1.SoftResponse\x123\n" +
 	"\x04Poke\x12\x14.jaco.v1.PokeRequest\x1a\x15.jaco.v1.PokeResponse\x12<\n" +
-	"\aRefresh\x12\x17.jaco.v1.RefreshRequest\x1a\x18.jaco.v1.RefreshResponse\x126\n" +
+	"\aRefresh\x12\x17.jaco.v1.RefreshRequest\x1a\x18.jaco.v1.RefreshResponse\x129\n" +
+	"\x06Review\x12\x16.jaco.v1.ReviewRequest\x1a\x17.jaco.v1.ReviewResponse\x126\n" +
 	"\x05Probe\x12\x15.jaco.v1.ProbeRequest\x1a\x16.jaco.v1.ProbeResponse\x125\n" +
 	"\x04Logs\x12\x14.jaco.v1.LogsRequest\x1a\x15.jaco.v1.LogsResponse0\x01\x12>\n" +
 	"\aSegment\x12\x17.jaco.v1.SegmentRequest\x1a\x18.jaco.v1.SegmentResponse0\x01\x127\n" +
@@ -5685,7 +5811,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -5699,217 +5825,221 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*CommitsRequest)(nil),              // 9: jaco.v1.CommitsRequest
 	(*CommitsResponse)(nil),             // 10: jaco.v1.CommitsResponse
 	(*BranchCommit)(nil),                // 11: jaco.v1.BranchCommit
-	(*AuditRequest)(nil),                // 12: jaco.v1.AuditRequest
-	(*AuditResponse)(nil),               // 13: jaco.v1.AuditResponse
-	(*TraceRequest)(nil),                // 14: jaco.v1.TraceRequest
-	(*TraceResponse)(nil),               // 15: jaco.v1.TraceResponse
-	(*ExportRequest)(nil),               // 16: jaco.v1.ExportRequest
-	(*ExportResponse)(nil),              // 17: jaco.v1.ExportResponse
-	(*PlanRequest)(nil),                 // 18: jaco.v1.PlanRequest
-	(*PlanResponse)(nil),                // 19: jaco.v1.PlanResponse
-	(*LogsRequest)(nil),                 // 20: jaco.v1.LogsRequest
-	(*LogsResponse)(nil),                // 21: jaco.v1.LogsResponse
-	(*UsageRequest)(nil),                // 22: jaco.v1.UsageRequest
-	(*UsageResponse)(nil),               // 23: jaco.v1.UsageResponse
-	(*FindVolumesRequest)(nil),          // 24: jaco.v1.FindVolumesRequest
-	(*FindVolumesResponse)(nil),         // 25: jaco.v1.FindVolumesResponse
-	(*IssueTokenRequest)(nil),           // 26: jaco.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 27: jaco.v1.IssueTokenResponse
-	(*RevokeTokenRequest)(nil),          // 28: jaco.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),         // 29: jaco.v1.RevokeTokenResponse
-	(*JoinClusterRequest)(nil),          // 30: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),         // 31: jaco.v1.JoinClusterResponse
-	(*ReceiptRequest)(nil),              // 32: jaco.v1.ReceiptRequest
-	(*ReceiptResponse)(nil),             // 33: jaco.v1.ReceiptResponse
-	(*RecipientRequest)(nil),            // 34: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 35: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 36: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 37: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 38: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 39: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 40: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 41: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 42: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 43: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 44: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 45: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 46: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 47: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 48: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 49: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 50: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 51: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 52: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 53: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 54: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 55: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 56: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 57: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 58: jaco.v1.HelloRequest
-	(*CheckpointRequest)(nil),           // 59: jaco.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),          // 60: jaco.v1.CheckpointResponse
-	(*CopyCheckpointResponse)(nil),      // 61: jaco.v1.CopyCheckpointResponse
-	(*HelloResponse)(nil),               // 62: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 63: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 64: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 65: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 66: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 67: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 68: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 69: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 70: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 71: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 72: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 73: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 74: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 75: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 76: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 77: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 78: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 79: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 80: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 81: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 82: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 83: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 84: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 85: jaco.v1.BackupKeysResponse
-	(*BackupKeyFailure)(nil),            // 86: jaco.v1.BackupKeyFailure
-	(*BackupKey)(nil),                   // 87: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 88: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 89: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 90: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 91: jaco.v1.CutOffResponse
-	nil,                                 // 92: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 93: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 94: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 95: jaco.v1.CopyResponse
+	(*ReviewRequest)(nil),               // 12: jaco.v1.ReviewRequest
+	(*ReviewResponse)(nil),              // 13: jaco.v1.ReviewResponse
+	(*AuditRequest)(nil),                // 14: jaco.v1.AuditRequest
+	(*AuditResponse)(nil),               // 15: jaco.v1.AuditResponse
+	(*TraceRequest)(nil),                // 16: jaco.v1.TraceRequest
+	(*TraceResponse)(nil),               // 17: jaco.v1.TraceResponse
+	(*ExportRequest)(nil),               // 18: jaco.v1.ExportRequest
+	(*ExportResponse)(nil),              // 19: jaco.v1.ExportResponse
+	(*PlanRequest)(nil),                 // 20: jaco.v1.PlanRequest
+	(*PlanResponse)(nil),                // 21: jaco.v1.PlanResponse
+	(*LogsRequest)(nil),                 // 22: jaco.v1.LogsRequest
+	(*LogsResponse)(nil),                // 23: jaco.v1.LogsResponse
+	(*UsageRequest)(nil),                // 24: jaco.v1.UsageRequest
+	(*UsageResponse)(nil),               // 25: jaco.v1.UsageResponse
+	(*FindVolumesRequest)(nil),          // 26: jaco.v1.FindVolumesRequest
+	(*FindVolumesResponse)(nil),         // 27: jaco.v1.FindVolumesResponse
+	(*IssueTokenRequest)(nil),           // 28: jaco.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 29: jaco.v1.IssueTokenResponse
+	(*RevokeTokenRequest)(nil),          // 30: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),         // 31: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),          // 32: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),         // 33: jaco.v1.JoinClusterResponse
+	(*ReceiptRequest)(nil),              // 34: jaco.v1.ReceiptRequest
+	(*ReceiptResponse)(nil),             // 35: jaco.v1.ReceiptResponse
+	(*RecipientRequest)(nil),            // 36: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 37: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 38: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 39: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 40: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 41: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 42: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 43: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 44: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 45: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 46: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 47: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 48: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 49: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 50: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 51: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 52: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 53: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 54: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 55: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 56: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 57: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 58: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 59: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 60: jaco.v1.HelloRequest
+	(*CheckpointRequest)(nil),           // 61: jaco.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),          // 62: jaco.v1.CheckpointResponse
+	(*CopyCheckpointResponse)(nil),      // 63: jaco.v1.CopyCheckpointResponse
+	(*HelloResponse)(nil),               // 64: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 65: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 66: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 67: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 68: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 69: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 70: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 71: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 72: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 73: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 74: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 75: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 76: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 77: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 78: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 79: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 80: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 81: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 82: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 83: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 84: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 85: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 86: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 87: jaco.v1.BackupKeysResponse
+	(*BackupKeyFailure)(nil),            // 88: jaco.v1.BackupKeyFailure
+	(*BackupKey)(nil),                   // 89: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 90: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 91: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 92: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 93: jaco.v1.CutOffResponse
+	nil,                                 // 94: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 95: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 96: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 97: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
 	11, // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	93, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	93, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	92, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	93, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	93, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	93, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	65, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	72, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	73, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	73, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	93, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	93, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	87, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	86, // 15: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
-	93, // 16: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	93, // 17: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	93, // 18: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	95, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	95, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	94, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	95, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	95, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	95, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	67, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	74, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	75, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	75, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	95, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	95, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	89, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	88, // 15: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
+	95, // 16: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	95, // 17: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	95, // 18: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
 	2,  // 19: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
 	5,  // 20: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
 	7,  // 21: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
 	9,  // 22: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
-	12, // 23: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
-	14, // 24: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	32, // 25: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
-	16, // 26: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	20, // 27: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	22, // 28: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	26, // 29: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	28, // 30: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	30, // 31: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	34, // 32: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	18, // 33: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	78, // 34: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	76, // 35: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	80, // 36: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	84, // 37: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	82, // 38: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	44, // 39: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	46, // 40: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	48, // 41: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	52, // 42: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	14, // 23: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
+	16, // 24: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
+	34, // 25: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	18, // 26: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	22, // 27: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	24, // 28: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	28, // 29: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	30, // 30: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	32, // 31: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	36, // 32: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	20, // 33: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	80, // 34: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	78, // 35: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	82, // 36: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	86, // 37: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	84, // 38: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	46, // 39: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	48, // 40: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	50, // 41: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	54, // 42: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
 	7,  // 43: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	54, // 44: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	20, // 45: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	56, // 46: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	94, // 47: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	26, // 48: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	59, // 49: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	59, // 50: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	28, // 51: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	63, // 52: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	34, // 53: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	36, // 54: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	38, // 55: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	40, // 56: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	42, // 57: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	74, // 58: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	50, // 59: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	88, // 60: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	90, // 61: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	22, // 62: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	24, // 63: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
-	58, // 64: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	59, // 65: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	63, // 66: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	66, // 67: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	68, // 68: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	70, // 69: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 70: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 71: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 72: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 73: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 74: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	13, // 75: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	15, // 76: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	33, // 77: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	17, // 78: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	21, // 79: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	23, // 80: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	27, // 81: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	29, // 82: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	31, // 83: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	35, // 84: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	19, // 85: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	79, // 86: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	77, // 87: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	81, // 88: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	85, // 89: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	83, // 90: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	45, // 91: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	47, // 92: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	49, // 93: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	53, // 94: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 95: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	55, // 96: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	21, // 97: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	57, // 98: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	95, // 99: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	27, // 100: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	60, // 101: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	61, // 102: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	29, // 103: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	64, // 104: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	35, // 105: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	37, // 106: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	39, // 107: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	41, // 108: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	43, // 109: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	75, // 110: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	51, // 111: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	89, // 112: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	91, // 113: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	23, // 114: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	25, // 115: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
-	62, // 116: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	60, // 117: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	64, // 118: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	67, // 119: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	69, // 120: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	71, // 121: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 122: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	71, // [71:123] is the sub-list for method output_type
-	19, // [19:71] is the sub-list for method input_type
+	12, // 44: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
+	56, // 45: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	22, // 46: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	58, // 47: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	96, // 48: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	28, // 49: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	61, // 50: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	61, // 51: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	30, // 52: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	65, // 53: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	36, // 54: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	38, // 55: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	40, // 56: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	42, // 57: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	44, // 58: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	76, // 59: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	52, // 60: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	90, // 61: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	92, // 62: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	24, // 63: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	26, // 64: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
+	60, // 65: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	61, // 66: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	65, // 67: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	68, // 68: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	70, // 69: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	72, // 70: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 71: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 72: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 73: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 74: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 75: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	15, // 76: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	17, // 77: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	35, // 78: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	19, // 79: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	23, // 80: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	25, // 81: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	29, // 82: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	31, // 83: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	33, // 84: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	37, // 85: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	21, // 86: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	81, // 87: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	79, // 88: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	83, // 89: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	87, // 90: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	85, // 91: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	47, // 92: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	49, // 93: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	51, // 94: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	55, // 95: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 96: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	13, // 97: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
+	57, // 98: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	23, // 99: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	59, // 100: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	97, // 101: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	29, // 102: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	62, // 103: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	63, // 104: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	31, // 105: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	66, // 106: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	37, // 107: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	39, // 108: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	41, // 109: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	43, // 110: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	45, // 111: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	77, // 112: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	53, // 113: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	91, // 114: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	93, // 115: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	25, // 116: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	27, // 117: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
+	64, // 118: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	62, // 119: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	66, // 120: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	69, // 121: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	71, // 122: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	73, // 123: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 124: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	72, // [72:125] is the sub-list for method output_type
+	19, // [19:72] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -5927,7 +6057,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   93,
+			NumMessages:   95,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -920,6 +920,7 @@ const (
 	Peer_Soft_FullMethodName                = "/jaco.v1.Peer/Soft"
 	Peer_Poke_FullMethodName                = "/jaco.v1.Peer/Poke"
 	Peer_Refresh_FullMethodName             = "/jaco.v1.Peer/Refresh"
+	Peer_Review_FullMethodName              = "/jaco.v1.Peer/Review"
 	Peer_Probe_FullMethodName               = "/jaco.v1.Peer/Probe"
 	Peer_Logs_FullMethodName                = "/jaco.v1.Peer/Logs"
 	Peer_Segment_FullMethodName             = "/jaco.v1.Peer/Segment"
@@ -961,6 +962,8 @@ type PeerClient interface {
 	Poke(ctx context.Context, in *PokeRequest, opts ...grpc.CallOption) (*PokeResponse, error)
 	// Refresh forwards Control.Refresh to the node that polls the fleet repository.
 	Refresh(ctx context.Context, in *RefreshRequest, opts ...grpc.CallOption) (*RefreshResponse, error)
+	// Review describes a change that waits for approval. Only the node that polls the repository answers.
+	Review(ctx context.Context, in *ReviewRequest, opts ...grpc.CallOption) (*ReviewResponse, error)
 	// Probe reports whether the called node can reach a third node.
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error)
 	// Logs is like Control.Logs, but covers only the replicas of the called node.
@@ -1062,6 +1065,16 @@ func (c *peerClient) Refresh(ctx context.Context, in *RefreshRequest, opts ...gr
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RefreshResponse)
 	err := c.cc.Invoke(ctx, Peer_Refresh_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) Review(ctx context.Context, in *ReviewRequest, opts ...grpc.CallOption) (*ReviewResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReviewResponse)
+	err := c.cc.Invoke(ctx, Peer_Review_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1326,6 +1339,8 @@ type PeerServer interface {
 	Poke(context.Context, *PokeRequest) (*PokeResponse, error)
 	// Refresh forwards Control.Refresh to the node that polls the fleet repository.
 	Refresh(context.Context, *RefreshRequest) (*RefreshResponse, error)
+	// Review describes a change that waits for approval. Only the node that polls the repository answers.
+	Review(context.Context, *ReviewRequest) (*ReviewResponse, error)
 	// Probe reports whether the called node can reach a third node.
 	Probe(context.Context, *ProbeRequest) (*ProbeResponse, error)
 	// Logs is like Control.Logs, but covers only the replicas of the called node.
@@ -1397,6 +1412,9 @@ func (UnimplementedPeerServer) Poke(context.Context, *PokeRequest) (*PokeRespons
 }
 func (UnimplementedPeerServer) Refresh(context.Context, *RefreshRequest) (*RefreshResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Refresh not implemented")
+}
+func (UnimplementedPeerServer) Review(context.Context, *ReviewRequest) (*ReviewResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Review not implemented")
 }
 func (UnimplementedPeerServer) Probe(context.Context, *ProbeRequest) (*ProbeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Probe not implemented")
@@ -1565,6 +1583,24 @@ func _Peer_Refresh_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PeerServer).Refresh(ctx, req.(*RefreshRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_Review_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReviewRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Review(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Review_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Review(ctx, req.(*ReviewRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1916,6 +1952,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Refresh",
 			Handler:    _Peer_Refresh_Handler,
+		},
+		{
+			MethodName: "Review",
+			Handler:    _Peer_Review_Handler,
 		},
 		{
 			MethodName: "Probe",

@@ -10,3 +10,5 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 # An unsigned commit delays only the deployments that it changes (docs/approve/git-hosts.md#squash-merges-and-unsigned-commits).
 unsigned_commits: wait
+# One approver can return a deployment to its previous revision (docs/operate/on-call.md).
+rollback_approvals: 1

@@ -82,7 +82,7 @@ func TestDamagedNode(t *testing.T) {
 	}{
 		{"identity key is open to others", "identity/node.key", chmod(0o644), []string{"identity/node.key", "open to other users", "chmod 0600"}},
 		{"identity key is unreadable", "identity/node.key", replaceBy(nil), []string{"node.key", "bad private key", "restore"}},
-		{"identity key is missing", "identity/node.key", remove, []string{"identity/node.key", "restore it from a backup"}},
+		{"identity key is missing", "identity/node.key", remove, []string{"identity/node.key", "jaco bootstrap restore"}},
 		{"seal key is open to others", "identity/seal.key", chmod(0o640), []string{"identity/seal.key", "chmod 0600"}},
 		{"identity directory is open to others", "identity", chmod(0o777), []string{"identity", "chmod 0700"}},
 		{"certificate is another's", "identity/node.crt", replaceBy([]byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")),

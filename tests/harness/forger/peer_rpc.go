@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
@@ -106,6 +107,9 @@ func (liar) Poke(context.Context) error { return nil }
 // Refresh implements rpc.PeerSync.
 func (liar) Refresh(context.Context, string) (string, bool, error) { return "", false, errSilent }
 
+// Review implements rpc.PeerSync.
+func (liar) Review(context.Context, string) (*review.Review, error) { return nil, errSilent }
+
 // Logs implements rpc.PeerData.
 func (liar) Logs(context.Context, rpc.LogsRequest, func(rpc.LogLine) error) error { return errSilent }
 
@@ -127,8 +131,8 @@ func (liar) UnitKey(context.Context, string, string) (*identity.UnitKey, error) 
 }
 
 // Check implements rpc.ReadTokens.
-func (liar) Check(context.Context, string, rpc.Secret) (time.Time, error) {
-	return time.Time{}, errSilent
+func (liar) Check(context.Context, string, rpc.Secret) (*cluster.Token, error) {
+	return nil, errSilent
 }
 
 // joinLiar rejects all join and renewal requests.

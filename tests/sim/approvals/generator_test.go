@@ -28,6 +28,13 @@ type history struct {
 // runHistory runs the history with the given number. Under rules before RulesChanges, it has neither
 // unsigned commits nor Base trailers.
 func runHistory(number int, rules signing.Rules) *history {
+	h := playHistory(number, rules)
+	h.node.approveAll(h.branch, h.random)
+	return h
+}
+
+// playHistory is like runHistory, but leaves the last changes waiting.
+func playHistory(number int, rules signing.Rules) *history {
 	h := &history{random: rand.New(rand.NewPCG(uint64(number), 1)), useBase: rules >= signing.RulesChanges} //nolint:gosec // the sequence must be repeatable
 	h.honesty = pick(h.random, []int{40, 65, 90})
 	p := randomPolicy(h.random, h.chance(60) && rules >= signing.RulesChanges)
@@ -56,7 +63,6 @@ func runHistory(number int, rules signing.Rules) *history {
 	for len(h.unpushed) > 0 {
 		h.pushLateTag()
 	}
-	h.node.approveAll(h.branch, h.random)
 	return h
 }
 

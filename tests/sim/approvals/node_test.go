@@ -57,11 +57,7 @@ func (n *node) call(tip signing.Hash, tags []signing.Hash, allTags bool) (*signi
 // verify verifies the branch as the leader, then the resulting claim as a follower, and checks the
 // verdict. It reports whether there was a verdict.
 func (n *node) verify(tip *commit) bool {
-	var tags []signing.Hash
-	for _, t := range n.tags {
-		tags = append(tags, t.id)
-	}
-	verdict, position, err := n.call(tip.id, tags, true)
+	verdict, position, err := n.call(tip.id, n.tagIDs(), true)
 	if err != nil {
 		n.reportf(badVerdict, "verify %s: %v", tip, err)
 		return false
@@ -77,13 +73,7 @@ func (n *node) verify(tip *commit) bool {
 			n.reportf(badVerdict, "the claim gives another position (error: %v):\nleader:   %s\nfollower: %s", err, position, again)
 		}
 	}
-	n.position, n.pending = position, verdict.Pending
-	if verdict.Unsigned != nil { // these entries replace the entries for the accepted commit
-		n.pending = slices.DeleteFunc(slices.Clone(n.pending), func(p signing.Pending) bool {
-			return slices.ContainsFunc(verdict.Unsigned.Pending, func(newer signing.Pending) bool { return newer.Unit == p.Unit })
-		})
-		n.pending = append(n.pending, verdict.Unsigned.Pending...)
-	}
+	n.position, n.pending = position, waitingChanges(verdict)
 	maps.Copy(n.objects, verdict.Computed)
 
 	revisions := map[unit][]revision{}
@@ -96,6 +86,23 @@ func (n *node) verify(tip *commit) bool {
 	}
 	n.check(tip, accepted, revisions, waiting)
 	return true
+}
+
+func (n *node) tagIDs() (ids []signing.Hash) {
+	for _, t := range n.tags {
+		ids = append(ids, t.id)
+	}
+	return ids
+}
+
+// waitingChanges returns the pending changes. Those of unsigned commits replace those of the accepted commit.
+func waitingChanges(verdict *signing.Verdict) []signing.Pending {
+	if verdict.Unsigned == nil {
+		return verdict.Pending
+	}
+	return append(slices.DeleteFunc(slices.Clone(verdict.Pending), func(p signing.Pending) bool {
+		return slices.ContainsFunc(verdict.Unsigned.Pending, func(newer signing.Pending) bool { return newer.Unit == p.Unit })
+	}), verdict.Unsigned.Pending...)
 }
 
 func (n *node) readRevision(u unit, commit, tree signing.Hash) revision {

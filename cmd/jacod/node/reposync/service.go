@@ -49,6 +49,7 @@ type Deps struct {
 // node that runs it.
 type Service struct {
 	Deps
+	reviews    reviewCache
 	syncer     atomic.Pointer[gitsync.Syncer]
 	pokes      chan struct{} // wakes ForwardPokes
 	trialFetch sync.Mutex    // guards trialDirectory

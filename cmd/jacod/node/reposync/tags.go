@@ -96,7 +96,7 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 		return q, err
 	case ref.Ignored:
 		return q, fmt.Errorf("trust.yaml did not list the key of %s when the tag was pushed: push a new tag", q.Signer)
-	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3:
+	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3, tag.Action == signing.ActionRollback && snapshot.Format() < cluster.FormatRelease4:
 		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
 	}
 	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {
@@ -107,6 +107,8 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 		err = view.InForce(snapshot.DeploymentStatuses()).CheckOnDemand(q.Deployment, q.Job)
 	case tag.Action == signing.ActionBackup:
 		q.Volumes, err = view.InForce(snapshot.DeploymentStatuses()).BackupVolumes(q.Deployment)
+	case tag.Action == signing.ActionRollback:
+		err = view.CheckRollback(snapshot, &q)
 	case tag.Approves != "":
 		q.Approves, q.Revision, err = approvedRequest(snapshot, tag, tagged)
 	default:

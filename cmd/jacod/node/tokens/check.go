@@ -62,19 +62,19 @@ var ErrNotCurrent = errors.New("this node has not caught up with a leader since 
 	"ask another node, or run `jaco status` on the node itself")
 
 // Check implements rpc.ReadTokens.
-func (s *Service) Check(ctx context.Context, id string, secret rpc.Secret) (time.Time, error) {
+func (s *Service) Check(ctx context.Context, id string, secret rpc.Secret) (*cluster.Token, error) {
 	select {
 	case <-s.Current:
 	case <-ctx.Done():
-		return time.Time{}, ctx.Err()
+		return nil, ctx.Err()
 	case <-time.After(tokenSyncTimeout):
-		return time.Time{}, ErrNotCurrent
+		return nil, ErrNotCurrent
 	}
 	stored := s.Lookup(ctx, id)
 	if err := rpc.CheckToken(stored, id, secret, cluster.TokenRead, s.Clock()); err != nil {
-		return time.Time{}, err
+		return nil, err
 	}
-	return stored.ExpiresAt, nil
+	return stored, nil
 }
 
 // Recheck returns an error if a token that passed Check was revoked or deleted since.

@@ -76,7 +76,7 @@ var errTokenFormat = fmt.Errorf("token names, owners and revocation need log for
 // verified state that the joining node will trust. This node uses its own checkpoint, and not the
 // leader's.
 func (s *Service) IssueToken(ctx context.Context, operator string, wanted rpc.TokenRequest) (*rpc.IssuedToken, error) {
-	request := rpc.IssueTokenRequest{Kind: wanted.Kind, TTL: wanted.TTL, Name: wanted.Name, Owner: wanted.Owner, Operator: operator + "@" + s.Node}
+	request := rpc.IssueTokenRequest{Kind: wanted.Kind, TTL: wanted.TTL, Name: wanted.Name, Owner: wanted.Owner, Scope: wanted.Scope, Operator: operator + "@" + s.Node}
 	if wanted.Kind != cluster.TokenJoin {
 		return s.Request(ctx, request, wanted.Login)
 	}
@@ -109,6 +109,9 @@ func (s *Service) Request(ctx context.Context, request rpc.IssueTokenRequest, lo
 		switch named := s.State.Read().Format() >= cluster.FormatRelease3; {
 		case !named && request.Name+owner != "":
 			return errTokenFormat
+		case request.Scope.Limited() && s.State.Read().Format() < cluster.FormatRelease4:
+			return fmt.Errorf("a limited token needs log format %d, and %w: upgrade all nodes first (`jaco status nodes` shows their versions)",
+				cluster.FormatRelease4, cluster.ErrFormat)
 		case s.Verifier.View() == nil:
 			return fmt.Errorf("node %s is still starting and %w", s.Node, rpc.ErrUnreachable)
 		case named && owner == "":
@@ -183,7 +186,7 @@ func (s *Service) IssueAsLeader(ctx context.Context, node string, request rpc.Is
 		return nil, err
 	}
 	stored := cluster.Token{
-		ID: token.ID, Kind: request.Kind, Hash: token.Hash(), Name: request.Name, Owner: request.Owner,
+		ID: token.ID, Kind: request.Kind, Hash: token.Hash(), Name: request.Name, Owner: request.Owner, Scope: request.Scope,
 		Checkpoint: request.Checkpoint, CheckpointHash: request.CheckpointHash,
 		ExpiresAt: s.Clock().Add(request.TTL).UTC().Truncate(time.Second),
 	}
@@ -194,5 +197,5 @@ func (s *Service) IssueAsLeader(ctx context.Context, node string, request rpc.Is
 	if _, err := s.Consensus.Propose(ctx, actor, &cluster.PutToken{Token: stored}); err != nil {
 		return nil, err
 	}
-	return &rpc.IssuedToken{Token: token, ExpiresAt: stored.ExpiresAt, Name: stored.DisplayName(), Owner: stored.Owner}, nil
+	return &rpc.IssuedToken{Token: token, ExpiresAt: stored.ExpiresAt, Name: stored.DisplayName(), Owner: stored.Owner, Limited: stored.Scope.Limited()}, nil
 }

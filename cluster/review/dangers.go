@@ -1,0 +1,116 @@
+package review
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// dangers lists the changes of a deployment that open access or replace data. Either revision may be nil.
+func dangers(before, after *desired.Deployment) []string {
+	var list []string
+	if after == nil && before != nil {
+		list = append(list, "the deployment is removed")
+	}
+	before, after = cmp.Or(before, &desired.Deployment{}), cmp.Or(after, &desired.Deployment{})
+	list = slices.Concat(list, loginDangers(before, after), privilegeDangers(before, after), portDangers(before, after), dataDangers(before, after))
+	return slices.Compact(list)
+}
+
+func loginDangers(before, after *desired.Deployment) (list []string) {
+	old := map[string]*desired.Route{}
+	for i := range before.Routes {
+		old[before.Routes[i].Key()] = &before.Routes[i]
+	}
+	for i := range after.Routes {
+		r := &after.Routes[i]
+		was := old[r.Key()]
+		delete(old, r.Key())
+		switch {
+		case r.RedirectTo() != "":
+			continue
+		case was == nil && r.Auth == nil:
+			list = append(list, fmt.Sprintf("the new route %s exposes service %s without a login", r.Key(), r.Service))
+			continue
+		case was == nil:
+			continue
+		case was.Auth != nil && r.Auth == nil:
+			list = append(list, fmt.Sprintf("route %s no longer requires a login", r.Key()))
+		case was.Auth != nil && !(was.Auth.Equal(r.Auth) && reflect.DeepEqual(before.PasswordFile(was.Auth.Basic), after.PasswordFile(r.Auth.Basic))):
+			list = append(list, fmt.Sprintf("the login of route %s changes", r.Key()))
+		case r.Auth == nil && (was.Service != r.Service || was.Port != r.Port):
+			list = append(list, fmt.Sprintf("route %s exposes port %d of service %s without a login", r.Key(), r.Port, r.Service))
+		}
+		if was.Allow != nil && !slices.Equal(was.Allow, r.Allow) {
+			list = append(list, fmt.Sprintf("the client addresses that may use route %s change", r.Key()))
+		}
+		if was.TLS.Mode != desired.TLSOff && r.TLS.Mode == desired.TLSOff {
+			list = append(list, fmt.Sprintf("route %s no longer uses HTTPS", r.Key()))
+		}
+	}
+	for i := range before.Routes { // a shorter path of the same domain takes over the requests of a removed route
+		was := &before.Routes[i]
+		if old[was.Key()] != nil && (was.Auth != nil || was.Allow != nil) && len(after.Services) > 0 {
+			list = append(list, fmt.Sprintf("the protected route %s is removed, so another route of its domain may serve that path without protection", was.Key()))
+		}
+	}
+	return list
+}
+
+func privilegeDangers(before, after *desired.Deployment) (list []string) {
+	for _, need := range after.Needs {
+		if !slices.ContainsFunc(before.Needs, func(n desired.Need) bool { return n.Privilege == need.Privilege && n.Field == need.Field }) {
+			list = append(list, fmt.Sprintf("%s uses the privilege %s", cmp.Or(need.Field, need.File), need.Privilege))
+		}
+	}
+	return list
+}
+
+func portDangers(before, after *desired.Deployment) (list []string) {
+	for i := range after.Services {
+		s := &after.Services[i]
+		old := cmp.Or(before.Service(s.Name), &desired.Service{})
+		for _, p := range s.Container.Ports {
+			if !slices.Contains(old.Container.Ports, p) {
+				list = append(list, fmt.Sprintf("service %s publishes its port %d/%s on %s of its nodes", s.Name, p.Container, p.Protocol, cmp.Or(p.HostIP, "all addresses")))
+			}
+		}
+	}
+	return list
+}
+
+func dataDangers(before, after *desired.Deployment) (list []string) {
+	for _, was := range before.Volumes {
+		switch v := after.Volume(was.Name); {
+		case v == nil && was.Prune:
+			list = append(list, fmt.Sprintf("volume %s is deleted with its data (x-jaco-prune)", was.Name))
+		case v == nil:
+			list = append(list, fmt.Sprintf("volume %s is no longer used", was.Name))
+		case before.EngineVolume(was.Name) != after.EngineVolume(v.Name) && v.Restores():
+			list = append(list, fmt.Sprintf("the data of volume %s is replaced by a backup (x-jaco-restore)", v.Name))
+		case before.EngineVolume(was.Name) != after.EngineVolume(v.Name):
+			list = append(list, fmt.Sprintf("the data of volume %s is replaced: it becomes the Docker volume %s", v.Name, after.EngineVolume(v.Name)))
+		case was.Home != v.Home && v.Home != "":
+			list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home)", v.Name, v.Home))
+		case was.Backup != nil && v.Backup == nil:
+			list = append(list, fmt.Sprintf("volume %s is no longer backed up", v.Name))
+		case v.Prune && !was.Prune:
+			list = append(list, fmt.Sprintf("volume %s will be deleted once it is no longer used (x-jaco-prune)", v.Name))
+		}
+	}
+	for i := range after.Services {
+		s := &after.Services[i]
+		for _, was := range cmp.Or(before.Service(s.Name), &desired.Service{}).Container.Mounts {
+			holdsData := !was.ReadOnly && (was.Kind == desired.VolumeMount || was.Kind == desired.BindMount)
+			if holdsData && !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
+				return m.Target == was.Target && m.Kind == was.Kind && m.Volume == was.Volume && m.Source == was.Source && m.Subpath == was.Subpath
+			}) {
+				list = append(list, fmt.Sprintf("service %s no longer sees the data that it has in %s", s.Name, was.Target))
+			}
+		}
+	}
+	return list
+}

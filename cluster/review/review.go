@@ -1,0 +1,131 @@
+// Package review describes what an approval would cover: the commits, the effect on the cluster, and every
+// changed line. It reads only git objects, so `jaco audit review` can compute a review from the reviewer's own
+// clone, and the dashboard shows the same result.
+package review
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Review describes the change of a deployment, of cluster.yaml or of the trust policy between two commits.
+// Its JSON form is the output of `jaco audit review -o json`.
+type Review struct {
+	Name string       `json:"name"` // such as "shop@prod", "cluster" or "trust"
+	Base signing.Hash `json:"base"` // zero if everything is new
+	Head signing.Hash `json:"head"`
+	// Dangers lists the changes that open access or replace data.
+	Dangers []string `json:"dangers"`
+	// Commits lists the commits that made the change, oldest first. It lacks some if MoreCommits is set.
+	Commits     []Commit `json:"commits"`
+	MoreCommits bool     `json:"more_commits"`
+	Changes     []Change `json:"changes"`
+	// Invalid explains why the new files would be refused, or is "". Changes is then empty.
+	Invalid string `json:"invalid"`
+	Files   []File `json:"files"`
+}
+
+// Commit is a commit with its verified signer.
+type Commit struct {
+	ID      signing.Hash `json:"id"`
+	Subject string       `json:"subject"`
+	Signer  string       `json:"signer"`  // "" if the signature does not count
+	Problem string       `json:"problem"` // why the signature does not count
+}
+
+// Change is one changed setting.
+type Change struct {
+	Service string             `json:"service"` // "" for cluster.yaml and the trust policy
+	Kind    desired.ChangeKind `json:"kind"`
+	desired.FieldChange
+}
+
+// Of returns the review of a comparison. The policy identifies the signers of the commits.
+func Of(c *signing.Comparison, trust *signing.Trust, now time.Time) (*Review, error) {
+	r := &Review{Name: c.Scope, Base: c.Base, Head: c.Head, Dangers: []string{}, Commits: []Commit{}, Changes: []Change{}, Files: []File{}}
+	for _, change := range c.Files {
+		file, err := diffFile(c.Source, change)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", change.Path, err)
+		}
+		r.Files = append(r.Files, file)
+	}
+	if err := r.addCommits(c, trust, now); err != nil {
+		return nil, err
+	}
+	switch c.Unit {
+	case signing.TrustUnit:
+		return r, r.addPolicyChanges(c)
+	case signing.ClusterUnit:
+		return r, r.addClusterChanges(c)
+	}
+	r.addDeploymentChanges(c)
+	return r, nil
+}
+
+func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now time.Time) error {
+	ids, complete := c.Commits()
+	r.MoreCommits = !complete
+	for _, id := range slices.Backward(ids) {
+		commit, err := signing.ReadCommit(c.Source, id)
+		if err != nil {
+			return fmt.Errorf("read commit %s: %w", id.Short(), err)
+		}
+		entry := Commit{ID: id, Subject: commit.Subject()}
+		if who, err := trust.SignerOf(commit, now); err != nil {
+			entry.Problem = err.Error()
+		} else {
+			entry.Signer = who.Signer
+		}
+		r.Commits = append(r.Commits, entry)
+	}
+	return nil
+}
+
+func (r *Review) addDeploymentChanges(c *signing.Comparison) {
+	after, err := Compile(c, c.To)
+	if err != nil {
+		r.Invalid = err.Error()
+		return
+	}
+	before, err := Compile(c, c.From)
+	if err != nil {
+		r.Dangers = append(r.Dangers, "the old files are invalid, so the effect is shown as if the deployment were new; read the whole deployment")
+	}
+	r.Dangers = append(r.Dangers, dangers(before, after)...)
+	for _, change := range desired.Diff(before, after) {
+		for _, value := range change.Values(before, after) {
+			r.Changes = append(r.Changes, Change{change.Service, change.Kind, value})
+		}
+	}
+}
+
+// Compile returns the deployment with the given content, or nil if the content is zero or invalid.
+func Compile(c *signing.Comparison, content signing.Content) (*desired.Deployment, error) {
+	if content.Tree.IsZero() {
+		return nil, nil
+	}
+	options := desired.Options{Ungated: true, Strict: true, Environment: content.Environment}
+	return desired.CompileWith(signing.NewTreeFS(c.Source, content.Tree), c.Unit, "deployments/"+cmp.Or(c.Folder, c.Unit), options)
+}
+
+// Public returns the review without the diff and without private values, for readers who may have no access to
+// the repository.
+func (r *Review) Public() *Review {
+	public := *r
+	public.Files, public.Changes = slices.Clone(r.Files), slices.Clone(r.Changes)
+	for i := range public.Files {
+		public.Files[i].Diff = ""
+	}
+	for i := range public.Changes {
+		if c := &public.Changes[i]; c.Private {
+			c.Old, c.New = "", ""
+		}
+	}
+	return &public
+}

@@ -1,0 +1,135 @@
+package review
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// addClusterChanges adds the changed settings of cluster.yaml.
+func (r *Review) addClusterChanges(c *signing.Comparison) error {
+	if len(c.Files) == 0 {
+		return nil
+	}
+	after, err := r.addSettings(c.Source, c.Files[0])
+	if err != nil {
+		return err
+	}
+	if _, err := desired.ParseClusterWith(after, desired.Options{Strict: true}); err != nil {
+		r.Invalid, r.Changes = err.Error(), []Change{}
+	}
+	for _, change := range r.Changes {
+		section, _, _ := strings.Cut(change.Field, ".")
+		switch {
+		case slices.Contains(signing.KnownGuardedSections(), section), section == "dashboard":
+			r.Dangers = append(r.Dangers, "the section "+section+" changes, which controls access to the nodes or their data")
+		case section == "nodes" && change.New == string(desired.NodeRemoved):
+			r.Dangers = append(r.Dangers, change.String())
+		}
+	}
+	r.Dangers = slices.Compact(r.Dangers)
+	return nil
+}
+
+// addPolicyChanges adds the changed settings of trust.yaml, and the keys that gain rights.
+func (r *Review) addPolicyChanges(c *signing.Comparison) error {
+	after, err := signing.LoadTrust(c.Source, c.Head)
+	if err != nil {
+		r.Invalid = err.Error()
+		return nil
+	}
+	before, err := signing.LoadTrust(c.Source, c.Base)
+	if err != nil {
+		before = &signing.Trust{}
+	}
+	for _, signer := range after.Signers {
+		at := slices.IndexFunc(before.Signers, func(s signing.Signer) bool { return s.Name == signer.Name })
+		for _, key := range signer.Keys {
+			if at < 0 || !slices.ContainsFunc(before.Signers[at].Keys, func(k signing.Key) bool { return k.Fingerprint == key.Fingerprint }) {
+				r.Dangers = append(r.Dangers, fmt.Sprintf("the new key %s signs as %s; confirm the fingerprint with its owner", key.Fingerprint, signer.Name))
+			}
+		}
+	}
+	if len(c.Files) > 0 && c.Files[0].Path == "trust.yaml" {
+		if _, err := r.addSettings(c.Source, c.Files[0]); err != nil {
+			return err
+		}
+	}
+	for _, change := range r.Changes {
+		section, _, _ := strings.Cut(change.Field, ".")
+		if text, found := policyDangers[section]; found && !slices.Contains(r.Dangers, text) {
+			r.Dangers = append(r.Dangers, text)
+		}
+	}
+	return nil
+}
+
+// policyDangers describes the sections of trust.yaml that grant rights.
+var policyDangers = map[string]string{
+	"root":               "the root signers or their threshold change",
+	"rules":              "the approval rules change",
+	"allow":              "the privileges of deployments change",
+	"cluster_sections":   "the signers of guarded sections of cluster.yaml change",
+	"rollback_approvals": "the number of approvals for a rollback changes",
+	"history":            "the commits that need a signature change",
+	"merges_approve":     "the effect of a signed merge changes",
+}
+
+// addSettings adds the values that differ between two versions of a YAML file, and returns the new version.
+func (r *Review) addSettings(src signing.Source, file signing.FileChange) (data []byte, err error) {
+	var settings [2]map[string]string
+	for i, version := range []signing.FileVersion{file.Old, file.New} {
+		if data, err = readFile(src, version); err != nil {
+			return nil, fmt.Errorf("read %s: %w", file.Path, err)
+		}
+		settings[i] = flatten(data)
+	}
+	all := maps.Clone(settings[0])
+	maps.Copy(all, settings[1])
+	for _, field := range slices.Sorted(maps.Keys(all)) {
+		if before, after := settings[0][field], settings[1][field]; before != after {
+			change := desired.FieldChange{Field: field, Old: hideEncrypted(before), New: hideEncrypted(after), Private: true}
+			r.Changes = append(r.Changes, Change{FieldChange: change})
+		}
+	}
+	return data, nil
+}
+
+func hideEncrypted(value string) string {
+	if strings.Contains(value, "BEGIN AGE ENCRYPTED FILE") {
+		return "(encrypted)"
+	}
+	return value
+}
+
+// flatten returns the scalars of a YAML document by their paths, such as "root.signers.0". It returns an empty map
+// for an invalid document.
+func flatten(data []byte) map[string]string {
+	settings := map[string]string{}
+	var visit func(path string, value any)
+	visit = func(path string, value any) {
+		switch value := value.(type) {
+		case map[string]any:
+			for key, child := range value {
+				visit(strings.TrimPrefix(path+"."+key, "."), child)
+			}
+		case []any:
+			for i, child := range value {
+				visit(fmt.Sprintf("%s.%d", path, i), child)
+			}
+		default:
+			settings[path] = fmt.Sprint(value)
+		}
+	}
+	var document map[string]any
+	if yaml.Unmarshal(data, &document) == nil { // the decoder limits the expansion of aliases
+		visit("", document)
+	}
+	return settings
+}

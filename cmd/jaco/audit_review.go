@@ -1,0 +1,212 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+)
+
+// reviewFlags holds the flags of "jaco audit review".
+type reviewFlags struct {
+	repo, head, base string
+	sign, rollback   bool
+}
+
+func newAuditReview(global *globalFlags, audit *auditFlags) *cobra.Command {
+	var flags reviewFlags
+	cmd := &cobra.Command{
+		Use:   "review [DEPLOYMENT|cluster|trust]",
+		Short: "Show what an approval or a rollback covers, and sign it",
+		Long: `Show the changes that wait for approval: dangerous changes first, then the
+commits and their signers, the old and new values, and the diff. Run the command
+in your clone of the fleet repository. The cluster only names the two commits,
+and everything else is computed from the clone.
+
+With --sign, ask for confirmation, then sign a tag and push it with git. The tag
+approves only the change that was shown.
+
+With --head, review a pull request instead. That needs no cluster.`,
+		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
+			"  jaco audit review --head origin/new-login --sign",
+		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		PreRunE: validOutput(&audit.output),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			name := append(args, "")[0]
+			if err := flags.check(name, audit.output); err != nil {
+				return err
+			}
+			repo, err := openReviewClone(cmd.Context(), flags.repo, cmd.ErrOrStderr())
+			if err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, repo.Close()) }()
+			s := reviewSession{repo: repo, in: bufio.NewReader(cmd.InOrStdin()), out: cmd.OutOrStdout(), output: audit.output, sign: flags.sign}
+			if flags.head == "" {
+				return withClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, flags.rollback) })
+			}
+			groups, err := pullRequestReviews(cmd.Context(), repo, name, flags.base, flags.head)
+			if err == nil {
+				_, err = s.present(cmd.Context(), groups)
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
+	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous revision")
+	cmd.Flags().StringVar(&flags.head, "head", "", "review the pull request that ends at this `commit`")
+	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
+	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
+	return cmd
+}
+
+func (f *reviewFlags) check(name, output string) error {
+	switch {
+	case f.rollback && (name == "" || f.head != ""):
+		return usagef("--rollback requires a deployment, and cannot be combined with --head")
+	case f.base != "" && f.head == "":
+		return usagef("--base requires --head")
+	case f.sign && (output == "json" || output == "yaml"):
+		return usagef("--sign cannot be combined with --output %s", output)
+	}
+	return nil
+}
+
+// reviewSession shows reviews to a person, and pushes the tags that they confirm.
+type reviewSession struct {
+	repo   *reviewClone
+	in     *bufio.Reader
+	out    io.Writer
+	output string
+	sign   bool
+}
+
+// reviewCluster reviews the waiting changes of a cluster, or a rollback. An empty name selects all changes.
+func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, rollback bool) error {
+	st, err := client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := newClusterReviewer(ctx, s.repo, st, name)
+	if err != nil {
+		return err
+	}
+	find := r.waiting
+	if rollback {
+		find = r.rollback
+	}
+	groups, err := find(ctx)
+	if err != nil {
+		return err
+	}
+	pushed, err := s.present(ctx, groups)
+	switch {
+	case err != nil || len(pushed) == 0:
+		return err
+	case rollback:
+		return followRollback(ctx, client, pushed[0].name, s.out)
+	}
+	_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
+	return err
+}
+
+// errNotSigned means that the reviewer has declined.
+var errNotSigned = errors.New("nothing was signed")
+
+// present prints each group and, with --sign, asks whether to sign it. It returns the tags that it has pushed.
+func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (pushed []reviewTag, err error) {
+	all := []*review.Review{}
+	for _, g := range groups {
+		for _, section := range g.sections {
+			all = append(all, section.Review)
+		}
+	}
+	if encoded, err := encodeOutput(s.out, s.output, all); encoded {
+		return nil, err
+	}
+	if len(groups) == 0 {
+		_, err := fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
+		return nil, err
+	}
+	for _, g := range groups {
+		for _, section := range g.sections {
+			renderReview(s.out, section)
+		}
+		if !s.sign || len(g.tags) == 0 {
+			fmt.Fprintf(s.out, "%s\n\n", g.next)
+			continue
+		}
+		if !s.confirm(g) {
+			continue
+		}
+		if err := s.repo.push(ctx, g.tags); err != nil {
+			return pushed, err
+		}
+		for _, tag := range g.tags {
+			fmt.Fprintf(s.out, "Pushed the tag %s\n", tag.name)
+		}
+		pushed = append(pushed, g.tags...)
+	}
+	if s.sign && len(pushed) == 0 {
+		return nil, errNotSigned
+	}
+	return pushed, nil
+}
+
+// confirm asks whether to sign a group. It repeats the dangerous changes, which a long diff has moved off the screen.
+func (s *reviewSession) confirm(g reviewGroup) bool {
+	for _, section := range g.sections {
+		for _, danger := range section.Dangers {
+			fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(section.Name), review.Printable(danger))
+		}
+	}
+	fmt.Fprintf(s.out, "%s [y/N] ", g.question)
+	answer, _ := s.in.ReadString('\n') // the end of the input means no
+	fmt.Fprintln(s.out)
+	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
+}
+
+// rollbackTimeout limits how long the command follows a rollback.
+const rollbackTimeout = 5 * time.Minute
+
+// followRollback waits until the rollback that a tag requests has ended, or needs another signer.
+func followRollback(ctx context.Context, client *rpc.Client, tag string, out io.Writer) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, rollbackTimeout, errTimeout)
+	defer cancel()
+	last := status.Tag{State: status.TagPending, Reason: "the cluster has not seen the tag; see `jaco status`"}
+	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
+	err := client.WatchStatus(ctx, func(st *status.Status) error {
+		at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag })
+		if at >= 0 && st.Sync.Tags[at].Reason != last.Reason {
+			if last = st.Sync.Tags[at]; last.State != status.TagFailed {
+				fmt.Fprintln(out, sanitize(strings.ReplaceAll(last.Reason, "\n", ", with: ")))
+			}
+		}
+		if ignored := slices.IndexFunc(st.Cluster.Warnings, func(w string) bool { return strings.Contains(w, tag) }); ignored >= 0 && at < 0 {
+			last = status.Tag{State: status.TagFailed, Reason: st.Cluster.Warnings[ignored]}
+		}
+		if last.State != status.TagPending || strings.Contains(last.Reason, "\n") { // the second line is the command for another signer
+			return errStopWatch
+		}
+		return nil
+	})
+	switch {
+	case !errors.Is(err, errStopWatch):
+		return timeoutError(ctx, err, rollbackTimeout, last.Reason)
+	case last.State == status.TagFailed:
+		return &exitCodeError{exitNotConverged, fmt.Errorf("no rollback: %s", last.Reason)}
+	case last.State == status.TagPending:
+		return &exitCodeError{exitNotConverged, errors.New("the rollback needs another signer")}
+	}
+	return nil
+}

@@ -1,0 +1,300 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// reviewGroup is what one confirmation covers.
+type reviewGroup struct {
+	sections []reviewSection
+	tags     []reviewTag // empty if a tag would not help
+	question string
+	next     string // what to do if the group is not signed now
+}
+
+// reviewSection is one review with its heading.
+type reviewSection struct {
+	*review.Review
+	title string
+	notes []string
+}
+
+// reviewTag is a tag that has not been signed yet.
+type reviewTag struct {
+	name, message string
+	commit        signing.Hash
+}
+
+// approvalTag returns the tag that approves a comparison. The name ends with a random number, because several
+// signers may approve at the same time.
+func approvalTag(c *signing.Comparison, scope, infix string) reviewTag {
+	name := fmt.Sprintf("approve/%s/%s-%s%d", scope, c.Head.Short(), infix, tagNumber())
+	return reviewTag{name: name, message: c.TagMessage("Approve " + scope), commit: c.Head}
+}
+
+func tagNumber() int { return 100_000 + rand.IntN(900_000) } //nolint:gosec // it only avoids collisions
+
+// compare returns a comparison and its review.
+func compare(src signing.Source, trust *signing.Trust, request signing.CompareRequest) (*signing.Comparison, *review.Review, error) {
+	c, err := trust.Compare(src, request)
+	if err != nil {
+		return nil, nil, err
+	}
+	r, err := review.Of(c, trust, time.Now())
+	return c, r, err
+}
+
+// clusterReviewer computes the reviews for a cluster's status. It does not trust that status: a tag names the two
+// contents that were compared, and so approves nothing if the cluster has named a wrong base.
+type clusterReviewer struct {
+	repo   *reviewClone
+	status *status.Status
+	trust  *signing.Trust
+	unit   string // "" selects all
+}
+
+func newClusterReviewer(ctx context.Context, repo *reviewClone, st *status.Status, name string) (r *clusterReviewer, err error) {
+	r = &clusterReviewer{repo: repo, status: st}
+	for _, environment := range st.Cluster.Environments {
+		if err := signing.CheckEnvironmentName(environment); err != nil {
+			return nil, fmt.Errorf("read the cluster's status: %w", err)
+		}
+	}
+	if name != "" {
+		if r.unit, err = deploymentIn(st.Cluster.Environments, name); err != nil {
+			return nil, err
+		}
+	}
+	policy := st.Sync.Accepted
+	for _, p := range st.Sync.Pending {
+		if p.Deployment == signing.TrustUnit {
+			policy = cmp.Or(p.Base, policy)
+		}
+	}
+	commit, err := repo.commit(ctx, policy)
+	if err != nil {
+		return nil, err
+	}
+	if r.trust, err = signing.LoadTrust(repo, commit); err != nil {
+		return nil, fmt.Errorf("read trust.yaml in commit %s: %w", commit.Short(), err)
+	}
+	return r, nil
+}
+
+// deploymentName returns the name of the selected deployment, or "".
+func (r *clusterReviewer) deploymentName() string {
+	if r.unit == signing.ClusterUnit || r.unit == signing.TrustUnit {
+		return ""
+	}
+	return r.status.Cluster.DisplayName(r.unit)
+}
+
+// compare compares a unit in two commits that the status names. The base may be "".
+func (r *clusterReviewer) compare(ctx context.Context, unit, base, environment, head string) (*signing.Comparison, *review.Review, error) {
+	request := signing.CompareRequest{Unit: unit, Environments: r.status.Cluster.Environments, BaseEnvironment: environment}
+	var problems [4]error
+	if folder, _ := signing.SplitUnitName(request.Environments, unit); unit != signing.TrustUnit {
+		problems[0] = rpc.CheckUnit(folder)
+	}
+	if environment != "" {
+		problems[1] = signing.CheckEnvironmentName(environment)
+	}
+	if base != "" {
+		request.Base, problems[2] = r.repo.commit(ctx, base)
+	}
+	request.Head, problems[3] = r.repo.commit(ctx, head)
+	if err := cmp.Or(problems[:]...); err != nil {
+		return nil, nil, err
+	}
+	return compare(r.repo, r.trust, request)
+}
+
+// waiting returns a group for each waiting change, and one group for everything that needs a new approval.
+func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, err error) {
+	for _, p := range r.status.Sync.Pending {
+		if r.unit != "" && p.Deployment != r.unit || p.Deployment == signing.ReanchorUnit {
+			continue
+		}
+		g, err := r.change(ctx, &p)
+		if err != nil {
+			return nil, err
+		}
+		groups = append(groups, g)
+	}
+	var again reviewGroup
+	var names []string
+	for _, o := range r.status.Sync.Outdated {
+		if r.unit != "" && o.Deployment != r.unit || o.Command == "" {
+			continue
+		}
+		c, all, err := r.compare(ctx, o.Deployment, "", "", o.Revision)
+		if err != nil {
+			return nil, err
+		}
+		again.sections = append(again.sections, reviewSection{all, "All files of " + c.Scope + " at " + c.Head.Short(), []string{string(o.Sync) + ": " + o.Reason}})
+		again.tags, names = append(again.tags, approvalTag(c, c.Scope, "again-")), append(names, c.Scope)
+	}
+	if len(names) > 0 {
+		again.question, again.next = "Approve "+strings.Join(names, ", ")+" again?", "To approve all of this again, add --sign."
+		groups = append(groups, again)
+	}
+	if _, err := selectTarget(r.status, target{deployment: r.unit}); len(groups) == 0 && r.deploymentName() != "" {
+		return nil, err
+	}
+	return groups, nil
+}
+
+// change returns the group for one waiting change.
+func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (reviewGroup, error) {
+	c, change, err := r.compare(ctx, p.Deployment, p.Base, p.BaseEnvironment, p.Revision)
+	if err != nil {
+		return reviewGroup{}, err
+	}
+	g := reviewGroup{sections: []reviewSection{{change, "Change of " + c.Scope + commitRange(c), []string{p.Reason}}}}
+	if d, err := selectTarget(r.status, target{deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != p.Base {
+		earlier, held, err := r.compare(ctx, p.Deployment, d.Revision, d.Environment, p.Base)
+		if err != nil {
+			return g, err
+		}
+		if len(held.Files) > 0 {
+			note := "This was approved earlier, but has not been rolled out. It takes effect with the change above."
+			g.sections = append(g.sections, reviewSection{held, "Earlier change of " + c.Scope + commitRange(earlier), []string{note}})
+		}
+	}
+	if p.Review == "" {
+		g.next = "An approval tag does not help here. `jaco status sync` shows the next step."
+		return g, nil
+	}
+	g.tags, g.question = []reviewTag{approvalTag(c, c.Scope, "")}, "Approve this change of "+c.Scope+"?"
+	g.next = "To approve it, run: " + verified.ApproveCommand(c.Scope)
+	return g, nil
+}
+
+func commitRange(c *signing.Comparison) string {
+	if c.Base.IsZero() {
+		return ", which is new in " + c.Head.Short()
+	}
+	return " from " + c.Base.Short() + " to " + c.Head.Short()
+}
+
+// rollback returns the group for a rollback of the selected deployment.
+func (r *clusterReviewer) rollback(ctx context.Context) ([]reviewGroup, error) {
+	d, err := selectTarget(r.status, target{deployment: r.unit})
+	switch {
+	case err != nil:
+		return nil, err
+	case d.Rollback == nil && d.Revision != "" && d.Revision != d.Target:
+		return nil, fmt.Errorf("%s already runs its previous revision, %s; see `jaco status %[1]s`", r.deploymentName(), shortID(d.Revision))
+	case d.Rollback == nil:
+		return nil, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s", r.deploymentName(), verified.RevertAdvice)
+	case d.Rollback.Revision == "":
+		return nil, fmt.Errorf("%s cannot be rolled back: %s", r.deploymentName(), sanitize(d.Rollback.Reason))
+	}
+	c, back, errBack := r.compare(ctx, r.unit, d.Target, d.Environment, d.Rollback.Revision)
+	_, forward, errForward := r.compare(ctx, r.unit, d.Rollback.Revision, d.Environment, d.Target)
+	if err := cmp.Or(errBack, errForward); err != nil {
+		return nil, err
+	}
+	back.Commits, back.MoreCommits = forward.Commits, forward.MoreCommits
+	notes := []string{"The rollback undoes the commits below, and holds until the next approved change. It restores no data, and undoes no migration."}
+	if kept := d.Rollback.Kept; len(kept) > 0 {
+		back.Changes = slices.DeleteFunc(back.Changes, func(c review.Change) bool { return slices.Contains(kept, c.Service) })
+		notes = append(notes, "These services stay on the newer revision, to protect their data: "+cluster.ListNames(kept))
+	}
+	name := r.deploymentName()
+	return []reviewGroup{{
+		sections: []reviewSection{{back, "Rollback of " + name + commitRange(c), notes}},
+		tags:     []reviewTag{{name: fmt.Sprintf("rollback/%s/%d", name, tagNumber()), message: "Roll back " + name, commit: c.Head}},
+		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackCommand(name),
+	}}, nil
+}
+
+// pullRequestReviews returns one group with the changes between a commit and its merge base with a branch, in every
+// declared environment. An empty name selects all changes.
+func pullRequestReviews(ctx context.Context, repo *reviewClone, name, branch, revision string) ([]reviewGroup, error) {
+	tip, fork, head, err := repo.fork(ctx, branch, revision)
+	if err != nil {
+		return nil, err
+	}
+	trust, err := signing.LoadTrust(repo, tip)
+	if err != nil {
+		return nil, fmt.Errorf("read trust.yaml in commit %s: %w", tip.Short(), err)
+	}
+	requests, err := pullRequestUnits(repo, trust, fork, head)
+	if err != nil {
+		return nil, err
+	}
+	var g reviewGroup
+	var scopes []string
+	for _, request := range requests {
+		c, change, err := compare(repo, trust, request)
+		if err != nil {
+			return nil, err
+		}
+		if c.Shared && c.From.Environment == "" { // one tag serves all environments
+			change.Name = request.Unit
+		}
+		if selected := name == "" || name == request.Unit || name == c.Scope; !selected || len(c.Files) == 0 || slices.Contains(scopes, change.Name) {
+			continue
+		}
+		g.sections = append(g.sections, reviewSection{Review: change, title: "Change of " + change.Name + commitRange(c)})
+		g.tags, scopes = append(g.tags, approvalTag(c, change.Name, "")), append(scopes, change.Name)
+	}
+	if len(scopes) == 0 {
+		return nil, nil
+	}
+	g.question, g.next = "Approve these changes of "+strings.Join(scopes, ", ")+"?", "To approve them before the merge, add --sign."
+	return []reviewGroup{g}, nil
+}
+
+// pullRequestUnits lists the trust policy, and the units that differ between two commits in any environment.
+func pullRequestUnits(src signing.Source, trust *signing.Trust, base, head signing.Hash) ([]signing.CompareRequest, error) {
+	requests := []signing.CompareRequest{{Unit: signing.TrustUnit, Base: base, Head: head}}
+	clusters := slices.Collect(slices.Chunk(trust.Environments, 1))
+	if len(clusters) == 0 {
+		clusters = [][]string{nil}
+	}
+	for _, environments := range clusters {
+		before, errBefore := unitsAt(src, trust, base, environments)
+		after, errAfter := unitsAt(src, trust, head, environments)
+		if err := errors.Join(errBefore, errAfter); err != nil {
+			return nil, err
+		}
+		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+		slices.Sort(names)
+		for _, unit := range slices.Compact(names) {
+			if was, is := before[unit], after[unit]; was.Tree != is.Tree || was.Environment != is.Environment {
+				request := signing.CompareRequest{Unit: unit, Environments: environments, Base: base, BaseEnvironment: was.Environment, Head: head}
+				if was.Tree.IsZero() { // the folder may exist, but only for other environments
+					request.Base = signing.Hash{}
+				}
+				requests = append(requests, request)
+			}
+		}
+	}
+	return requests, nil
+}
+
+func unitsAt(src signing.Source, trust *signing.Trust, id signing.Hash, environments []string) (map[string]signing.Unit, error) {
+	commit, err := signing.ReadCommit(src, id)
+	if err != nil {
+		return nil, fmt.Errorf("read commit %s: %w", id.Short(), err)
+	}
+	at, _, err := trust.PositionOfTree(src, commit.Tree, environments)
+	return at.Units, err
+}

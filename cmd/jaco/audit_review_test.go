@@ -1,0 +1,134 @@
+package main
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+// pullRequest is a clone whose branch main is on origin, with one further unsigned commit.
+type pullRequest struct {
+	*rig.Repo
+	git    *rig.Git
+	anchor signing.Hash
+}
+
+func newPullRequest(t *testing.T, files map[string]string) *pullRequest {
+	t.Helper()
+	git := rig.StartGit(t)
+	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
+	bare := t.TempDir()
+	check(t, git.InitBare(t.Context(), bare))
+	p := &pullRequest{Repo: rig.Must[*rig.Repo](t)(git.Clone(t.Context(), bare, "")), git: git}
+	check(t, p.SignWith(t.Context(), alice))
+	policy := strings.Replace(trustText, "\nsigners:\n", "\nenvironments: [prod, staging]\nunsigned_commits: wait\nsigners:\n", 1)
+	p.anchor = p.commit(t, alice, map[string]string{"trust.yaml": policy, "keys/alice.pub": alice.Public})
+	p.commit(t, alice, map[string]string{
+		"deployments/shop/compose.yaml":  "services:\n  api:\n    image: shop:1.4\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter2}\n",
+		"deployments/shop/env/prod/.env": "SITE=live\n", "deployments/shop/env/staging/.env": "SITE=test\n",
+	})
+	check(t, p.Push(t.Context(), "HEAD:refs/heads/main"))
+	p.commit(t, nil, files)
+	return p
+}
+
+func (p *pullRequest) commit(t *testing.T, key *rig.Key, files map[string]string) signing.Hash {
+	t.Helper()
+	return rig.Must[signing.Hash](t)(signing.ParseHash(rig.Must[string](t)(p.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "change", Key: key}))))
+}
+
+// jaco runs a command line in the clone, and returns its output followed by its error.
+func (p *pullRequest) jaco(t *testing.T, input, line string) string {
+	t.Helper()
+	for _, variable := range p.git.Env() {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+	t.Chdir(p.Dir)
+	var out strings.Builder
+	root := newRoot()
+	root.SetArgs(strings.Fields(line))
+	root.SetIn(strings.NewReader(input))
+	root.SetOut(&out)
+	root.SetErr(os.Stderr)
+	if err := root.ExecuteContext(t.Context()); err != nil {
+		out.WriteString("error: " + err.Error())
+	}
+	return out.String()
+}
+
+// wantParts checks that the text has each part. A part that starts with "!" must be absent.
+func wantParts(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if absent, found := strings.CutPrefix(part, "!"); found == strings.Contains(text, absent) {
+			t.Errorf("want %q in:\n%s", part, text)
+		}
+	}
+}
+
+var newRelease = map[string]string{
+	"deployments/shop/compose.yaml": "services:\n  api:\n    image: shop:1.5\n    ports: ['5432:5432']\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter3}\n",
+	"deployments/shop/notes":        "first\x1b[8mconcealed\rthird\n", ".gitattributes": "* -diff\n",
+}
+
+func TestReviewOfPullRequest(t *testing.T) {
+	p := newPullRequest(t, newRelease)
+	wantParts(t, p.jaco(t, "n\n", "audit review --head HEAD --sign"), "Change of shop@prod", "Change of shop@staging", "publishes its port 5432/tcp",
+		"NOT SIGNED", "api  image: shop:1.4 → 1.5", `+first\x1b[8mconcealed\rthird`, "!\x1b", "error: nothing was signed")
+	wantParts(t, p.jaco(t, "y\n", "audit review shop@staging --head HEAD --sign"), "Pushed the tag approve/shop@staging/", "!shop@prod")
+
+	head := rig.Must[*gitHead](t)(openHead(t.Context(), p.Dir))
+	defer head.Close()
+	tag := rig.Must[signing.Hash](t)(signing.ParseHash(strings.Fields(rig.Must[string](t)(p.Git(t.Context(), "ls-remote", "--refs", "--tags", "origin")))[0]))
+	from, _, err := signing.Anchor(head, p.anchor)
+	check(t, err)
+	from.Environments = []string{"prod", "staging"}
+	options := cluster.VerifyOptions(signing.RulesChanges, time.Now(), "main", []signing.Hash{tag})
+	if verdict := rig.Must[*signing.Verdict](t)(signing.Verify(head, from, head.commit, options)); len(verdict.Pending) != 1 || verdict.Pending[0].Unit != "shop" {
+		t.Errorf("only production should wait: %+v", verdict.Pending)
+	}
+}
+
+func TestFailedPushLeavesNoTag(t *testing.T) {
+	p := newPullRequest(t, newRelease)
+	rig.Must[string](t)(p.Git(t.Context(), "remote", "set-url", "origin", t.TempDir()))
+	wantParts(t, p.jaco(t, "y\n", "audit review --head HEAD --sign"), "error: git push")
+	if tags := rig.Must[string](t)(p.Git(t.Context(), "tag")); tags != "" {
+		t.Errorf("the clone has the tags %s", tags)
+	}
+}
+
+func TestOfflinePlanFromBase(t *testing.T) {
+	p := newPullRequest(t, newRelease)
+	wantParts(t, p.jaco(t, "", "status plan --offline"), "No changes.")
+	wantParts(t, p.jaco(t, "", "status plan --offline --base origin/main"), "image: shop:1.4 → 1.5", "no signature found", "!hunter", "error: the plan found 1 error")
+	rig.Must[string](t)(p.Git(t.Context(), "commit", "--amend", "--no-edit", "-S"))
+	wantParts(t, p.jaco(t, "", "status plan --offline --base origin/main"), "environment.DB_PASSWORD: changed", "!error")
+}
+
+func TestMergedConfig(t *testing.T) {
+	p := newPullRequest(t, newRelease)
+	wantParts(t, p.jaco(t, "", "status plan --config shop@staging"), "image: shop:1.5", "SITE: test", "DB_PASSWORD: (hidden)", "!hunter")
+	wantParts(t, p.jaco(t, "", "status plan --config shop"), "write DEPLOYMENT@ENVIRONMENT")
+}
+
+func TestGuessesNameRealCommands(t *testing.T) {
+	for guess, hint := range guesses {
+		if err := explainGuess(newRoot(), []string{"--context", "up", guess, "--tail", "5"}); err == nil || !strings.Contains(err.Error(), hint) {
+			t.Errorf("jaco %s: %v", guess, err)
+		}
+		for _, command := range regexp.MustCompile("`jaco ([a-z ]+)").FindAllStringSubmatch(hint, -1) {
+			if found, rest, err := newRoot().Find(strings.Fields(command[1])); err != nil || len(rest) > 0 || !found.HasParent() {
+				t.Errorf("the hint for %s names the unknown command %s", guess, command[1])
+			}
+		}
+	}
+	check(t, explainGuess(newRoot(), []string{"status", "logs", "up"}))
+}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// addOldValues replaces the values that a node has withheld from a plan with those in the clone. A value stays
+// withheld if the clone does not have its commit.
+func addOldValues(head *gitHead, plan *preview.Plan) {
+	trust, err := signing.LoadTrust(head, plan.Against)
+	for i := 0; err == nil && i < len(plan.Deployments); i++ {
+		d := &plan.Deployments[i]
+		if d.Base.IsZero() {
+			continue
+		}
+		request := signing.CompareRequest{Unit: d.Name, Environments: plan.Environments, Base: d.Base, BaseEnvironment: d.Environment, Head: d.Base}
+		if c, err := trust.Compare(head, request); err == nil {
+			if old, _ := review.Compile(c, c.From); old != nil {
+				d.RevealOldValues(old)
+			}
+		}
+	}
+}
+
+// showConfig prints the merged configuration of a deployment in the working tree. The name may include an environment.
+func showConfig(out io.Writer, files []preview.File, name string) error {
+	tree, err := preview.NewTree(files)
+	if err != nil {
+		return err
+	}
+	trust, err := signing.LoadTreeTrust(tree, tree.Root)
+	if err != nil {
+		return err
+	}
+	folder, environment := signing.SplitQualifiedName(name)
+	if environment != "" && !trust.Declares(environment) {
+		return usagef("--config: trust.yaml does not declare the environment %s", environment)
+	}
+	var pinned []string
+	if environment != "" {
+		pinned = []string{environment}
+	}
+	at, computed, err := trust.PositionOfTree(tree, tree.Root, pinned)
+	if err != nil {
+		return err
+	}
+	unit, found := at.Units[folder]
+	if !found || folder == signing.ClusterUnit {
+		return withHint(fmt.Errorf("--config: the working tree has no deployment %s", name), "For a folder with environments, write DEPLOYMENT@ENVIRONMENT.")
+	}
+	config, err := desired.MergedConfig(signing.NewTreeFS(computed.Over(tree), unit.Tree), folder, "deployments/"+folder, unit.Environment)
+	if err != nil {
+		return &exitCodeError{exitVerification, err}
+	}
+	_, err = out.Write(config)
+	return err
+}
+
+// addCloneDetails adds to a plan what only the clone knows: withheld values, the commits' signatures, and whether a
+// pull request is being planned. If strict is set, a signature that cannot be verified is an error.
+func addCloneDetails(ctx context.Context, dir string, plan *preview.Plan, strict bool) (err error) {
+	head, err := openHead(ctx, dir)
+	if errors.Is(err, errNoHead) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, head.Close()) }()
+	addOldValues(head, plan)
+	if !plan.Offline || strict {
+		err = verifyCommits(ctx, dir, head, plan, strict)
+	}
+	branch, _ := exec.CommandContext(ctx, "git", "-C", dir, "branch", "--show-current").Output() // empty for a detached HEAD
+	if len(plan.Proposers) > 0 && !slices.Contains(strings.Fields(string(branch)), cmp.Or(plan.Branch, "main")) {
+		plan.Warnings = append(plan.Warnings, "a squash merge by "+strings.Join(plan.Proposers, " or ")+" does not approve these changes\n"+
+			"To approve them before the merge, run this on the pull request's head: jaco audit review --head HEAD --sign")
+	}
+	return err
+}

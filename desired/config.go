@@ -1,0 +1,86 @@
+package desired
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// MergedConfig returns a deployment's compose files as one YAML document, like `docker compose config`:
+// merged, with the environment's files applied and the variables replaced. The parameters are those of
+// CompileWith. Values that look like secrets are hidden, and encrypted files are only named.
+func MergedConfig(fsys fs.FS, name, prefix, environment string) ([]byte, error) {
+	d, err := CompileWith(fsys, name, prefix, Options{Environment: environment, Ungated: true})
+	if err != nil {
+		return nil, err
+	}
+	_, _, tree, err := newCompilation(fsys, name, prefix).in(environment).read()
+	if err != nil {
+		return nil, err
+	}
+	for _, service := range tree.child("services").entries {
+		setEnvironment(service.value, d.Service(service.key).Container.Environment)
+	}
+	document := configNode(tree)
+	var routes yaml.Node
+	for i := range d.Routes {
+		r := &d.Routes[i]
+		routes.Kind = yaml.MappingNode
+		routes.Content = append(routes.Content, textNode(r.Key()), textNode(HideSecrets("routes", r.Service+" "+routeText(d, r.Service, r.Key()))))
+	}
+	if len(d.Routes) > 0 {
+		document.Content = append(document.Content, textNode("x-jaco-routes"), &routes)
+	}
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	if err := encoder.Encode(document); err != nil {
+		return nil, fmt.Errorf("encode the configuration of %s: %w", name, err)
+	}
+	return out.Bytes(), nil
+}
+
+// setEnvironment replaces a service's field environment with its effective variables, which include those of
+// the env files.
+func setEnvironment(service *value, variables map[string]string) {
+	if len(variables) == 0 {
+		return
+	}
+	all := &value{shape: mapping}
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		all.entries = append(all.entries, entry{key: name, value: &value{shape: scalar, scalar: HideSecrets("environment."+name, variables[name])}})
+	}
+	if e := service.get("environment"); e != nil {
+		e.value = all
+		return
+	}
+	service.entries = append(service.entries, entry{key: "environment", value: all})
+}
+
+func configNode(v *value) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode}
+	switch text, isText := v.scalar.(string); {
+	case v.shape == mapping:
+		for _, e := range v.entries {
+			n.Content = append(n.Content, textNode(e.key), configNode(e.value))
+		}
+	case v.shape != scalar:
+		n.Kind = yaml.SequenceNode
+		for _, item := range v.items {
+			n.Content = append(n.Content, configNode(item))
+		}
+	case isText:
+		return textNode(HideSecrets("", text))
+	default:
+		_ = n.Encode(v.scalar) // nil, a boolean or a number
+	}
+	return n
+}
+
+func textNode(text string) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+}
