@@ -163,7 +163,7 @@ func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
 	commit("shop", time.Hour, pathDB("v2", onHost("n2")))
 	m.wantPlacement(t, "db@n1")
 	m.wantPathReason(t, "shop/db", "on node n2 may have lost its data in the recovery")
-	m.view.PastChoices = m.view.PastChoices.With(m.view.Deployments["shop"].Desired)
+	m.view.PastChoices = m.view.PastChoices.WithPaths(m.view.Deployments["shop"].Desired)
 	commit("shop", 0, pathDB("v3"))
 	m.wantPlacement(t, "db@n1")
 	m.wantPathReason(t, "shop/db", "may have moved to node n2 before the recovery", "has content on n1")

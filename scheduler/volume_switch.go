@@ -51,6 +51,10 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	}
 	stale := fmt.Sprintf("%s (last used %s), although %s has newer data", d.DockerName, timestamp(d.UsedAt), live.DockerName)
 	deployment, place := s.key.Deployment, p.accepted.VolumePlace(s.key.Deployment, u.Name)
+	if !latest && slices.Contains(p.in.View.PastChoices.Originals, u.DockerName) {
+		return fmt.Sprintf("has two copies, and a commit from before the recovery has returned from %s to %s; %s, write `x-jaco-restore: none` if that "+
+			"commit took effect, or `%s` if it was rolled back", live.DockerName, d.DockerName, place, p.accepted.TakeOverLine(deployment, live.DockerName))
+	}
 	if latest {
 		return fmt.Sprintf("was restored from `latest` before, so the service would start on %s; to continue with the newer data, write `%s` %s, and %s; "+
 			"to return to the older volume, write `%s` instead; to restore again, write the time of a backup (see jaco status backups %s)",

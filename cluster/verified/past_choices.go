@@ -14,6 +14,8 @@ type PastChoices struct {
 	Paths []PathChoice `json:"paths,omitempty"`
 	// Originals lists the Docker volumes to which `x-jaco-restore: none` has returned after their last restore.
 	Originals []string `json:"originals,omitempty"`
+	// Kept lists the Docker volumes that must not be pruned, because a superseded revision had no x-jaco-prune.
+	Kept []string `json:"kept,omitempty"`
 }
 
 // PathChoice is a host path on a node that a service has named.
@@ -34,20 +36,31 @@ func PathChoicesOf(d *desired.Deployment) (choices []PathChoice) {
 	return choices
 }
 
-// With returns a copy of p with the choices of a replaced revision, which may be nil.
-func (p PastChoices) With(d *desired.Deployment) PastChoices {
+// WithPaths returns a copy of p with the nodes that a revision names. The revision may be nil.
+func (p PastChoices) WithPaths(d *desired.Deployment) PastChoices {
 	for _, choice := range PathChoicesOf(d) {
 		if !slices.Contains(p.Paths, choice) {
 			p.Paths = append(slices.Clip(p.Paths), choice)
 		}
 	}
-	for i := 0; d != nil && i < len(d.Volumes); i++ {
-		if v := &d.Volumes[i]; v.Restore != nil {
-			original := desired.BaseVolume(v.EngineName(d.Name))
-			if p.Originals = slices.DeleteFunc(slices.Clone(p.Originals), func(name string) bool { return name == original }); !v.Restores() {
-				p.Originals = append(p.Originals, original)
-			}
+	return p
+}
+
+// WithVolumes returns a copy of p with the volume settings of the next revision, which may be nil. The parameter
+// superseded is false if the cluster accepts that revision, and so has its settings anyway.
+func (p PastChoices) WithVolumes(d *desired.Deployment, superseded bool) PastChoices {
+	set := func(names []string, name string, present bool) []string {
+		if names = slices.DeleteFunc(slices.Clone(names), func(other string) bool { return other == name }); present {
+			return append(names, name)
 		}
+		return names
+	}
+	for i := 0; d != nil && i < len(d.Volumes); i++ {
+		v, engine := &d.Volumes[i], d.Volumes[i].EngineName(d.Name)
+		if v.Restore != nil {
+			p.Originals = set(p.Originals, desired.BaseVolume(engine), superseded && !v.Restores())
+		}
+		p.Kept = set(p.Kept, engine, superseded && !v.Prune)
 	}
 	return p
 }

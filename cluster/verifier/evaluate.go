@@ -52,6 +52,8 @@ type Evaluation struct {
 	content  *cluster.Content // has Digest
 
 	unstarted map[string]verified.Unstarted // by newly compiled deployment
+	// superseded is like Verdict.Passed, but includes the deployments whose removal waits for a confirmation.
+	superseded map[string][]signing.Passed
 }
 
 // Moved reports whether the evaluation is worth a new claim in the raft log. It is true if any of
@@ -118,6 +120,7 @@ func evaluate(
 	}
 	src = verdict.Computed.Over(src)
 	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, compiled: map[contentKey]*compiled{}}
+	e.superseded = maps.Clone(verdict.Passed)
 	guard, err := claimcheck.PruneGuard(src, record.Position, verdict, options)
 	if err != nil {
 		return nil, err

@@ -39,22 +39,27 @@ func (e *Evaluation) catchesUp(era cluster.Era) bool {
 // recordReplaced updates the fields Skipped and PastChoices of a recovered cluster's record. It considers the revisions that
 // the claim supersedes, and those that ran before it, because the commits may arrive in several claims.
 func (e *Evaluation) recordReplaced(record *Record, src signing.Source, change claimcheck.Renaming, era cluster.Era) {
-	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.Verdict.Passed)))
+	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.superseded)))
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == signing.ClusterUnit })
 	catchesUp := e.catchesUp(era)
 	for _, name := range names {
-		revisions := []*desired.Deployment{change.Old(name)}
-		if catchesUp {
-			revisions = append(revisions, e.supersededRevisions(src, name)...)
-			record.Skipped = slices.Concat(record.Skipped, skippedVolumes(name, revisions, change.New(name)))
+		record.PastChoices = record.PastChoices.WithPaths(change.Old(name))
+		if !catchesUp {
+			continue
 		}
-		for _, d := range revisions {
-			record.PastChoices = record.PastChoices.With(d)
+		superseded := e.supersededRevisions(src, name)
+		for _, d := range superseded {
+			record.PastChoices = record.PastChoices.WithPaths(d).WithVolumes(d, true)
 		}
+		record.Skipped = slices.Concat(record.Skipped, skippedVolumes(name, slices.Insert(superseded, 0, change.Old(name)), change.New(name)))
 	}
 	record.Skipped = record.Skipped[max(0, len(record.Skipped)-maxSkipped):]
 	for _, name := range names {
+		if e.Units[name].Active == record.Units[name].Active {
+			continue
+		}
+		record.PastChoices = record.PastChoices.WithVolumes(change.New(name), false)
 		for _, choice := range verified.PathChoicesOf(change.New(name)) {
 			if !e.Units[name].Active.PathDates.Before(choice.Path, choice.Node, era.Since) {
 				record.PastChoices = record.PastChoices.Settled(choice.Path)
@@ -83,7 +88,7 @@ func skippedVolumes(name string, replaced []*desired.Deployment, newest *desired
 // supersededRevisions compiles the last revisions of a deployment that the claim both approves and replaces, oldest
 // first. It omits those that are invalid or cannot be read.
 func (e *Evaluation) supersededRevisions(src signing.Source, name string) (revisions []*desired.Deployment) {
-	all := e.Verdict.Passed[name]
+	all := e.superseded[name]
 	for _, passed := range all[max(0, len(all)-maxSuperseded):] {
 		if passed.Tree.IsZero() || name == signing.ClusterUnit {
 			continue

@@ -239,7 +239,7 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 	}
 	e, err := evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.cache(nil), previous)
 	if err == nil && e.catchesUp(v.config.State.Read().Meta().Era()) {
-		for name := range e.Verdict.Passed {
+		for name := range e.superseded {
 			e.supersededRevisions(src, name) // every node needs their files for recordReplaced
 		}
 	}

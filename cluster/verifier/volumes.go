@@ -26,6 +26,9 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 			return v.cache(e.compiled).deployment(name, e.Units[name].Active)
 		},
 	}
+	if era := v.config.State.Read().Meta().Era(); era.Recovered && e.Rules >= signing.RulesChanges {
+		e.recordReplaced(record, v.config.Objects, renaming, era)
+	}
 	record.Prune = v.prunable(*record, e, renaming)
 	record.LeftVolumes = renaming.Left(record.LeftVolumes)
 	if e.Rules >= signing.RulesChanges {
@@ -44,9 +47,6 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 			}
 		}
 		record.Released = desired.NextReleased(record.Released, replaced, activated, at)
-	}
-	if era := v.config.State.Read().Meta().Era(); era.Recovered && e.Rules >= signing.RulesChanges {
-		e.recordReplaced(record, v.config.Objects, renaming, era)
 	}
 	record.addGiveUps(e.Verdict, claim.Index, at)
 	for i := range record.GiveUps {
@@ -169,7 +169,8 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming claimcheck.Re
 		d := v.cache(nil).deployment(name, record.Units[name].Active)
 		for _, volume := range d.Volumes {
 			engine := d.EngineVolume(volume.Name)
-			if !volume.Prune || volume.External || held[engine] || renaming.Keeps(record.LeftVolumes, name, volume.Name) {
+			if !volume.Prune || slices.Contains(record.PastChoices.Kept, engine) || volume.External || held[engine] ||
+				renaming.Keeps(record.LeftVolumes, name, volume.Name) {
 				continue
 			}
 			given = append(given, verified.PrunedVolume{Deployment: name, Volume: volume.Name, DockerName: engine, Revision: renaming.Commit})

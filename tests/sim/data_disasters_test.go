@@ -177,6 +177,13 @@ func (d *dataRun) loseAllNodesAfterMove() {
 // or new names, and the operator may have only the first password at hand. The survivor, which may be
 // nil, keeps its name and its volumes.
 func (d *dataRun) replaceAllNodes(survivor *machine) {
+	if d.loseNodes(survivor) {
+		d.recoverService()
+	}
+}
+
+// loseNodes is replaceAllNodes without the steps that follow `jaco bootstrap restore`. It reports whether that succeeded.
+func (d *dataRun) loseNodes(survivor *machine) bool {
 	d.say("all nodes are lost")
 	d.excuseUnrecordedFailures()
 	old := d.machines
@@ -206,13 +213,13 @@ func (d *dataRun) replaceAllNodes(survivor *machine) {
 	d.console, d.failoverSeen, d.recoveredAt = d.machines[0], 0, time.Now()
 	if err := d.restoreCluster(); err != nil {
 		d.fail("restore the cluster: %v", err)
-		return
+		return false
 	}
 	if event, err := d.console.lastFailover(); err == nil {
 		d.failoverSeen = event.Number
 	}
 	d.countRecovery()
-	d.recoverService()
+	return true
 }
 
 // restoreCluster runs `jaco bootstrap restore` on the first machine, and joins the others.

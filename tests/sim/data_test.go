@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -148,23 +149,59 @@ func playUndoneRestore(t *testing.T, fails, removesLine bool) {
 }
 
 // TestRecoveryAfterHostPathMove checks that a service waits if only a superseded commit has named another node for its
-// host path.
+// host path. That must also hold if the recovered cluster delays the deployment's removal as a mass deletion.
 func TestRecoveryAfterHostPathMove(t *testing.T) {
+	for name, removes := range map[string]bool{"kept": false, "removed": true} {
+		t.Run(name, func(t *testing.T) {
+			playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) { d.recoverAfterHostPathMove(removes) })
+		})
+	}
+}
+
+func (d *dataRun) recoverAfterHostPathMove(removes bool) {
+	d.git.stateSchedule, d.wiki = "1 * * * *", &wiki{writes: map[*machine]int{}}
+	c := composeFile{folder: folders[0], web: "web:0", keep: 3}
+	d.deploy(c)
+	d.await(backupTimeout, d.stateIsBackedUp)
+	target := d.machines[(slices.Index(d.machines, d.wiki.last)+1)%len(d.machines)].name
+	for _, c.wikiNode = range []string{target, ""} {
+		d.submit(c, "Change the wiki's node")
+		d.awaitCommit()
+	}
+	if removes { // each commit removes one folder, but the recovered cluster sees both at once
+		d.wiki = nil
+		d.submit(c, "Remove the wiki")
+		c.folder, c.from = folders[1], folders[0]+"/data"
+		d.submit(c, "Rename")
+		d.awaitCommit()
+	}
+	d.loseNodes(nil)
+	if !d.await(effectTimeout, func() bool {
+		return slices.ContainsFunc(d.status().Deployments, func(wiki status.Deployment) bool {
+			return strings.Contains(fmt.Sprint(wiki.Services), "host path /srv/wiki may have moved to node "+target)
+		})
+	}) {
+		d.fail("the wiki does not wait for a choice between its copies: %v", d.status().Deployments)
+	}
+}
+
+// TestRecoveryKeepsVolumeThatLostItsPruneOption removes x-jaco-prune and then the deployment, both after the state backup.
+func TestRecoveryKeepsVolumeThatLostItsPruneOption(t *testing.T) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
 		d.git.stateSchedule, d.wiki = "1 * * * *", &wiki{writes: map[*machine]int{}}
-		c := composeFile{folder: folders[0], web: "web:0", keep: 3}
+		c := composeFile{folder: folders[0], web: "web:0", keep: 3, prune: true}
 		d.deploy(c)
 		d.await(backupTimeout, d.stateIsBackedUp)
-		target := d.machines[(slices.Index(d.machines, d.wiki.last)+1)%len(d.machines)].name
-		for _, c.wikiNode = range []string{target, ""} {
-			d.submit(c, "Change the wiki's node")
-			d.awaitCommit()
-		}
-		d.replaceAllNodes(nil)
-		if !slices.ContainsFunc(d.status().Deployments, func(wiki status.Deployment) bool {
-			return strings.Contains(wiki.Reason, "host path /srv/wiki may have moved to node "+target)
-		}) {
-			d.fail("the wiki does not wait for a choice between its copies: %v", d.status().Deployments)
+		c.prune = false
+		d.submit(c, "Keep the volume")
+		d.awaitCommit()
+		files, live := d.files(c), d.live
+		delete(files, "deployments/"+c.folder+"/compose.yaml")
+		d.pushFiles(files, "Remove the deployment")
+		d.pass(effectTimeout)
+		d.loseNodes(live.machine)
+		if d.pass(effectTimeout); d.copies()[live.place] == 0 {
+			d.fail("%s was deleted", live.place)
 		}
 	})
 }
