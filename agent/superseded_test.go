@@ -86,3 +86,16 @@ func TestSupersededRunsOn(t *testing.T) {
 		w.expect("a=Running")
 	})
 }
+
+// TestOnlyTagsLowerTheConvergedRevision checks that a leader cannot invent a rollback to an old revision.
+func TestOnlyTagsLowerTheConvergedRevision(t *testing.T) {
+	view := revisions(func(byte, *verified.Accepted) {})
+	newest := view.Deployments["shop"]
+	for signed, want := range map[bool]uint64{false: newest.Claim, true: newest.Previous.Previous.Claim} {
+		claims := convergedClaims{"shop": newest.Claim}
+		back := cluster.DeploymentStatus{Name: "shop", Converged: newest.Previous.Previous.Revision, RolledBack: newest.Revision, OnRequest: true}
+		if claims.update(view, []cluster.DeploymentStatus{back}, func(cluster.DeploymentStatus) bool { return signed }); claims["shop"] != want {
+			t.Errorf("with a valid tag %t, the claim is %d, want %d", signed, claims["shop"], want)
+		}
+	}
+}

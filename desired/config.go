@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -70,8 +71,11 @@ func configNode(v *value) *yaml.Node {
 		}
 	case v.shape != scalar:
 		n.Kind = yaml.SequenceNode
-		for _, item := range v.items {
+		for i, item := range v.items {
 			n.Content = append(n.Content, configNode(item))
+			if flag := n.Content[max(i-1, 0)].Value; i > 0 && strings.HasPrefix(flag, "-") && !strings.Contains(flag, "=") && secretField.MatchString(flag) {
+				n.Content[i] = textNode(hidden) // the value of an option such as --password
+			}
 		}
 	case isText:
 		return textNode(HideSecrets("", text))

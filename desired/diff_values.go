@@ -77,18 +77,19 @@ var privateFields = []string{
 
 // Patterns for text that looks like a secret.
 var (
-	secretField = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|credential|private|salt|auth(orization)?$`)
-	secretValue = regexp.MustCompile(`(?i)((?:pass|passwd|password|pwd|secret|token|key|authorization)\b(?:, value:|[=:])? *(?:bearer |basic )?)[^\s,\]}]+|(://[^\s/:@]*:)[^\s/]+(@)`)
+	secretField = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|credential|private|salt|webhook|dsn|auth(orization)?$`)
+	secretValue = regexp.MustCompile(`(?i)((?:pass|passwd|password|pwd|secret|token|key|authorization)\b(?:, value:|[=:])? *(?:bearer |basic )?)[^\s,\]}]+|(://[^\s/:@]*:)[^\s/]+(@)|(\w:)[^\s/]+(@(?:tcp|unix)\()|(hooks\.slack\.com/)\S+`)
 )
+
+const hidden = "(hidden)"
 
 // HideSecrets replaces the parts of a plaintext value that look like a password or a key. It replaces the
 // whole value of a variable or label whose name suggests a secret.
 func HideSecrets(field, value string) string {
-	const hidden = "(hidden)"
 	if section, name, _ := strings.Cut(field, "."); value != "" && section != "routes" && secretField.MatchString(name) {
 		return hidden
 	}
-	return secretValue.ReplaceAllString(value, "${1}${2}"+hidden+"${3}")
+	return secretValue.ReplaceAllString(value, "${1}${2}${4}${6}"+hidden+"${3}${5}")
 }
 
 // fieldText returns the value of a field that Diff names, or "" if the service or the field is missing.

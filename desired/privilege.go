@@ -74,11 +74,12 @@ const (
 )
 
 // Pseudo-privileges, which `allow` in trust.yaml cannot grant. A deployment that needs
-// unpinnedImage is refused only under `images: pinned`. A deployment that needs the
+// UnpinnedImage is refused only under `images: pinned`. A deployment that needs the
 // pseudo-privilege "forbidden" is always refused. Recording a Need, rather than a compile error,
 // lets revisions that an earlier version accepted still compile and keep running.
 const (
-	unpinnedImage = "unpinned-image"
+	// UnpinnedImage is the Need of an image reference without a digest.
+	UnpinnedImage = "unpinned-image"
 	forbidden     = "forbidden"
 )
 
@@ -141,11 +142,11 @@ func (d *Deployment) gate(o Options, rep *report) {
 	for _, n := range d.Needs {
 		switch {
 		case n.Into != "" && slices.Contains(restored, n.Into):
-		case n.Privilege == unpinnedImage && o.ImagesPinned:
+		case n.Privilege == UnpinnedImage && o.ImagesPinned:
 			rep.forFile(n.File).addf(n.Line, n.Field, "refused: trust.yaml sets `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
 		case n.Privilege == forbidden:
 			rep.forFile(n.File).addf(n.Line, n.Field, "%s", refused(notPlanned, n.Why))
-		case n.Privilege == unpinnedImage, o.grants(n):
+		case n.Privilege == UnpinnedImage, o.grants(n):
 		case n.From != "":
 			d.gateTakeOver(n, o, rep)
 		case said:
@@ -349,7 +350,7 @@ func (b *builder) accelerators(svc types.ServiceConfig) []Accelerator {
 	return out
 }
 
-// checkPinned records that the service needs the pseudo-privilege unpinnedImage if its image has no
+// checkPinned records that the service needs the pseudo-privilege UnpinnedImage if its image has no
 // digest.
 func (b *builder) checkPinned(svc types.ServiceConfig) {
 	ref, err := reference.ParseNormalizedNamed(svc.Image)
@@ -357,7 +358,7 @@ func (b *builder) checkPinned(svc types.ServiceConfig) {
 		return // reported already
 	}
 	if _, ok := ref.(reference.Digested); !ok {
-		b.need(unpinnedImage, quoted(svc.Image), "services", svc.Name, "image")
+		b.need(UnpinnedImage, quoted(svc.Image), "services", svc.Name, "image")
 	}
 }
 

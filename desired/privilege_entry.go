@@ -17,7 +17,7 @@ const maxAllowEntry = 16 << 10
 func (d *Deployment) grantAdvice(granted []string) string {
 	var needed []string
 	for _, n := range d.Needs {
-		if n.Privilege != unpinnedImage && n.Privilege != forbidden {
+		if n.Privilege != UnpinnedImage && n.Privilege != forbidden {
 			needed = append(needed, n.Privilege)
 		}
 	}
@@ -93,7 +93,7 @@ func (d *Deployment) AssumedGrants(recorded map[string]string) (privileges []str
 				roots[source], privilege = root, privilegeBind+strings.TrimSuffix(root, "/")+everythingBelow
 			}
 		}
-		if privilege != unpinnedImage && privilege != forbidden {
+		if privilege != UnpinnedImage && privilege != forbidden {
 			privileges = append(privileges, privilege)
 		}
 	}

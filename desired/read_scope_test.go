@@ -50,6 +50,7 @@ func TestHideSecrets(t *testing.T) {
 		{"environment.DB_PASSWORD", "hunter2", "(hidden)"},
 		{"environment.URL", "postgres://app:hunter2@db/app", "postgres://app:(hidden)@db/app"},
 		{"command", "serve --token hunter2 --port 80", "serve --token (hidden) --port 80"},
+		{"environment.DB", "app:hunter2@tcp(db)/app", "app:(hidden)@tcp(db)/app"},
 		{"environment.LEVEL", "debug", "debug"},
 	} {
 		if got := HideSecrets(test[0], test[1]); got != test[2] {

@@ -96,7 +96,8 @@ func (as *actions) retryRequested() {
 		st.Request = q.ID
 		as.out.status(st)
 		as.resumeRollouts(name)
-		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, as %s requested with the tag %s", a.Revision.Short(), as.accepted.DisplayName(name), q.Signer, q.Tag))
+		as.out.event(cluster.EventRetried, a,
+			fmt.Sprintf("revision %s of %s is retried, as %s requested with the tag %s", a.Revision.Short(), as.accepted.DisplayName(name), q.Signer, q.Tag))
 	}
 }
 

@@ -31,7 +31,8 @@ func (m *sim) pushTag(action signing.Action, service string, change ...func(*clu
 // wantAction checks what status shows for shop's newest action.
 func (m *sim) wantAction(state status.TagState, reason string) status.Action {
 	m.storeEdits()
-	a := status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Actions[0]
+	health := map[string]status.DeploymentHealth{"shop": {Health: Health(m.input())[0].State}}
+	a := status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now, Health: health}).Deployments[0].Actions[0]
 	if a.State != state || !strings.Contains(a.Reason, reason) {
 		m.t.Fatalf("tag %s is %s: %s; want %s: %s\n%s", a.Tag, a.State, a.Reason, state, reason, tail(m.log.String()))
 	}

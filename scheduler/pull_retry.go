@@ -82,14 +82,18 @@ func (as *actions) readyForRetry(deployment string, requested uint64) bool {
 func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) string {
 	folder := "deployments/" + d.Name
 	if a.Environment != "" {
-		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "")
+		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "") + ", or a shared file"
 	}
 	commit := fmt.Sprintf("push a commit that changes a file in %s (an empty commit has no effect)", folder)
 	credentials := "Changing the image's credentials in cluster.yaml retries it, but pushing the image does not.\nAfter any other fix, "
 	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
 	case d.OnRequest:
-		return fmt.Sprintf("The next approved change in %s ends the rollback, so revert or fix the faulty commit first.", folder)
+		advice := "The next approved change of the deployment ends the rollback, so revert or fix the faulty commit first."
+		if len(a.RollbackTarget(d).Kept) > 0 {
+			advice += " Keep the images and volumes of the services that were not rolled back."
+		}
+		return advice
 	case byTag && d.PullCredentials != "":
 		return credentials + "run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case byTag:

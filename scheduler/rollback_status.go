@@ -22,7 +22,8 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
 		parts[0] = fmt.Sprintf("revision %s was rolled back to %s: %s", a.Revision.Short(), back.Revision.Short(), parts[0])
-		running := fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(), changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason))
+		running := fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(),
+			changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason))
 		h.Reason = strings.Join(slices.Concat(parts[:1], []string{running}, parts[1:], []string{rs.retryAdvice(a, d)}), "\n")
 		if !d.OnRequest {
 			h.State = status.HealthDegraded

@@ -186,7 +186,8 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 		}
 	}
 	if from, to, reviewed := reviewedChange(s.tag); reviewed {
-		return to == s.to.String() && m.resolveReviewed(s, from, onLine), nil
+		// A review from later content would also release the earlier changes that others have approved.
+		return from == s.from.String() && to == s.to.String(), nil
 	}
 	base, err := m.baseOf(s.tag)
 	if err != nil {
@@ -201,15 +202,6 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 	}
 	hides, err := m.hidesLines(s, bases, named)
 	return !hides, err
-}
-
-// resolveReviewed sets s.from for a tag with a Reviewed trailer, and reports whether the content that the
-// signer has compared with is known. The tag of a pull request must have compared with its merge base.
-func (m *tagMatcher) resolveReviewed(s *statement, from string, onLine bool) bool {
-	if at := slices.IndexFunc(m.list.changes, func(c Change) bool { return c.content().String() == from }); onLine && at >= 0 {
-		s.from = m.list.changes[at].content()
-	}
-	return s.from.String() == from
 }
 
 // hidesLines reports whether a diff from one of the bases to a tagged commit may lack lines that would

@@ -29,7 +29,7 @@ func TestDocumentedExample(t *testing.T) {
 	b.wantReason("1 of 2 approvals (alice); waiting for bob or carol")
 	b.add("bob", edits{shopFile: "C"})
 	b.want("shop=1 shop?")
-	b.wantReason("1 of 2 approvals (alice, bob signed, but not all of that counts here); waiting for carol")
+	b.wantReason("1 of 2 approvals (alice, bob signed, which counts only in part); waiting for carol")
 	names := []string{b.last.Pending[0].Command}
 	b.approve("alice", "shop", b.tip)
 	b.want("shop=1 shop?")

@@ -297,11 +297,11 @@ func TestPending(t *testing.T) {
 	want := []Pending{{
 		Unit: "lone", Revision: two, Have: []string{"carol"}, Need: 1,
 		Paths:  []string{"deployments/lone/compose.yaml"},
-		Reason: "deployments/lone/compose.yaml: 0 of 1 approvals (carol signed, but not all of that counts here); too few signers with valid keys may approve deployments/lone/compose.yaml: a root signer must update trust.yaml",
+		Reason: "deployments/lone/compose.yaml: 0 of 1 approvals (carol signed, which counts only in part); too few signers with valid keys may approve deployments/lone/compose.yaml: a root signer must update trust.yaml",
 	}, {
 		Unit: "shop", Revision: two, Have: []string{"carol"}, Need: 1, Eligible: []string{"bob"},
 		Paths:   []string{"deployments/shop/.env", "deployments/shop/compose.yaml"},
-		Reason:  "deployments/shop/.env and 1 more: 0 of 1 approvals (carol signed, but not all of that counts here); waiting for bob",
+		Reason:  "deployments/shop/.env and 1 more: 0 of 1 approvals (carol signed, which counts only in part); waiting for bob",
 		Command: `git fetch origin && git tag -s -m "Approve shop" ` + name + " " + two.String() + " && git push origin refs/tags/" + name,
 	}}
 	if diff := cmp.Diff(want, v.Pending); diff != "" {

@@ -116,7 +116,7 @@ func pendingReason(p Pending, strictest string, counted int, stuck string) strin
 		signed += " (" + strings.Join(p.Have, ", ") + ")"
 	}
 	if len(p.Have) > counted {
-		signed = countText(counted, p.Need) + " (" + strings.Join(p.Have, ", ") + " signed, but not all of that counts here)"
+		signed = countText(counted, p.Need) + " (" + strings.Join(p.Have, ", ") + " signed, which counts only in part)"
 	}
 	if stuck != "" {
 		return fmt.Sprintf("%s: %s; %s", what, signed, stuck)

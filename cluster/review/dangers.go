@@ -62,7 +62,7 @@ func loginDangers(before, after *desired.Deployment) (list []string) {
 
 func privilegeDangers(before, after *desired.Deployment) (list []string) {
 	for _, need := range after.Needs {
-		if !slices.ContainsFunc(before.Needs, func(n desired.Need) bool { return n.Privilege == need.Privilege && n.Field == need.Field }) {
+		if need.Privilege != desired.UnpinnedImage && !slices.ContainsFunc(before.Needs, func(n desired.Need) bool { return n.Privilege == need.Privilege && n.Field == need.Field }) {
 			list = append(list, fmt.Sprintf("%s uses the privilege %s", cmp.Or(need.Field, need.File), need.Privilege))
 		}
 	}
@@ -75,7 +75,8 @@ func portDangers(before, after *desired.Deployment) (list []string) {
 		old := cmp.Or(before.Service(s.Name), &desired.Service{})
 		for _, p := range s.Container.Ports {
 			if !slices.Contains(old.Container.Ports, p) {
-				list = append(list, fmt.Sprintf("service %s publishes its port %d/%s on %s of its nodes", s.Name, p.Container, p.Protocol, cmp.Or(p.HostIP, "all addresses")))
+				list = append(list, fmt.Sprintf("service %s publishes its port %d/%s on %s of its nodes",
+					s.Name, p.Container, p.Protocol, cmp.Or(p.HostIP, "all addresses")))
 			}
 		}
 	}
@@ -86,7 +87,7 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 	for _, was := range before.Volumes {
 		switch v := after.Volume(was.Name); {
 		case v == nil && was.Prune:
-			list = append(list, fmt.Sprintf("volume %s is deleted with its data (x-jaco-prune)", was.Name))
+			list = append(list, fmt.Sprintf("volume %s is no longer used and has x-jaco-prune, so a commit with this change deletes its data", was.Name))
 		case v == nil:
 			list = append(list, fmt.Sprintf("volume %s is no longer used", was.Name))
 		case before.EngineVolume(was.Name) != after.EngineVolume(v.Name) && v.Restores():
@@ -103,7 +104,14 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 	}
 	for i := range after.Services {
 		s := &after.Services[i]
-		for _, was := range cmp.Or(before.Service(s.Name), &desired.Service{}).Container.Mounts {
+		old := cmp.Or(before.Service(s.Name), &desired.Service{})
+		if old.Container.Image != s.Container.Image && !s.Job && slices.ContainsFunc(old.Container.Mounts, func(m desired.Mount) bool {
+			return m.Kind == desired.VolumeMount && !m.ReadOnly
+		}) {
+			list = append(list, fmt.Sprintf("service %s opens its data with another image; check that %s can read what %s has written",
+				s.Name, desired.ShortImage(s.Container.Image), desired.ShortImage(old.Container.Image)))
+		}
+		for _, was := range old.Container.Mounts {
 			holdsData := !was.ReadOnly && (was.Kind == desired.VolumeMount || was.Kind == desired.BindMount)
 			if holdsData && !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
 				return m.Target == was.Target && m.Kind == was.Kind && m.Volume == was.Volume && m.Source == was.Source && m.Subpath == was.Subpath

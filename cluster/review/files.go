@@ -3,6 +3,7 @@ package review
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"strconv"
 	"strings"
 	"unicode"
@@ -30,16 +31,45 @@ func diffFile(src signing.Source, change signing.FileChange) (File, error) {
 	if err := errors.Join(errBefore, errAfter); err != nil {
 		return file, err
 	}
-	unified := string(diff.Diff("old", before, "new", after))
-	if _, hunks, found := strings.Cut(unified, "\n@@ "); found {
-		var lines strings.Builder
-		for line := range strings.Lines("@@ " + hunks) {
-			lines.WriteString(Printable(strings.TrimSuffix(line, "\n")) + "\n")
-		}
-		file.Diff = lines.String()
-	}
+	file.Diff = hunks(before, after)
 	return file, nil
 }
+
+// hunks returns a unified diff without its header.
+func hunks(before, after []byte) string {
+	var lines strings.Builder
+	if _, rest, found := strings.Cut(string(diff.Diff("old", before, "new", after)), "\n@@ "); found {
+		for line := range strings.Lines("@@ " + rest) {
+			lines.WriteString(Printable(strings.TrimSuffix(line, "\n")) + "\n")
+		}
+	}
+	return lines.String()
+}
+
+// inputs is a deployment's folder. It records the files that the compiler reads.
+type inputs struct {
+	fs.FS
+	read map[string][]byte
+}
+
+func newInputs(src signing.Source, tree signing.Hash) inputs {
+	return inputs{signing.NewTreeFS(src, tree), map[string][]byte{}}
+}
+
+// ReadFile implements fs.ReadFileFS.
+func (f inputs) ReadFile(name string) ([]byte, error) {
+	data, err := fs.ReadFile(f.FS, name)
+	if err == nil {
+		f.read[name] = data
+	}
+	return data, err
+}
+
+// Stat implements fs.StatFS.
+func (f inputs) Stat(name string) (fs.FileInfo, error) { return fs.Stat(f.FS, name) }
+
+// ReadDir implements fs.ReadDirFS.
+func (f inputs) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(f.FS, name) }
 
 func readFile(src signing.Source, v signing.FileVersion) ([]byte, error) {
 	switch {
@@ -83,10 +113,10 @@ func Printable(line string) string {
 		switch {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&out, `\x%02x`, line[0])
-		case r == '\t' || unicode.IsPrint(r):
+		case r == '\t' || unicode.IsPrint(r) && !unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector):
 			out.WriteRune(r)
 		default:
-			out.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+			out.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
 		}
 		line = line[size:]
 	}

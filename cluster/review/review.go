@@ -6,6 +6,8 @@ package review
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
@@ -88,12 +90,13 @@ func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now tim
 }
 
 func (r *Review) addDeploymentChanges(c *signing.Comparison) {
-	after, err := Compile(c, c.To)
+	oldFiles, newFiles := newInputs(c.Source, c.From.Tree), newInputs(c.Source, c.To.Tree)
+	after, err := compile(c, c.To, newFiles)
 	if err != nil {
 		r.Invalid = err.Error()
 		return
 	}
-	before, err := Compile(c, c.From)
+	before, err := compile(c, c.From, oldFiles)
 	if err != nil {
 		r.Dangers = append(r.Dangers, "the old files are invalid, so the effect is shown as if the deployment were new; read the whole deployment")
 	}
@@ -103,16 +106,30 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 			r.Changes = append(r.Changes, Change{change.Service, change.Kind, value})
 		}
 	}
+	// A signer with fewer rights may have written a file while nothing used it.
+	for _, name := range slices.Sorted(maps.Keys(newFiles.read)) {
+		file := folderOf(c) + "/" + name
+		if _, used := oldFiles.read[name]; !used && !slices.ContainsFunc(c.Files, func(f signing.FileChange) bool { return f.Path == file }) {
+			r.Files = append(r.Files, File{Path: Printable(file), Note: "unchanged, but used for the first time", Diff: hunks(nil, newFiles.read[name])})
+		}
+	}
 }
 
-// Compile returns the deployment with the given content, or nil if the content is zero or invalid.
-func Compile(c *signing.Comparison, content signing.Content) (*desired.Deployment, error) {
+// Before returns the deployment with the old content of a comparison, or nil if that is missing or invalid.
+func Before(c *signing.Comparison) *desired.Deployment {
+	d, _ := compile(c, c.From, signing.NewTreeFS(c.Source, c.From.Tree))
+	return d
+}
+
+// compile returns the deployment with the given content, or nil if the content is zero or invalid.
+func compile(c *signing.Comparison, content signing.Content, files fs.FS) (*desired.Deployment, error) {
 	if content.Tree.IsZero() {
 		return nil, nil
 	}
-	options := desired.Options{Ungated: true, Strict: true, Environment: content.Environment}
-	return desired.CompileWith(signing.NewTreeFS(c.Source, content.Tree), c.Unit, "deployments/"+cmp.Or(c.Folder, c.Unit), options)
+	return desired.CompileWith(files, c.Unit, folderOf(c), desired.Options{Ungated: true, Strict: true, Environment: content.Environment})
 }
+
+func folderOf(c *signing.Comparison) string { return "deployments/" + cmp.Or(c.Folder, c.Unit) }
 
 // Public returns the review without the diff and without private values, for readers who may have no access to
 // the repository.

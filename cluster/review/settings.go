@@ -50,6 +50,9 @@ func (r *Review) addPolicyChanges(c *signing.Comparison) error {
 	}
 	for _, signer := range after.Signers {
 		at := slices.IndexFunc(before.Signers, func(s signing.Signer) bool { return s.Name == signer.Name })
+		if at >= 0 && before.Signers[at].Class != signer.Class {
+			r.Dangers = append(r.Dangers, "the class of signer "+signer.Name+" changes")
+		}
 		for _, key := range signer.Keys {
 			if at < 0 || !slices.ContainsFunc(before.Signers[at].Keys, func(k signing.Key) bool { return k.Fingerprint == key.Fingerprint }) {
 				r.Dangers = append(r.Dangers, fmt.Sprintf("the new key %s signs as %s; confirm the fingerprint with its owner", key.Fingerprint, signer.Name))
@@ -73,6 +76,7 @@ func (r *Review) addPolicyChanges(c *signing.Comparison) error {
 // policyDangers describes the sections of trust.yaml that grant rights.
 var policyDangers = map[string]string{
 	"root":               "the root signers or their threshold change",
+	"revoked":            "the revoked keys change",
 	"rules":              "the approval rules change",
 	"allow":              "the privileges of deployments change",
 	"cluster_sections":   "the signers of guarded sections of cluster.yaml change",

@@ -30,7 +30,7 @@ func reviewedStatus(view *verified.View, p signing.Pending) Pending {
 		return status
 	}
 	status.Base, status.BaseEnvironment = hashText(base.Commit), base.Environment
-	if !p.Invalid && len(p.Paths) > 0 && len(p.Eligible) > 0 {
+	if !p.Invalid && len(p.Paths)+len(p.Unsigned) > 0 && len(p.Eligible) > 0 {
 		status.Review = verified.ApproveCommand(view.DisplayName(p.Unit))
 	}
 	return status

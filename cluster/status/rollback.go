@@ -39,6 +39,7 @@ func addRollbacks(in Input, deployments []Deployment) {
 		a := in.View.Deployments[d.Name]
 		recorded, _ := in.Snapshot.DeploymentStatus(d.Name)
 		if a.RolledBack(recorded) {
+			d.KeptServices = slices.Sorted(maps.Keys(a.RollbackTarget(recorded).Kept))
 			if d.RolledBackOnRequest = recorded.OnRequest; recorded.FailedReplica != "" {
 				d.FailedReplica = &FailedReplica{recorded.FailedService, recorded.FailedReplica}
 			}

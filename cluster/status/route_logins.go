@@ -122,7 +122,8 @@ func skippedUserWarnings(in Input, nodes []Node) []string {
 		if n := &nodes[i]; n.State.Alive() && n.Ingress != nil {
 			for _, p := range n.Ingress.PasswordProblems {
 				if p.Partial {
-					warnings = append(warnings, fmt.Sprintf("some users in the password file %s of deployment %s cannot log in: %s", p.Secret, in.View.DisplayName(p.Deployment), p.Reason))
+					warnings = append(warnings, fmt.Sprintf("some users in the password file %s of deployment %s cannot log in: %s",
+						p.Secret, in.View.DisplayName(p.Deployment), p.Reason))
 				}
 			}
 		}

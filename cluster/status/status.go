@@ -174,6 +174,8 @@ type Deployment struct {
 	Ignored []IgnoredField `json:"ignored"`
 	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.
 	RolledBackOnRequest bool `json:"rolled_back_on_request,omitempty"`
+	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
+	KeptServices []string `json:"kept_services,omitempty"`
 	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
 	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
 	// Rollback is set if an earlier revision has run, and the newest revision is not rolled back.

@@ -171,7 +171,8 @@ func (c *volumeCopies) rollbackReason(v *cluster.Volume) string {
 	if a == nil {
 		return ""
 	}
-	text := fmt.Sprintf("a rollback returns to this copy if revision %s of %s fails, so it cannot be discarded yet", a.Revision.Short(), c.accepted.DisplayName(a.Name))
+	text := fmt.Sprintf("a rollback returns to this copy if revision %s of %s fails, so it cannot be discarded yet",
+		a.Revision.Short(), c.accepted.DisplayName(a.Name))
 	for _, g := range slices.Backward(c.accepted.GiveUps) {
 		if g.Node == v.Node && g.Volume == v.DockerName && g.ClaimIndex >= a.ClaimIndex {
 			return text + fmt.Sprintf("; the Give-Up in commit %s was ignored: repeat it once the revision has succeeded", g.Commit.Short())

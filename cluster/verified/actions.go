@@ -33,7 +33,8 @@ func ActionRevision(s *cluster.Snapshot, v *View, q *cluster.TagRequest, tagged 
 		}
 		return signing.Hash{}, fmt.Errorf("deployment %s has no service named %s (available: %s)", v.DisplayName(q.Deployment), q.Service, strings.Join(names, ", "))
 	case q.Action() == signing.ActionRestart && spec.Job:
-		return signing.Hash{}, fmt.Errorf("%s/%s is a job and cannot be restarted: see docs/deploy/jobs.md for how to run it again", v.DisplayName(q.Deployment), q.Service)
+		return signing.Hash{}, fmt.Errorf("%s/%s is a job and cannot be restarted: see docs/deploy/jobs.md for how to run it again",
+			v.DisplayName(q.Deployment), q.Service)
 	case q.Action() == signing.ActionRestart:
 		return newest.Revision, nil
 	}
@@ -52,7 +53,8 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
 	case !a.RolledBack(status) && !HasPausedRollout(s, a):
 		return errors.New("the deployment has no revision that was rolled back or paused")
 	case a.RolledBack(status) && status.OnRequest:
-		return fmt.Errorf("revision %s was rolled back on request, which holds until the next approved change: push a commit that changes the deployment", a.Revision.Short())
+		return fmt.Errorf("revision %s was rolled back on request, which holds until the next approved change: push a commit that changes the deployment",
+			a.Revision.Short())
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
 	case a.Outdated != nil:

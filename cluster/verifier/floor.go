@@ -3,6 +3,7 @@ package verifier
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -43,11 +44,14 @@ func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, 
 	for name := range r.Units {
 		floors[name] = r.UnitFloors[name]
 	}
-	for _, commit := range e.Verdict.Commits {
+	for i, commit := range e.Verdict.Commits {
 		if !commit.RollbackFloor {
 			continue
 		}
 		floor := &Floor{Claim: claim, Commit: commit.Commit}
+		if e.Rules >= signing.RulesChanges {
+			floor.Before = r.revisionsBefore(e.Verdict.Commits[i:], position, claim)
+		}
 		if len(position.Environments) == 0 {
 			r.Floor = floor
 			continue
@@ -78,6 +82,18 @@ func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, 
 		r.UnitFloors[name] = f
 	}
 	return files.err
+}
+
+// revisionsBefore returns the revisions that a claim activates while a later change of their deployment waits, except
+// those among the given commits. That happens if a feature is approved in the same claim in which its fix arrives.
+func (r *Record) revisionsBefore(later []signing.SignedCommit, position signing.Position, claim uint64) (revisions []signing.Hash) {
+	for _, name := range slices.Sorted(maps.Keys(r.Units)) {
+		if pin := r.Units[name].Active; pin != nil && pin.Claim == claim && len(position.Units[name].Changes) > 0 &&
+			!slices.ContainsFunc(later, func(c signing.SignedCommit) bool { return c.Commit == pin.Revision }) {
+			revisions = append(revisions, pin.Revision)
+		}
+	}
+	return revisions
 }
 
 // resolveWaiting activates the waiting floors with a change that the active revision has and the

@@ -69,3 +69,20 @@ func TestRollbackFloorWithoutItsChange(t *testing.T) {
 	floor(compose, original)
 	deploy("already-approved")
 }
+
+// TestRollbackFloorInTheSameClaim approves a feature in the claim that also brings its fix, which still waits.
+func TestRollbackFloorInTheSameClaim(t *testing.T) {
+	const compose = "deployments/shop/compose.yaml"
+	b, gained := environmentBench(t)
+	b.claimWithTrees(gained)
+	b.commit(b.alice, map[string]string{compose: "services: {web: {image: 'vulnerable:${TAG}'}}\n"})
+	fix := b.commit(b.mallory, map[string]string{compose: "services: {web: {image: 'fixed:${TAG}'}}\n"})
+	floor := rig.Must[string](t)(b.repo.CommitFiles(t.Context(), nil, rig.CommitOptions{Message: "No way back\n\nRollback-Floor: true", Key: b.alice}))
+	tip := rig.Must[signing.Hash](t)(signing.ParseHash(floor))
+	b.claimWithTrees(tip)
+	b.tag(b.alice, "approve/shop@prod/1", fix)
+	b.claimWithTrees(tip)
+	if before := b.View().Deployments["shop"].Previous; b.image("shop") != "fixed:prod" || before.NoReturn == "" {
+		t.Errorf("production runs %s, and the rollback to %s has the blocker %q", b.image("shop"), before.Desired.Services[0].Container.Image, before.NoReturn)
+	}
+}

@@ -30,6 +30,8 @@ type Standing struct {
 type Floor struct {
 	Claim  uint64       `json:"claim"`
 	Commit signing.Hash `json:"commit"`
+	// Before lists the revisions of the same claim that may be older than Commit. They are forbidden too.
+	Before []signing.Hash `json:"before,omitempty"`
 }
 
 // unit converts p to the signing.Unit that Trust.Judge expects.
@@ -95,7 +97,7 @@ func (r *Record) rollbackBlocker(deployment string, p *Pin) string {
 	switch floor := cmp.Or(r.UnitFloors[deployment].Active, r.Floor); {
 	case p.Standing != nil && !p.Standing.Departed:
 		return p.Standing.Reason
-	case floor != nil && p.Claim < floor.Claim:
+	case floor != nil && (p.Claim < floor.Claim || slices.Contains(floor.Before, p.Revision)):
 		return "commit " + floor.Commit.Short() + " is a rollback floor, which forbids rollbacks to earlier revisions"
 	}
 	return ""

@@ -45,7 +45,8 @@ func newAudit(global *globalFlags) *cobra.Command {
 	cmd.Flags().IntVarP(&flags.limit, "limit", "n", 0, "list only the newest `count` entries (default: all)")
 	cmd.Flags().StringVar(&flags.kind, "type", "", "filter by entry `type`")
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
-	cmd.AddCommand(newAuditReview(global, &flags), newAuditShow(global, &flags), newAuditTrace(global, &flags), newAuditVerify(global, &flags), newAuditExport(global))
+	cmd.AddCommand(newAuditReview(global, &flags), newAuditShow(global, &flags),
+		newAuditTrace(global, &flags), newAuditVerify(global, &flags), newAuditExport(global))
 	return cmd
 }
 

@@ -93,6 +93,9 @@ type reviewSession struct {
 
 // reviewCluster reviews the waiting changes of a cluster, or a rollback. An empty name selects all changes.
 func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, rollback bool) error {
+	if !rollback {
+		awaitHead(ctx, client)
+	}
 	st, err := client.Status(ctx)
 	if err != nil {
 		return err
@@ -118,6 +121,21 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	}
 	_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
 	return err
+}
+
+// awaitHead makes the cluster poll the repository, and waits briefly until it has verified the branch head. If that
+// fails, the review covers what the cluster already knows.
+func awaitHead(ctx context.Context, client *rpc.Client) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	if head, _, err := client.Refresh(ctx, ""); err == nil {
+		_ = client.WatchStatus(ctx, func(st *status.Status) error {
+			if st.Sync.Accepted == head || st.Sync.Head == head && st.Sync.Reason != "" {
+				return errStopWatch
+			}
+			return nil
+		})
+	}
 }
 
 // errNotSigned means that the reviewer has declined.
@@ -166,6 +184,9 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 // confirm asks whether to sign a group. It repeats the dangerous changes, which a long diff has moved off the screen.
 func (s *reviewSession) confirm(g reviewGroup) bool {
 	for _, section := range g.sections {
+		if section.Invalid != "" {
+			fmt.Fprintf(s.out, "! %s: the new files are invalid, and will not run\n", review.Printable(section.Name))
+		}
 		for _, danger := range section.Dangers {
 			fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(section.Name), review.Printable(danger))
 		}

@@ -62,11 +62,12 @@ func (c *reviewClone) fork(ctx context.Context, branch, revision string) (tip, b
 		return tip, base, head, withHint(fmt.Errorf("--head: the clone has no commit %s", revision), "Fetch the pull request's branch first.")
 	}
 	branches := []string{branch}
-	if branch == "" { // full names, because git would prefer a tag named origin/main
+	if branch == "" {
 		branches = []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main"}
 	}
 	if !slices.ContainsFunc(branches, func(name string) bool { tip, err = resolveCommit(ctx, c.dir, name); return err == nil }) {
-		return tip, base, head, withHint(fmt.Errorf("the clone has no branch %s", branches[0]), "Pass the deployed branch with --base, such as --base refs/remotes/origin/master.")
+		return tip, base, head, withHint(fmt.Errorf("the clone has no branch %s", branches[0]),
+			"Pass the deployed branch with --base, such as --base refs/remotes/origin/master.")
 	}
 	if base, err = gitHash(ctx, c.dir, "merge-base", tip.String(), head.String()); err != nil {
 		return tip, base, head, withHint(fmt.Errorf("%s and %s have no common history in this clone", branches[0], revision), "Run `git fetch --unshallow`.")

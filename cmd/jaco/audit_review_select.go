@@ -166,15 +166,12 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 		return reviewGroup{}, err
 	}
 	g := reviewGroup{sections: []reviewSection{{change, "Change of " + c.Scope + commitRange(c), []string{p.Reason}}}}
-	if d, err := selectTarget(r.status, target{deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != p.Base {
-		earlier, held, err := r.compare(ctx, p.Deployment, d.Revision, d.Environment, p.Base)
+	if d, err := selectTarget(r.status, target{deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {
+		net, err := r.netChange(ctx, d, p, change)
 		if err != nil {
 			return g, err
 		}
-		if len(held.Files) > 0 {
-			note := "This was approved earlier, but has not been rolled out. It takes effect with the change above."
-			g.sections = append(g.sections, reviewSection{held, "Earlier change of " + c.Scope + commitRange(earlier), []string{note}})
-		}
+		g.sections = append(g.sections, net)
 	}
 	if p.Review == "" {
 		g.next = "An approval tag does not help here. `jaco status sync` shows the next step."
@@ -183,6 +180,36 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 	g.tags, g.question = []reviewTag{approvalTag(c, c.Scope, "")}, "Approve this change of "+c.Scope+"?"
 	g.next = "To approve it, run: " + verified.ApproveCommand(c.Scope)
 	return g, nil
+}
+
+// netChange returns what a waiting change does to a deployment that does not run its approved revision.
+func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, p *status.Pending, change *review.Review) (reviewSection, error) {
+	c, net, errNet := r.compare(ctx, d.Name, d.Revision, d.Environment, p.Revision)
+	_, undone, errUndone := r.compare(ctx, d.Name, d.Revision, d.Environment, p.Base)
+	if err := cmp.Or(errNet, errUndone); err != nil {
+		return reviewSection{}, err
+	}
+	omitServices(net, d.KeptServices)
+	for _, c := range net.Changes {
+		if d.RolledBackOnRequest && slices.Contains(undone.Changes, c) {
+			net.Dangers = append(net.Dangers, "this ends the rollback, and brings back "+c.Service+" "+c.String())
+		}
+	}
+	for _, c := range change.Changes {
+		if slices.Contains(d.KeptServices, c.Service) {
+			net.Changes = append(net.Changes, c)
+		}
+	}
+	note := fmt.Sprintf("The approved revision %s was rolled back or has not finished rolling out. This is what changes on the cluster.", shortID(p.Base))
+	return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, nil
+}
+
+// omitServices removes the effects and dangers of the services that a rollback leaves on the newer revision.
+func omitServices(r *review.Review, names []string) {
+	for _, name := range names {
+		r.Changes = slices.DeleteFunc(r.Changes, func(c review.Change) bool { return c.Service == name })
+		r.Dangers = slices.DeleteFunc(r.Dangers, func(danger string) bool { return strings.HasPrefix(danger, "service "+name+" ") })
+	}
 }
 
 func commitRange(c *signing.Comparison) string {
@@ -201,7 +228,8 @@ func (r *clusterReviewer) rollback(ctx context.Context) ([]reviewGroup, error) {
 	case d.Rollback == nil && d.Revision != "" && d.Revision != d.Target:
 		return nil, fmt.Errorf("%s already runs its previous revision, %s; see `jaco status %[1]s`", r.deploymentName(), shortID(d.Revision))
 	case d.Rollback == nil:
-		return nil, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s", r.deploymentName(), verified.RevertAdvice)
+		return nil, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s",
+			r.deploymentName(), verified.RevertAdvice)
 	case d.Rollback.Revision == "":
 		return nil, fmt.Errorf("%s cannot be rolled back: %s", r.deploymentName(), sanitize(d.Rollback.Reason))
 	}
@@ -213,7 +241,7 @@ func (r *clusterReviewer) rollback(ctx context.Context) ([]reviewGroup, error) {
 	back.Commits, back.MoreCommits = forward.Commits, forward.MoreCommits
 	notes := []string{"The rollback undoes the commits below, and holds until the next approved change. It restores no data, and undoes no migration."}
 	if kept := d.Rollback.Kept; len(kept) > 0 {
-		back.Changes = slices.DeleteFunc(back.Changes, func(c review.Change) bool { return slices.Contains(kept, c.Service) })
+		omitServices(back, kept)
 		notes = append(notes, "These services stay on the newer revision, to protect their data: "+cluster.ListNames(kept))
 	}
 	name := r.deploymentName()

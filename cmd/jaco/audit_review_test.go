@@ -30,8 +30,9 @@ func newPullRequest(t *testing.T, files map[string]string) *pullRequest {
 	policy := strings.Replace(trustText, "\nsigners:\n", "\nenvironments: [prod, staging]\nunsigned_commits: wait\nsigners:\n", 1)
 	p.anchor = p.commit(t, alice, map[string]string{"trust.yaml": policy, "keys/alice.pub": alice.Public})
 	p.commit(t, alice, map[string]string{
-		"deployments/shop/compose.yaml":  "services:\n  api:\n    image: shop:1.4\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter2}\n",
-		"deployments/shop/env/prod/.env": "SITE=live\n", "deployments/shop/env/staging/.env": "SITE=test\n",
+		"deployments/shop/compose.yaml":    "services:\n  api:\n    image: shop:1.4\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter2}\n",
+		"deployments/shop/docs/extra.yaml": "services:\n  extra: {image: extra:1, command: [planted]}\n",
+		"deployments/shop/env/prod/.env":   "SITE=live\n", "deployments/shop/env/staging/.env": "SITE=test\n",
 	})
 	check(t, p.Push(t.Context(), "HEAD:refs/heads/main"))
 	p.commit(t, nil, files)
@@ -74,7 +75,7 @@ func wantParts(t *testing.T, text string, parts ...string) {
 }
 
 var newRelease = map[string]string{
-	"deployments/shop/compose.yaml": "services:\n  api:\n    image: shop:1.5\n    ports: ['5432:5432']\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter3}\n",
+	"deployments/shop/compose.yaml": "services:\n  api:\n    image: shop:1.5\n    ports: ['5432:5432']\n    command: [serve, --password, hunter4]\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter3}\n",
 	"deployments/shop/notes":        "first\x1b[8mconcealed\rthird\n", ".gitattributes": "* -diff\n",
 }
 
@@ -96,6 +97,13 @@ func TestReviewOfPullRequest(t *testing.T) {
 	}
 }
 
+func TestReviewShowsFileThatStartsToApply(t *testing.T) {
+	p := newPullRequest(t, map[string]string{"deployments/shop/jaco.yaml": "files: [compose.yaml, docs/extra.yaml]\n"})
+	wantParts(t, p.jaco(t, "", "audit review --head HEAD"), "docs/extra.yaml (unchanged, but used for the first time)", "planted", "!hunter2")
+	p = newPullRequest(t, newRelease)
+	wantParts(t, p.jaco(t, "", "audit review --head HEAD"), "!planted", "!unpinned")
+}
+
 func TestFailedPushLeavesNoTag(t *testing.T) {
 	p := newPullRequest(t, newRelease)
 	rig.Must[string](t)(p.Git(t.Context(), "remote", "set-url", "origin", t.TempDir()))
@@ -111,6 +119,12 @@ func TestOfflinePlanFromBase(t *testing.T) {
 	wantParts(t, p.jaco(t, "", "status plan --offline --base origin/main"), "image: shop:1.4 → 1.5", "no signature found", "!hunter", "error: the plan found 1 error")
 	rig.Must[string](t)(p.Git(t.Context(), "commit", "--amend", "--no-edit", "-S"))
 	wantParts(t, p.jaco(t, "", "status plan --offline --base origin/main"), "environment.DB_PASSWORD: changed", "!error")
+
+	// Neither a change of the policy nor a tag with the branch's name hides a later unsigned commit.
+	rig.Must[string](t)(p.Shell(t.Context(), "sed -i 's/^version: 1/version: 9/' trust.yaml && git commit -qam policy -S && git revert --no-edit -S HEAD"))
+	p.commit(t, nil, map[string]string{"deployments/shop/notes": "unsigned\n"})
+	rig.Must[string](t)(p.Git(t.Context(), "update-ref", "refs/tags/origin/main", "HEAD"))
+	wantParts(t, p.jaco(t, "", "status plan --offline --base origin/main"), "no signature found", "error: ")
 }
 
 func TestMergedConfig(t *testing.T) {

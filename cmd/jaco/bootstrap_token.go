@@ -50,7 +50,8 @@ To list the tokens, run "jaco status tokens".`,
 	cmd.Flags().BoolVar(&read, "read", false, "issue a read token instead of a join token")
 	cmd.Flags().StringVar(&request.Name, "name", "", "`name` of the token (default: its kind and ID prefix)")
 	cmd.Flags().StringVar(&request.Owner, "owner", "", "`signer` in trust.yaml who owns the token")
-	cmd.Flags().StringSliceVar(&request.Scope.Deployments, "deployment", nil, "with --read, allow only this `deployment`, such as shop, shop@staging or 'team-*' (repeatable)")
+	cmd.Flags().StringSliceVar(&request.Scope.Deployments, "deployment", nil,
+		"with --read, allow only this `deployment`, such as shop, shop@staging or 'team-*' (repeatable)")
 	cmd.Flags().BoolVar(&request.Scope.NoLogs, "no-logs", false, "with --read, do not allow container logs")
 	cmd.Flags().StringVar(&revoke, "revoke", "", "revoke the token with this `name` or ID")
 	return cmd

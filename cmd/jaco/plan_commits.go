@@ -49,7 +49,8 @@ func verifyCommits(ctx context.Context, dir string, head *gitHead, plan *preview
 		return nil
 	}
 	message := fmt.Sprintf("commit %s: %s", refusal.Commit.Short(), refusal.Detail)
-	if trust.UnsignedWait && !strict && refusal.Reason != signing.ReasonMalformed && refusal.Reason != signing.ReasonTooLarge && refusal.Reason != signing.ReasonTampered {
+	if trust.UnsignedWait && !strict && refusal.Reason != signing.ReasonMalformed &&
+		refusal.Reason != signing.ReasonTooLarge && refusal.Reason != signing.ReasonTampered {
 		plan.Warnings = append(plan.Warnings, message+"\nThe deployments that this commit changes will wait for an approval tag.")
 		return nil
 	}
@@ -92,9 +93,29 @@ func verifyCommitRange(ctx context.Context, dir string, head *gitHead, base sign
 	}
 	switch verdict.Refusal.Reason {
 	case signing.ReasonTrust, signing.ReasonTrustPending, signing.ReasonNoTarget, signing.ReasonRewritten, signing.ReasonNoRule, signing.ReasonFoxtrot:
-		return nil, trust, nil
+		refusal, err := firstUnsigned(ctx, dir, head, base, trust, now) // the verification has stopped early
+		return refusal, trust, err
 	case signing.ReasonUnsigned, signing.ReasonUnknownSigner, signing.ReasonBadSignature, signing.ReasonRevoked, signing.ReasonExpired,
 		signing.ReasonMalformed, signing.ReasonMerge, signing.ReasonTooLarge, signing.ReasonTampered:
 	}
 	return verdict.Refusal, trust, nil
+}
+
+// firstUnsigned returns a refusal for the oldest commit since base whose signature does not count, or nil.
+func firstUnsigned(ctx context.Context, dir string, head *gitHead, base signing.Hash, trust *signing.Trust, now time.Time) (*signing.Refusal, error) {
+	ids, err := (&clone{dir: dir}).git(ctx, "rev-list", "--reverse", base.String()+".."+head.commit.String())
+	if err != nil {
+		return nil, err
+	}
+	for text := range strings.FieldsSeq(ids) {
+		id, _ := signing.ParseHash(text) // ReadCommit fails for the zero hash
+		commit, err := signing.ReadCommit(head, id)
+		if err != nil {
+			return nil, err
+		}
+		if _, why := trust.SignerOf(commit, now); why != nil {
+			return &signing.Refusal{Commit: id, Reason: signing.ReasonUnsigned, Detail: why.Error()}, nil //nolint:nilerr // the refusal has the error
+		}
+	}
+	return nil, nil
 }

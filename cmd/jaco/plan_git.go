@@ -67,9 +67,19 @@ func gitHash(ctx context.Context, dir string, args ...string) (signing.Hash, err
 	return signing.ParseHash(strings.TrimSpace(string(out)))
 }
 
-// resolveCommit returns the commit that a user's argument names.
-func resolveCommit(ctx context.Context, dir, revision string) (signing.Hash, error) {
-	return gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "--end-of-options", revision+"^{commit}")
+// resolveCommit returns the commit that a user's argument names. Unlike git, it prefers a branch to a tag of the same
+// name, because anyone who can push may create a tag named origin/main.
+func resolveCommit(ctx context.Context, dir, revision string) (id signing.Hash, err error) {
+	prefixes := []string{"refs/remotes/", "refs/heads/", ""}
+	if _, err := signing.ParseHash(revision); err == nil || revision == "HEAD" || strings.HasPrefix(revision, "refs/") {
+		prefixes = []string{""}
+	}
+	for _, prefix := range prefixes {
+		if id, err = gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "--end-of-options", prefix+revision+"^{commit}"); err == nil {
+			break
+		}
+	}
+	return id, err
 }
 
 // Close stops the git process and waits for it to exit.

@@ -27,7 +27,7 @@ func addOldValues(head *gitHead, plan *preview.Plan) {
 		}
 		request := signing.CompareRequest{Unit: d.Name, Environments: plan.Environments, Base: d.Base, BaseEnvironment: d.Environment, Head: d.Base}
 		if c, err := trust.Compare(head, request); err == nil {
-			if old, _ := review.Compile(c, c.From); old != nil {
+			if old := review.Before(c); old != nil {
 				d.RevealOldValues(old)
 			}
 		}

@@ -53,7 +53,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
 		reason := reasonCell(d.Reason, wide)
-		if d.Sync == status.AxisAwaitingApproval || d.Sync == status.AxisHeld || d.Sync == status.AxisInvalid || pausedService(d) != "" {
+		if d.Sync == status.AxisAwaitingApproval || d.Sync == status.AxisHeld || d.Sync == status.AxisInvalid || d.RolledBackOnRequest || pausedService(d) != "" {
 			reason = t.reason(d.DisplayName(), d.Reason) // a person must act
 		}
 		t.add(textCell(d.DisplayName()), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d)),
@@ -118,7 +118,7 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 	for _, p := range s.Pending {
 		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", st.Cluster.DisplayName(p.Deployment), shortID(p.Revision), p.Reason)
 		renderCommand(out, p.Review)
-		if p.Command != "" && (p.Review == "" || wide || strings.HasPrefix(p.Command, "receipt=")) {
+		if p.Review == "" || wide {
 			renderCommand(out, p.Command)
 		}
 	}

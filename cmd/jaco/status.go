@@ -192,7 +192,7 @@ func selectTarget(st *status.Status, t target) (*status.Deployment, error) {
 		return nil, fmt.Errorf("deployment %s has no service %s", d.DisplayName(), t.service)
 	}
 	return nil, withHint(fmt.Errorf("no deployment named %s", st.Cluster.DisplayName(t.deployment)),
-		"Run `jaco status` to list the deployments. A new deployment appears once its commit is accepted.")
+		"Run `jaco status` to list the deployments. A new deployment appears once its commit is accepted, unless your token is limited.")
 }
 
 func newStatusSubcommand(global *globalFlags, flags *statusFlags, name, help string,

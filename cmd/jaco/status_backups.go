@@ -121,7 +121,8 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 			if e.Size > 0 {
 				size = sizeText(&e.Size)
 			}
-			t.add(textCell(c.DisplayName(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume))), textCell(timeText(&e.At)), textCell(size), textCell(cmp.Or(e.Cluster, "this")),
+			t.add(textCell(c.DisplayName(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume))),
+				textCell(timeText(&e.At)), textCell(size), textCell(cmp.Or(e.Cluster, "this")),
 				textCell(e.Verification.Describe()), textCell(timeText(e.KeepUntil)), textCell(e.Reason), textCell(e.Restore))
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func renderKeys(out io.Writer, st *status.Status, _ bool) error {
 	keys := &st.Keys
 	if keys.CA.Generation == 0 {
-		_, err := fmt.Fprintln(out, "This node does not report the cluster's keys: its jacod is too old, or has not loaded the cluster's state yet.")
+		_, err := fmt.Fprintln(out, "This node does not report the cluster's keys: your token is limited, or its jacod is too old, or has not loaded the cluster's state yet.")
 		return err
 	}
 	t := newTable(out, "KEY", "GENERATION", "STATE", "REASON")

@@ -44,7 +44,8 @@ func renderVolumeTable(out io.Writer, st *status.Status) error {
 		if len(v.UsedBy) > 0 {
 			used = "now"
 		}
-		t.add(textCell(v.Engine), textCell(v.Node), textCell(st.Cluster.DisplayName(volumeOwner(v))), volumeCell(v), textCell(timeText(&v.Since)), textCell(volumeSizeText(v.Size)),
+		t.add(textCell(v.Engine), textCell(v.Node), textCell(st.Cluster.DisplayName(volumeOwner(v))),
+			volumeCell(v), textCell(timeText(&v.Since)), textCell(volumeSizeText(v.Size)),
 			textCell(st.Cluster.DisplayList(v.UsedBy)), textCell(used), t.reason(v.Engine+" on "+v.Node, v.Reason))
 	}
 	return t.flush()

@@ -275,7 +275,10 @@ func pausedService(d *status.Deployment) string {
 func describeUnconverged(d *status.Deployment) string {
 	s := fmt.Sprintf("%s is %s, %s", d.DisplayName(), d.Sync, d.Health)
 	if d.Reason != "" {
-		s += " (" + d.Reason + ")"
+		first, rest, _ := strings.Cut(d.Reason, "\n")
+		if s += " (" + first + ")"; rest != "" {
+			s += "\n" + rest + "\n"
+		}
 	}
 	return s
 }

@@ -533,6 +533,7 @@ func (p *planner) addDeployments() {
 			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields), Values: values})
 		}
 		p.warnOfUnpinnedImages(name, after)
+		p.warnOfReturns(name, running, after)
 		if after != nil {
 			for _, n := range after.Notes(p.privileges(p.policy, name)) {
 				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})

@@ -1,11 +1,13 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -16,6 +18,34 @@ func (p *planner) warn(text string) { p.plan.Warnings = append(p.plan.Warnings, 
 
 // warnf adds a formatted warning to the plan.
 func (p *planner) warnf(format string, args ...any) { p.warn(fmt.Sprintf(format, args...)) }
+
+// warnOfReturns warns if a new revision ends a requested rollback, or returns a service with data to an earlier image.
+// Either revision may be nil.
+func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) {
+	a := p.accepted(name)
+	if a == nil || running == nil || next == nil {
+		return
+	}
+	if slices.ContainsFunc(p.State.Deployments, func(s cluster.DeploymentStatus) bool { return s.Name == name && s.OnRequest && a.RolledBack(s) }) {
+		p.warnf("this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), a.Revision.Short())
+	}
+	for i := range running.Services {
+		s, to := &running.Services[i], next.Service(running.Services[i].Name)
+		if to == nil || s.Job || to.Container.Image == s.Container.Image || !verified.AnyPair(verified.WrittenVolumes(running, s), verified.WrittenVolumes(next, to),
+			func(a, b verified.VolumeUse) bool { return a.DockerName == b.DockerName }) {
+			continue
+		}
+		ranLater := false // the revisions are sorted newest first
+		for d := range a.Revisions() {
+			old := cmp.Or(d.Service(s.Name), &desired.Service{}).Container.Image
+			if ranLater = ranLater || old == s.Container.Image; ranLater && old == to.Container.Image {
+				p.warnf("%s/%s returns to the earlier image %s, which may be unable to read the data that %s has written",
+					p.displayName(name), s.Name, desired.ShortImage(old), desired.ShortImage(s.Container.Image))
+				break
+			}
+		}
+	}
+}
 
 // warnLimits warns about the limits that the repository would almost reach after the change. It
 // omits the limits of unchanged deployments, which may belong to other teams.

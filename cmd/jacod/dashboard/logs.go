@@ -105,7 +105,8 @@ func (d *Dashboard) logLines(ctx context.Context, f logFilter, most int) ([]LogL
 	find := strings.ToLower(f.Find)
 	var out []LogLine
 	err := d.source.LastLines(ctx, f.Deployment, f.Service, tail, func(line LogLine) error {
-		if (f.Slot == 0 || line.Slot == f.Slot) && (f.Replica == "" || line.Replica == f.Replica) && (find == "" || strings.Contains(strings.ToLower(line.Text), find)) {
+		if (f.Slot == 0 || line.Slot == f.Slot) && (f.Replica == "" || line.Replica == f.Replica) &&
+			(find == "" || strings.Contains(strings.ToLower(line.Text), find)) {
 			line.Text = display.Shorten(line.Text, maxShownBytes)
 			if out = append(out, line); len(out) > 2*most {
 				out = append(out[:0], out[len(out)-most:]...)

@@ -114,7 +114,7 @@ func (p *play) waits(change string) {
 		}
 		w := st.Sync.Pending[0]
 		return w.Deployment == "production" && w.Revision == change && slices.Equal(w.Have, []string{"alice"}) &&
-			w.Need == 2 && slices.Equal(w.Eligible, []string{"bob"}) && strings.Contains(d.Reason, w.Command), fmt.Sprintf("%+v", w)
+			w.Need == 2 && slices.Equal(w.Eligible, []string{"bob"}) && strings.Contains(d.Reason, w.Review), fmt.Sprintf("%+v", w)
 	})
 }
 
@@ -124,7 +124,7 @@ func (p *play) saidToPeople(change string) {
 	p.T.Helper()
 	for _, words := range [][]string{{"status", "sync"}, {"status", "production"}} {
 		out := p.Any().Jaco(words...)
-		for _, part := range []string{"production", change[:12], "alice", "bob", "1 of 2 approvals", command(out)} {
+		for _, part := range []string{"production", change[:12], "alice", "bob", "1 of 2 approvals", stage.PrintedCommand(out)} {
 			if part == "" || !strings.Contains(out, part) {
 				p.T.Fatal(fmt.Sprintf("jaco %s does not say %q:\n%s", strings.Join(words, " "), part, out))
 			}
@@ -135,27 +135,15 @@ func (p *play) saidToPeople(change string) {
 	}
 }
 
-// command returns the first git command in the CLI output, or "" if there is none.
-func command(out string) string {
-	for line := range strings.Lines(out) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "git ") {
-			return line
-		}
-	}
-	return ""
-}
-
 // approve runs the printed approval command unchanged in bob's clone. It returns the time from the
 // webhook until all nodes report that production has converged.
 func (p *play) approve() time.Duration {
 	p.T.Helper()
-	line := command(p.Any().Jaco("status", "sync"))
+	line := stage.PrintedCommand(p.Any().Jaco("status", "sync"))
 	if line == "" {
 		p.T.Fatal("status sync printed no command")
 	}
-	if out, err := p.bob.Shell(p.T.Context(), line); err != nil {
-		p.T.Fatal(fmt.Sprintf("the printed command does not work: %s\n%v\n%s", line, err, out))
-	}
+	p.Any().Obey(p.bob, line)
 	begun := time.Now()
 	p.Deliver(p.Member(1))
 	p.Eventually(deployTime, "production to run the revision that bob approved", func(st *status.Status) (bool, string) {

@@ -9,7 +9,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -39,7 +38,7 @@ func TestMistakesDelayOnlyTheirOwnChange(t *testing.T) {
 	p.tell()
 	p.shopWaitsFor(unsigned, signed, before)
 	for _, words := range [][]string{{"status", "sync"}, {"status", "shop"}} {
-		if out := p.Any().Jaco(words...); !strings.Contains(out, "commit "+unsigned[:12]) || command(out) == "" {
+		if out := p.Any().Jaco(words...); !strings.Contains(out, "commit "+unsigned[:12]) || stage.PrintedCommand(out) == "" {
 			t.Errorf("jaco %s does not name commit %s and a command:\n%s", strings.Join(words, " "), unsigned[:12], out)
 		}
 	}
@@ -139,9 +138,9 @@ func (p *play) pushTypo(version int) {
 func (p *play) runPrinted(name string) {
 	p.T.Helper()
 	w, out := pending(p.Any().Status(), name), p.Any().Jaco("status", "sync")
-	if w == nil || w.Command == "" || !strings.Contains(out, w.Command) {
+	if w == nil || w.NextStep() == "" || !strings.Contains(out, w.NextStep()) {
 		p.T.Fatal(fmt.Sprintf("status sync prints no command for %s:\n%s", name, out))
 	}
-	rig.Must[string](p.T)(p.Repo.Shell(p.T.Context(), w.Command))
+	p.Any().Obey(p.Repo, w.NextStep())
 	p.Deliver(p.Member(1))
 }

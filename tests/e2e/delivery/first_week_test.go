@@ -37,7 +37,9 @@ func TestFirstWeek(t *testing.T) {
 		{"the approver sees every commit", (*office).reviewTwoCommits},
 		{"one person rolls back", (*office).rollBackAlone},
 		{"a limited token", (*office).limitedToken},
+		{"the webhook's secret is in cluster.yaml", (*office).webhookSecret},
 		{"a colleague leaves", (*office).colleagueLeaves},
+		{"a context outlives its server", (*office).loseServer},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { o.In(t); step.play(o, t) }) {
 			return
@@ -93,11 +95,7 @@ func (o *office) publish(message string, files map[string]string) {
 // run runs a printed command in a signer's clone, against the follower, and confirms every question.
 func (o *office) run(signer, command string) string {
 	o.T.Helper()
-	script := fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; yes | %s`, rig.Must[string](o.T)(rig.Bin("jaco")), o.Member(1).Socket, command)
-	out, err := o.clones[signer].Shell(o.T.Context(), script)
-	if err != nil {
-		o.T.Fatal(fmt.Sprintf("%s ran %s: %v\n%s", signer, command, err, out))
-	}
+	out := o.Member(1).Obey(o.clones[signer], command)
 	o.Deliver(o.Member(0))
 	return out
 }
@@ -187,8 +185,12 @@ func (o *office) rollBackAlone(t *testing.T) {
 		t.Errorf("staging is %s: %s", d.Sync, d.Reason)
 	}
 
-	o.publish("Release 3", map[string]string{shop + "compose.yaml": release("3", map[string]string{"MESSAGE": "wrong"})})
-	wantInOrder(t, o.approve("carol", "shop@prod"), "Release 3", "Earlier change of shop@prod", "MESSAGE: (none) → wrong")
+	// A review needs no webhook, and the fix has kept a part of the faulty release.
+	o.Check(o.Repo.Write(map[string]string{shop + "compose.yaml": release("3", map[string]string{"MESSAGE": "wrong"})}))
+	wantInOrder(t, o.run("alice", "jaco status plan"), "this ends the requested rollback of shop@prod", "MESSAGE: (none) → wrong")
+	o.Commit(nil)
+	o.Push()
+	wantInOrder(t, o.run("carol", "jaco audit review shop@prod --sign"), "Net change of shop@prod", "brings back web environment.MESSAGE: (none) → wrong", ":1 → 3")
 	o.Member(1).Converge()
 	o.answers("/", http.StatusOK, "version 3")
 }
@@ -265,4 +267,25 @@ func (o *office) colleagueLeaves(t *testing.T) {
 
 	wantInOrder(t, o.run("carol", "jaco audit review --sign"), "All files of shop@prod", "again?")
 	o.Member(1).Converge()
+}
+
+func (o *office) webhookSecret(t *testing.T) {
+	const secret = "0123456789abcdef0123456789abcdef"
+	encrypted := rig.Must[string](t)(stage.Encrypt(o.Member(0).Jaco("status", "recipient", "cluster"), []byte(secret+"\n")))
+	o.publish("Add a webhook", map[string]string{"cluster.yaml": fmt.Sprintf("ingress: {webhook_secret: %q}\n", encrypted)})
+	for _, on := range o.Members() {
+		for token, want := range map[string]int{secret: http.StatusAccepted, "wrong": http.StatusUnauthorized} {
+			if code, body := o.request(t.Context(), "http://"+on.WebhookAddress()+"/webhook", http.Header{"X-Gitlab-Token": {token}}, url.Values{"a": {token}}); code != want {
+				t.Errorf("%s answers the token %s with %d: %s", on.Name(), token, code, body)
+			}
+		}
+	}
+}
+
+func (o *office) loseServer(t *testing.T) {
+	laptop := fmt.Sprintf("export XDG_CONFIG_HOME=%q JACO_CONTEXT=office; %q ", t.TempDir(), rig.Must[string](t)(rig.Bin("jaco")))
+	rig.Must[string](t)(o.Repo.Shell(t.Context(), laptop+"bootstrap context create office --server "+o.Member(1).Server()+
+		" --token-file - <<END\n"+o.Member(0).Token("--read")+"\nEND\n"+laptop+"status"))
+	o.Kill(o.Member(1))
+	wantInOrder(t, rig.Must[string](t)(o.Repo.Shell(t.Context(), laptop+"status -o json")), `"node": "`+o.Member(0).Name())
 }

@@ -34,7 +34,7 @@ func TestDelegationAndReapproval(t *testing.T) {
 		w := st.Sync.Pending
 		return len(w) == 1 && strings.HasPrefix(w[0].Reason, "cluster.yaml#backup") && slices.Equal(w[0].Eligible, []string{"alice"}), stage.Summary(st)
 	})
-	p.printsCommand("approve/cluster/", []string{"status"}, []string{"status", "plan", c.Repo.Dir})
+	p.printsCommand("cluster", []string{"status"}, []string{"status", "plan", c.Repo.Dir})
 	p.approve("alice")
 	p.Eventually(patience, "root's tag to count", func(st *status.Status) (bool, string) {
 		return len(st.Sync.Pending) == 0, stage.Summary(st)
@@ -52,7 +52,7 @@ func TestDelegationAndReapproval(t *testing.T) {
 			return slices.EqualFunc(st.Sync.Outdated, units, same), stage.Summary(st)
 		})
 		if len(units) > 0 {
-			p.printsCommand("approve/"+units[0]+"/", []string{"status"})
+			p.printsCommand(units[0], []string{"status"})
 			p.approve("alice")
 		}
 	}
@@ -66,14 +66,12 @@ func TestDelegationAndReapproval(t *testing.T) {
 	}
 }
 
-// printsCommand checks that each jaco command prints a git command that pushes a tag with the given
-// prefix.
-func (p *play) printsCommand(prefix string, commands ...[]string) {
+// printsCommand checks that each jaco command prints the command that approves a unit.
+func (p *play) printsCommand(unit string, commands ...[]string) {
 	p.T.Helper()
 	for _, args := range commands {
-		out := p.Any().Jaco(args...)
-		if !strings.Contains(out, "git push origin refs/tags/"+prefix) {
-			p.T.Fatal("jaco " + strings.Join(args, " ") + " prints no command for a tag " + prefix + ":\n" + out)
+		if out := p.Any().Jaco(args...); !strings.Contains(out, "jaco audit review "+unit+" --sign") {
+			p.T.Fatal("jaco " + strings.Join(args, " ") + " prints no command for " + unit + ":\n" + out)
 		}
 	}
 }

@@ -140,21 +140,16 @@ func (p *play) awaits(version int, eligible ...string) {
 	})
 }
 
-// approve runs the git command that `jaco status sync` prints, unmodified, in the named signer's
+// approve runs the command that `jaco status sync` prints, unmodified, in the named signer's
 // clone.
 func (p *play) approve(name string) {
 	p.T.Helper()
 	out := p.Any().Jaco("status", "sync")
-	for line := range strings.Lines(out) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "git ") {
-			if said, err := p.clones[name].Shell(p.T.Context(), line); err != nil {
-				p.T.Fatal(fmt.Sprintf("for %s the printed command does not work: %s\n%v\n%s", name, line, err, said))
-			}
-			p.Deliver(p.Leader())
-			return
-		}
+	if stage.PrintedCommand(out) == "" {
+		p.T.Fatal("status sync prints no command:\n" + out)
 	}
-	p.T.Fatal("status sync prints no command:\n" + out)
+	p.Any().Obey(p.clones[name], stage.PrintedCommand(out))
+	p.Deliver(p.Leader())
 }
 
 // accepted waits until every running node has verified and accepted commit.

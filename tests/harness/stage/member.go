@@ -109,3 +109,24 @@ func (m Member) Containers() []rig.Container {
 
 // containerLabel is set on every container that JACO manages.
 const containerLabel = "sh.jaco.cluster"
+
+// Obey runs a command line that jaco has printed in a clone, and answers its questions with yes. Any jaco in the
+// line talks to this node. It returns the standard output, and fails the test if the command fails.
+func (m Member) Obey(clone *rig.Repo, line string) string {
+	m.T.Helper()
+	out, err := clone.Shell(m.T.Context(), fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; yes | { %s; }`, rig.Must[string](m.T)(rig.Bin("jaco")), m.Socket, line))
+	if err != nil {
+		m.T.Fatal(fmt.Sprintf("the printed command does not work: %s\n%v\n%s", line, err, out))
+	}
+	return out
+}
+
+// PrintedCommand returns the first line of jaco's output that is a command for a signer, or "".
+func PrintedCommand(out string) string {
+	for line := range strings.Lines(out) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "git ") || strings.HasPrefix(line, "jaco audit review ") {
+			return line
+		}
+	}
+	return ""
+}

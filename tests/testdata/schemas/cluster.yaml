@@ -27,6 +27,7 @@ backup:
         path: /backups
         key: "-----BEGIN AGE ENCRYPTED FILE-----"
         host_key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6
-oidc: {issuer: "https://id.example.com", client_id: jaco, client_secret: oidc, scopes: [email, roles], groups_claim: roles, dashboard_users: {groups: [ops], emails: ["*@example.com"]}}
+oidc: {issuer: "https://id.example.com", client_id: jaco, client_secret: oidc, scopes: [email, roles], groups_claim: roles, dashboard_users: {groups: [ops], emails: ["*@example.com"]},
+  dashboard_readers: [{groups: [qa], emails: [qa@example.com], deployments: ["*@staging"], logs: true}]}
 dashboard: {domain: status.example.com, login: oidc}
 metrics: {enabled: true, port: 7081}

@@ -25,6 +25,7 @@ revoked:
 allow:
   - {deployment: shop, environments: [prod], privileges: ["domain:shop.example.com"]}
 unsigned_commits: wait
+rollback_approvals: 1
 history: every-commit
 merges_approve: false
 require_target: false

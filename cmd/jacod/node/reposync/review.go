@@ -44,7 +44,9 @@ func (n PeerService) Review(ctx context.Context, unit string) (*review.Review, e
 		return nil, fmt.Errorf("%w: no change of %.100q waits for approval", rpc.ErrNotFound, unit)
 	}
 	base := view.Approved[unit]
-	request := signing.CompareRequest{Unit: unit, Environments: view.Environments, Base: base.Commit, BaseEnvironment: base.Environment, Head: pending[at].Revision}
+	request := signing.CompareRequest{
+		Unit: unit, Environments: view.Environments, Base: base.Commit, BaseEnvironment: base.Environment, Head: pending[at].Revision,
+	}
 	s.reviews.mu.Lock()
 	defer s.reviews.mu.Unlock()
 	if known := s.reviews.reviews[unit]; known != nil && known.Base == request.Base && known.Head == request.Head {

@@ -96,7 +96,8 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 		return q, err
 	case ref.Ignored:
 		return q, fmt.Errorf("trust.yaml did not list the key of %s when the tag was pushed: push a new tag", q.Signer)
-	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3, tag.Action == signing.ActionRollback && snapshot.Format() < cluster.FormatRelease4:
+	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3,
+		tag.Action == signing.ActionRollback && snapshot.Format() < cluster.FormatRelease4:
 		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
 	}
 	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {

@@ -76,7 +76,9 @@ var errTokenFormat = fmt.Errorf("token names, owners and revocation need log for
 // verified state that the joining node will trust. This node uses its own checkpoint, and not the
 // leader's.
 func (s *Service) IssueToken(ctx context.Context, operator string, wanted rpc.TokenRequest) (*rpc.IssuedToken, error) {
-	request := rpc.IssueTokenRequest{Kind: wanted.Kind, TTL: wanted.TTL, Name: wanted.Name, Owner: wanted.Owner, Scope: wanted.Scope, Operator: operator + "@" + s.Node}
+	request := rpc.IssueTokenRequest{
+		Kind: wanted.Kind, TTL: wanted.TTL, Name: wanted.Name, Owner: wanted.Owner, Scope: wanted.Scope, Operator: operator + "@" + s.Node,
+	}
 	if wanted.Kind != cluster.TokenJoin {
 		return s.Request(ctx, request, wanted.Login)
 	}
