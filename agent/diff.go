@@ -415,7 +415,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 		rep.Phase = cluster.Unhealthy
 		rep.Reason = "healthcheck failed"
 		if c.HealthOutput != "" {
-			rep.Reason += "; " + logsHint(r)
+			rep.Reason += "; " + logsHint(d.view, r)
 		}
 	}
 	first := ""

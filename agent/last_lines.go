@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Container output may contain secrets, so it never leaves the node automatically. The last lines
@@ -119,8 +120,8 @@ func healthLines(c *engine.Container) []engine.LogLine {
 }
 
 // logsHint returns a hint with the command that shows a replica's log.
-func logsHint(r cluster.Replica) string {
-	return "see jaco status logs " + serviceName(r)
+func logsHint(view *verified.View, r cluster.Replica) string {
+	return "see jaco status logs " + view.DisplayName(r.Deployment) + "/" + r.Service
 }
 
 // Logs passes each line of a replica's log to the callback. Unless o.Follow is set, the output of a

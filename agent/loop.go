@@ -408,7 +408,7 @@ func (l *loop) onActionResult(d actionResult) {
 	case d.action.kind == actSaveExitLogs && d.err == nil:
 		o := exitOutcome(*d.action.container, m.events, l.endedByShutdown[d.action.container.ID])
 		if d.linesSaved {
-			o.reason += "; " + logsHint(d.action.replica)
+			o.reason += "; " + logsHint(l.Views.View(), d.action.replica)
 		}
 		l.recordOutcome(d.action.replica, o)
 		l.auditCrash(d.action.replica, o)

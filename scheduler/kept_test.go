@@ -201,7 +201,8 @@ func TestRollbackKeepsUnnamedVolume(t *testing.T) {
 	m.commit("", svc("db", "v1", 1), frontend("v1"))
 	m.run()
 	m.volumes.records["n1/jaco_shop_db.1"] = &cluster.Volume{
-		Node: "n1", DockerName: "jaco_shop_db.1", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: m.now,
+		Node: "n1", DockerName: "jaco_shop_db.1", Deployment: "shop", Service: "db",
+		Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: m.now,
 	}
 	m.fate["v2-web"] = exitsAfterStart
 	m.commit("", svc("db", "v2", 1), frontend("v2"))
@@ -280,6 +281,32 @@ func TestRollbackKeepsRenamedDatabase(t *testing.T) {
 	m.commit("", svc("store", "v2", 1, volume("data")), svc("web", "v2", 1))
 	m.run()
 	m.wantRunning("v1-web:1 v2-store:1")
+}
+
+// TestRollbackKeepsRenamedDatabaseOnNewStorage renames a service and replaces its storage in one revision.
+func TestRollbackKeepsRenamedDatabaseOnNewStorage(t *testing.T) {
+	target := dbService("v1").Container.Mounts[0].Target
+	revision := func(n byte, service, storage string) *verified.Accepted {
+		s, d := svc(service, "v1", 1), &desired.Deployment{Name: "shop"}
+		s.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: storage, Target: target}}
+		if !strings.HasPrefix(storage, "/") {
+			s.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: storage, Target: target}}
+			d.Volumes = []desired.Volume{{Name: storage}}
+		}
+		d.Services = []desired.Service{s}
+		return &verified.Accepted{Revision: signing.Hash{n}, Desired: d}
+	}
+	for _, change := range [][2]string{{"/srv/a", "/srv/a/new"}, {"data", "/srv/a"}, {"/srv/a", "data"}, {"data", "other"}} {
+		before, after := revision(1, "db", change[0]), revision(2, "pg", change[1])
+		after.Previous = before
+		if !verified.ChangesData(before, after, "pg", nil) {
+			t.Errorf("%s to %s: a rollback would hide the writes of pg", change[0], change[1])
+		}
+		status := cluster.DeploymentStatus{Converged: before.Revision, Kept: []cluster.KeptService{{Service: "pg", Healthy: after.Revision}}}
+		if back := after.RollbackTarget(status).Desired; back.Service("pg") == nil || back.Service("db") != nil {
+			t.Errorf("%s to %s: the rollback runs %v, want only pg", change[0], change[1], back.Services)
+		}
+	}
 }
 
 // TestLaterFailureReturnsToKeptSpec breaks db itself after a revision that restored it.

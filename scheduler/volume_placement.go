@@ -270,6 +270,8 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	case u.External && u.Home == "":
 		return fmt.Sprintf("volume %s is external, but exists on no node; run `docker volume create %s` on the node where the service should run",
 			u.DockerName, u.DockerName)
+	case u.Home != "" && p.nodes.named(u.Home) == nil:
+		return fmt.Sprintf("x-jaco-home of volume %s names node %s, which is not a cluster member; join that node, or correct x-jaco-home", u.DockerName, u.Home)
 	case u.Home != "":
 		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.DockerName, u.Home)
 	case u.Node != "" && p.nodes.named(u.Node) == nil:

@@ -1,6 +1,9 @@
 package signing
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Trailers returns the values of the trailers with the given key, in order. The key is
 // case-insensitive. Trailers are part of the message, so the signature covers them.
@@ -121,4 +124,9 @@ func isBlank(line string) bool { return trimBlanks(line) == "" }
 
 func startsWithSpace(line string) bool {
 	return line != "" && strings.IndexByte(blanks, line[0]) >= 0
+}
+
+// SetsRollbackFloor reports whether the commit has the trailer "Rollback-Floor: true".
+func (c *Commit) SetsRollbackFloor() bool {
+	return slices.Contains(c.Trailers("Rollback-Floor"), "true")
 }

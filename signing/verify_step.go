@@ -102,7 +102,7 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 		TrustVersion: trust.Version, Subject: showSubject(c), Paths: len(changes), Proposal: proposal,
 	}
 	if trailersCount {
-		made.RollbackFloor = slices.Contains(c.Trailers("Rollback-Floor"), "true")
+		made.RollbackFloor = c.SetsRollbackFloor()
 	}
 	if made.RollbackFloor && len(trust.Environments)+len(s.verifier.environments) > 0 {
 		for _, change := range changes {

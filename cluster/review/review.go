@@ -84,6 +84,9 @@ func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now tim
 		} else {
 			entry.Signer = who.Signer
 		}
+		if commit.SetsRollbackFloor() {
+			r.Dangers = append(r.Dangers, "commit "+id.Short()+" is a rollback floor, so no rollback can undo this change")
+		}
 		r.Commits = append(r.Commits, entry)
 	}
 	return nil

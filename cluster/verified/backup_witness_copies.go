@@ -58,7 +58,13 @@ func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *
 	if !backup.Truncate(time.Second).After(v.IgnoreBackups) {
 		return ""
 	}
-	return cluster.JoinReasons(fmt.Sprintf("the copy of volume %s on node %s is older than its backup, %s", v.Name, held.Node, revertedCopy),
+	problem := fmt.Sprintf("the copy of volume %s on node %s is older than its backup", v.Name, held.Node)
+	if later := w.laterCopyAdvice(held, CopyBackup{DockerName: held.DockerName, Generation: held.Generation + 1}); later != "" {
+		problem += "; " + later
+	} else {
+		problem += ", " + revertedCopy
+	}
+	return cluster.JoinReasons(problem,
 		w.restoreAdviceSince(deployment, v.Name, synced).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
 }
 
@@ -74,7 +80,7 @@ func (w *Witness) LockedObjection(deployment string, v *desired.Volume, held *cl
 		"to continue with this copy of volume "+v.Name+", add `"+ignoreLine(record.Listing.LockedAt)+"` "+w.View.VolumePlace(deployment, v.Name))
 }
 
-// revertedCopy is part of every message about a copy that is older than the cluster's record.
+// revertedCopy is part of the messages about a copy that is older than the cluster's record.
 const revertedCopy = "so its disk may have been reverted to a snapshot"
 
 // ArrivalObjection returns the message for a copy whose disk predates the end of the move or restore that created it.

@@ -1,6 +1,7 @@
 package verified
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -16,6 +17,9 @@ type PastChoices struct {
 	Originals []string `json:"originals,omitempty"`
 	// Kept lists the Docker volumes that must not be pruned, because a superseded revision had no x-jaco-prune.
 	Kept []string `json:"kept,omitempty"`
+	// Floors maps a deployment with data to the claim that caught up with its history. Revisions from earlier claims must
+	// not run again, because the state does not show what the later revisions did with the data.
+	Floors map[string]uint64 `json:"floors,omitempty"`
 }
 
 // PathChoice is a host path on a node that a service has named.
@@ -62,6 +66,18 @@ func (p PastChoices) WithVolumes(d *desired.Deployment, superseded bool) PastCho
 		}
 		p.Kept = set(p.Kept, engine, superseded && !v.Prune)
 	}
+	return p
+}
+
+// WithFloor returns a copy of p in which a deployment cannot be rolled back to the revisions before a claim. It returns
+// p if the replaced revision is nil, or has no data.
+func (p PastChoices) WithFloor(replaced *desired.Deployment, claim uint64) PastChoices {
+	if replaced == nil || !slices.ContainsFunc(replaced.Services, func(s desired.Service) bool { return len(dataMounts(&s)) > 0 }) {
+		return p
+	}
+	floors := map[string]uint64{}
+	maps.Copy(floors, p.Floors)
+	floors[replaced.Name], p.Floors = claim, floors
 	return p
 }
 

@@ -18,7 +18,9 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 	if spec == nil || spec.Job {
 		return false
 	}
-	if base != nil && switchesToHostPath(base.Desired.Service(name), spec) {
+	if base != nil && slices.ContainsFunc(Predecessors(base.Desired, newer.Desired, spec), func(old *desired.Service) bool {
+		return switchesStorage(base.Desired, old, newer.Desired, spec)
+	}) {
 		return true
 	}
 	written := WrittenVolumes(newer.Desired, spec)
@@ -40,12 +42,49 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 	})
 }
 
-// switchesToHostPath reports whether a service writes to a host path at a place where it had a volume or another host
-// path. The old spec may be nil.
-func switchesToHostPath(old, spec *desired.Service) bool {
-	return old != nil && slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
-		return m.Kind == desired.BindMount && !m.ReadOnly && new(desired.Cluster).MayHoldData(m.Source) &&
-			slices.ContainsFunc(old.Container.Mounts, func(o desired.Mount) bool { return o.Target == m.Target && o.Source != m.Source })
+// Predecessors returns the services of the revision was that spec, a service of the revision is, continues. That is the
+// service with the same name. A new service continues the removed services that kept data at the same place in their
+// containers, because it is probably a renamed service.
+func Predecessors(was, is *desired.Deployment, spec *desired.Service) (found []*desired.Service) {
+	if old := was.Service(spec.Name); old != nil {
+		return []*desired.Service{old}
+	}
+	for i := range was.Services {
+		old := &was.Services[i]
+		if is.Service(old.Name) == nil && anyPlace(dataMounts(old), dataMounts(spec), func(_, _ desired.Mount) bool { return true }) {
+			found = append(found, old)
+		}
+	}
+	return found
+}
+
+// switchesStorage reports whether spec, a service of the revision is, writes to a volume or host path at a place where the
+// service old had other storage.
+func switchesStorage(was *desired.Deployment, old *desired.Service, is *desired.Deployment, spec *desired.Service) bool {
+	storage := func(d *desired.Deployment, m desired.Mount) string {
+		if m.Volume != "" {
+			return d.EngineVolume(m.Volume)
+		}
+		return m.Source
+	}
+	return anyPlace(old.Container.Mounts, dataMounts(spec), func(o, m desired.Mount) bool {
+		stays := slices.ContainsFunc(spec.Container.Mounts, func(n desired.Mount) bool { return n.Target == o.Target && storage(is, n) == storage(was, o) })
+		isNew := !slices.ContainsFunc(old.Container.Mounts, func(n desired.Mount) bool { return n.Target == m.Target && storage(was, n) == storage(is, m) })
+		return isNew && !stays && storage(was, o) != storage(is, m)
+	})
+}
+
+// dataMounts returns the mounts through which a service writes to a volume, or to a host path that may hold data.
+func dataMounts(spec *desired.Service) []desired.Mount {
+	return slices.DeleteFunc(slices.Clone(spec.Container.Mounts), func(m desired.Mount) bool {
+		return m.ReadOnly || m.Kind != desired.VolumeMount && (m.Kind != desired.BindMount || !new(desired.Cluster).MayHoldData(m.Source))
+	})
+}
+
+// anyPlace reports whether two mounts match whose targets are equal, or lie within each other.
+func anyPlace(as, bs []desired.Mount, match func(a, b desired.Mount) bool) bool {
+	return slices.ContainsFunc(as, func(a desired.Mount) bool {
+		return slices.ContainsFunc(bs, func(b desired.Mount) bool { return desired.PathsOverlap(a.Target, b.Target) && match(a, b) })
 	})
 }
 

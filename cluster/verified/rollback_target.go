@@ -119,6 +119,9 @@ func conflicts(name string, older *Accepted, keptName string, newer *Accepted, a
 		return slices.Contains(requiredServices(old), keptName)
 	}
 	renamed := added && is.Service(name) == nil
+	if renamed && slices.Contains(Predecessors(was, is, kept), old) {
+		return true
+	}
 	for _, u := range VolumesOf(was, old) {
 		for _, k := range VolumesOf(is, kept) {
 			if (u.Name == k.Name) != (u.DockerName == k.DockerName) || renamed && u.DockerName == k.DockerName {

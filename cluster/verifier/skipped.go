@@ -38,7 +38,7 @@ func (e *Evaluation) catchesUp(era cluster.Era) bool {
 
 // recordReplaced updates the fields Skipped and PastChoices of a recovered cluster's record. It considers the revisions that
 // the claim supersedes, and those that ran before it, because the commits may arrive in several claims.
-func (e *Evaluation) recordReplaced(record *Record, src signing.Source, change claimcheck.Renaming, era cluster.Era) {
+func (e *Evaluation) recordReplaced(record *Record, src signing.Source, change claimcheck.Renaming, era cluster.Era, claim uint64) {
 	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.superseded)))
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == signing.ClusterUnit })
@@ -51,6 +51,9 @@ func (e *Evaluation) recordReplaced(record *Record, src signing.Source, change c
 		superseded := e.supersededRevisions(src, name)
 		for _, d := range superseded {
 			record.PastChoices = record.PastChoices.WithPaths(d).WithVolumes(d, true)
+		}
+		if next := e.Units[name].Active; next != nil && next != record.Units[name].Active && (len(superseded) > 0 || next.RequestedAt.Before(era.Since)) {
+			record.PastChoices = record.PastChoices.WithFloor(change.Old(name), claim)
 		}
 		record.Skipped = slices.Concat(record.Skipped, skippedVolumes(name, slices.Insert(superseded, 0, change.Old(name)), change.New(name)))
 	}

@@ -99,6 +99,8 @@ func (r *Record) rollbackBlocker(deployment string, p *Pin) string {
 		return p.Standing.Reason
 	case floor != nil && (p.Claim < floor.Claim || slices.Contains(floor.Before, p.Revision)):
 		return "commit " + floor.Commit.Short() + " is a rollback floor, which forbids rollbacks to earlier revisions"
+	case p.Claim < r.PastChoices.Floors[deployment]:
+		return "it is from before the recovery, and later revisions may have changed or moved the data"
 	}
 	return ""
 }

@@ -26,11 +26,15 @@ import (
 func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
-	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
+	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop",
+		Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
 		RequestedAt: noon, PathDates: verified.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
-		At: noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
+		At: noon, Grounds: []signing.Ground{{
+			Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon,
+		}},
 		Promotion: &signing.Promotion{Revision: signing.Hash{4}},
-		Standing:  &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
+		Standing:  &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true,
+		Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
 	return &Record{
 		ClusterID: "0123456789abcdef",
 		Anchor:    signing.Hash{1},
@@ -54,22 +58,28 @@ func sampleRecord() *Record {
 		Advanced:     noon,
 		MaxAge:       72 * time.Hour,
 		Floor:        &Floor{Claim: 5, Commit: signing.Hash{19}},
-		UnitFloors:   map[string]UnitFloor{"shop": {Active: &Floor{Claim: 6, Commit: signing.Hash{19}}, Waiting: []WaitingFloor{{Floor: Floor{Claim: 7, Commit: signing.Hash{19}}, Changes: []signing.FileVersion{{Path: "deployments/shop/.env"}}}}}},
-		Reanchors:    []Reanchored{{Commit: signing.Hash{20}, From: signing.Hash{21}, Claim: 3, At: noon, By: "uid:0"}},
+		UnitFloors: map[string]UnitFloor{"shop": {
+			Active:  &Floor{Claim: 6, Commit: signing.Hash{19}},
+			Waiting: []WaitingFloor{{Floor: Floor{Claim: 7, Commit: signing.Hash{19}}, Changes: []signing.FileVersion{{Path: "deployments/shop/.env"}}}},
+		}},
+		Reanchors: []Reanchored{{Commit: signing.Hash{20}, From: signing.Hash{21}, Claim: 3, At: noon, By: "uid:0"}},
 		Units: map[string]UnitRecord{"shop": {
 			Active: pin, Previous: pin, Earlier: []*Pin{pin}, Invalid: &InvalidPin{Revision: signing.Hash{8}, Tree: signing.Hash{9}, Reason: "compose.yaml:3"},
 		}},
 		Prune:          []verified.PrunedVolume{{Deployment: "old", Volume: "data", DockerName: "jaco_old_data", Revision: signing.Hash{18}}},
 		GiveUps:        []verified.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
 		GiveUpProblems: []verified.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
-		PastChoices:    verified.PastChoices{Paths: []verified.PathChoice{{Path: "/srv/db", Node: "n2"}}, Originals: []string{"jaco_shop_data"}},
-		Skipped:        []verified.SkippedVolume{{Deployment: "between", Volume: "data", DockerName: "jaco_shop_data"}},
-		Released:       []desired.Released{{Kind: "domain", Name: "example.com", Owner: "old", Environment: "qa", At: noon}},
-		Holders:        map[string]string{"jaco_old_data": "new"},
-		LeftVolumes:    []verified.LeftVolume{{Deployment: "new", Volume: "data", From: "old", DockerName: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
-		Pending:        []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},
-		Refusal:        &signing.Refusal{Commit: signing.Hash{11}, Reason: signing.ReasonUnsigned, Detail: "no signature"},
-		Heard:          &Heard{Index: 81, At: time.Date(2026, 11, 23, 12, 5, 0, 0, time.UTC)},
+		PastChoices: verified.PastChoices{Paths: []verified.PathChoice{{Path: "/srv/db", Node: "n2"}}, Originals: []string{"jaco_shop_data"},
+			Floors: map[string]uint64{"shop": 1}},
+		Skipped:  []verified.SkippedVolume{{Deployment: "between", Volume: "data", DockerName: "jaco_shop_data"}},
+		Released: []desired.Released{{Kind: "domain", Name: "example.com", Owner: "old", Environment: "qa", At: noon}},
+		Holders:  map[string]string{"jaco_old_data": "new"},
+		LeftVolumes: []verified.LeftVolume{{
+			Deployment: "new", Volume: "data", From: "old", DockerName: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true,
+		}},
+		Pending: []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},
+		Refusal: &signing.Refusal{Commit: signing.Hash{11}, Reason: signing.ReasonUnsigned, Detail: "no signature"},
+		Heard:   &Heard{Index: 81, At: time.Date(2026, 11, 23, 12, 5, 0, 0, time.UTC)},
 		Checkpoint: &Pinned{
 			Audit: AuditMark{Number: 80, Hash: Digest{15}}, Trust: Digest{16}, Done: true, Problem: "none",
 			Units: map[string]PinnedUnit{"shop": {Converged: signing.Hash{4}, Active: Digest{17}, Previous: Digest{18}, Earlier: []Digest{{19}}}},
@@ -284,7 +294,8 @@ func TestStoreFullDisk(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the old record is gone (-want +got):\n%s", diff)
 	}
-	if err := OpenJournal(directory).Append(JournalEntry{}); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "free space on the file system of "+directory) {
+	if err := OpenJournal(directory).Append(JournalEntry{}); !errors.Is(err, syscall.ENOSPC) ||
+		!strings.Contains(err.Error(), "free space on the file system of "+directory) {
 		t.Errorf("journal on a full disk: %v", err)
 	}
 }

@@ -27,7 +27,7 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 		},
 	}
 	if era := v.config.State.Read().Meta().Era(); era.Recovered && e.Rules >= signing.RulesChanges {
-		e.recordReplaced(record, v.config.Objects, renaming, era)
+		e.recordReplaced(record, v.config.Objects, renaming, era, claim.Number)
 	}
 	record.Prune = v.prunable(*record, e, renaming)
 	record.LeftVolumes = renaming.Left(record.LeftVolumes)

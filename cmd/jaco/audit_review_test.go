@@ -104,6 +104,14 @@ func TestReviewShowsFileThatStartsToApply(t *testing.T) {
 	wantParts(t, p.jaco(t, "", "audit review --head HEAD"), "!planted", "!unpinned")
 }
 
+func TestReviewShowsRollbackFloor(t *testing.T) {
+	p := newPullRequest(t, newRelease)
+	wantParts(t, p.jaco(t, "", "audit review --head HEAD"), "!rollback floor")
+	rig.Must[string](t)(p.CommitFiles(t.Context(), map[string]string{"deployments/shop/env/prod/.env": "SITE=other\n"},
+		rig.CommitOptions{Message: "Small change\n\nRollback-Floor: true"}))
+	wantParts(t, p.jaco(t, "", "audit review shop@prod --head HEAD"), "is a rollback floor, so no rollback can undo this change")
+}
+
 func TestFailedPushLeavesNoTag(t *testing.T) {
 	p := newPullRequest(t, newRelease)
 	rig.Must[string](t)(p.Git(t.Context(), "remote", "set-url", "origin", t.TempDir()))

@@ -300,7 +300,7 @@ func forgottenRevisions(now scheduler.Input, next *verified.View) (warnings []st
 		}
 		warnings = append(warnings, fmt.Sprintf("%s last converged at revision %s, which is more than %d revisions before this change. "+
 			"JACO can no longer roll back to that revision, restart its replicas, or back up volumes that only it declares",
-			s.Name, s.Converged.Short(), verified.MaxRevisions-1))
+			next.DisplayName(s.Name), s.Converged.Short(), verified.MaxRevisions-1))
 	}
 	return warnings
 }

@@ -148,7 +148,8 @@ func TestPlanOfRestores(t *testing.T) {
 		"the existing volume jaco_shop_data.latest")
 
 	// Without any line the service would return to the data from before the restore.
-	h.want(h.push(database(1, "")), "node-1/jaco_shop_data.latest", "", "the new revision of shop would be held", "write `x-jaco-from: shop/data.latest` to continue")
+	h.want(h.push(database(1, "")), "node-1/jaco_shop_data.latest", "",
+		"the new revision of shop would be held", "write `x-jaco-from: shop/data.latest` to continue")
 }
 
 func TestPlanOfReturnToOldCopy(t *testing.T) {
@@ -244,7 +245,8 @@ func TestVolumeAtSamePathWaits(t *testing.T) {
 	withUnnamed := func(t *testing.T) *history {
 		h := newHistory(t, unnamed)
 		h.setVolume(cluster.Volume{
-			Node: "node-1", DockerName: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: h.world.now,
+			Node: "node-1", DockerName: "jaco_shop_db.1_x", Deployment: "shop", Service: "db",
+			Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: h.world.now,
 		})
 		return h
 	}
@@ -368,8 +370,10 @@ func TestReturnToRenamedVolume(t *testing.T) {
 func TestPlanWarnsIfEverythingIsRenamed(t *testing.T) {
 	const renamed = "services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"]}}\nvolumes: {files: {x-jaco-prune: true}}\n"
 	h := newHistory(t, database(1, ""))
-	h.want(h.push(renamed), "node-2/jaco_shop_files", "node-1/jaco_shop_data any", "only in jaco_shop_data on node node-1 will no longer be visible; that copy is kept")
-	h.want(h.push(database(1, "")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any", "only in jaco_shop_files on node node-2 will no longer be visible; that copy is deleted")
+	h.want(h.push(renamed), "node-2/jaco_shop_files", "node-1/jaco_shop_data any",
+		"only in jaco_shop_data on node node-1 will no longer be visible; that copy is kept")
+	h.want(h.push(database(1, "")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any",
+		"only in jaco_shop_files on node node-2 will no longer be visible; that copy is deleted")
 }
 
 func TestAdviceNamesTheDataOfARenamedService(t *testing.T) {
@@ -480,5 +484,32 @@ func TestRestoreWarnsOfCopyOnRenamedNode(t *testing.T) {
 	})
 	if all := strings.Join(p.Warnings, "\n"); !strings.Contains(all, "jaco_shop_data on node node-3 will no longer be visible") {
 		t.Errorf("the warnings are:\n%s", all)
+	}
+}
+
+func TestPlanWarnsOfAnEarlierImageOnNewerData(t *testing.T) {
+	file := func(version string) string {
+		return "services: {db: {image: 'postgres:" + version + "', volumes: ['data:/data']}}\nvolumes: {data: {}}\n"
+	}
+	h := newHistory(t, file("16"))
+	warns := func(p *Plan) bool {
+		return slices.ContainsFunc(p.Warnings, func(w string) bool { return strings.Contains(w, "returns to the earlier image postgres:16") })
+	}
+	if p := h.push(file("17")); warns(p) {
+		t.Errorf("the upgrade warns: %q", p.Warnings)
+	}
+	if p := h.push(file("16")); !warns(p) {
+		t.Errorf("the downgrade does not warn: %q", p.Warnings)
+	}
+}
+
+func TestPlanWarnsOfARenamedServiceOnAHostPath(t *testing.T) {
+	h := newHistory(t, "services: {db: {image: 'postgres:16', volumes: ['data:/data']}}\nvolumes: {data: {}}\n")
+	pg := desired.Service{Name: "pg"}
+	pg.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: "/srv/db", Target: "/data"}}
+	next := &desired.Deployment{Name: "shop", Services: []desired.Service{pg}}
+	warnings := replacedMounts(&verified.Accepted{Name: "shop", Claim: h.view.Claim + 1, Desired: next}, h.world.input(h.view), h.view, nil)
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "shop/pg will no longer see the data in volume jaco_shop_data") {
+		t.Errorf("the warnings are %q", warnings)
 	}
 }

@@ -139,9 +139,11 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 		}
 		for i := range a.Desired.Services {
 			s := &a.Desired.Services[i]
-			was := old.Desired.Service(s.Name)
-			for j := 0; was != nil && j < len(was.Container.Mounts); j++ {
-				from := was.Container.Mounts[j]
+			var mounts []desired.Mount
+			for _, was := range verified.Predecessors(old.Desired, a.Desired, s) {
+				mounts = append(mounts, was.Container.Mounts...)
+			}
+			for _, from := range mounts {
 				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
 				replaced := slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
 				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {

@@ -183,6 +183,11 @@ func (d *dataRun) recoverAfterHostPathMove(removes bool) {
 	}) {
 		d.fail("the wiki does not wait for a choice between its copies: %v", d.status().Deployments)
 	}
+	for _, wiki := range d.status().Deployments {
+		if wiki.Name == "wiki" && !removes && (wiki.Rollback == nil || !strings.Contains(wiki.Rollback.Reason, "from before the recovery")) {
+			d.fail("status does not refuse a rollback to the revision in the state backup: %+v", wiki.Rollback)
+		}
+	}
 }
 
 // TestRecoveryKeepsVolumeThatLostItsPruneOption removes x-jaco-prune and then the deployment, both after the state backup.
@@ -312,7 +317,8 @@ func (d *dataRun) play() {
 		d.interrupt, d.interrupt, d.loseDisk, d.loseDisk, d.restoreDuringVerification,
 	}
 	if d.git.stateSchedule != "" {
-		steps = append(steps, d.loseAllNodes, d.loseAllNodes, d.loseAllNodes, d.loseAllNodesAfterMove, d.loseAllNodesAfterMove, d.rotateKeys, d.rotateKeys, d.rotateKeys)
+		steps = append(steps, d.loseAllNodes, d.loseAllNodes, d.loseAllNodes,
+			d.loseAllNodesAfterMove, d.loseAllNodesAfterMove, d.rotateKeys, d.rotateKeys, d.rotateKeys)
 	}
 	if first.environment != "" {
 		steps = append(steps, d.rename, d.rename)

@@ -46,14 +46,20 @@ func TestInitEnvironments(t *testing.T) {
 	push(map[string]string{"deployments/shop/env/staging/.env": "A=2\n", "deployments/blog/compose.yaml": "services: {web: {image: 'web:1'}}\n"})
 	wait("the second commit", func(st *status.Status) bool { return len(st.Deployments) == 3 })
 
-	for _, tag := range []string{"backup/shop@qa/1", "backup/shop/1", "backup/shop--staging/1", "backup/shop@staging/1"} {
-		rig.Must[string](t)(repo.Tag(t.Context(), tag, commit, rig.CommitOptions{Message: "Back up", Key: alice}))
+	pushTags := func(names ...string) {
+		for _, tag := range names {
+			rig.Must[string](t)(repo.Tag(t.Context(), tag, commit, rig.CommitOptions{Message: "Back up", Key: alice}))
+		}
+		check(t, repo.Push(t.Context(), "refs/tags/*"))
 	}
-	check(t, repo.Push(t.Context(), "refs/tags/*"))
-	wait("the tags", func(st *status.Status) bool {
+	pushTags("backup/shop@qa/1", "backup/shop/1", "backup/shop--staging/1")
+	wait("the refusals", func(st *status.Status) bool {
 		refused := slices.DeleteFunc(st.Cluster.Warnings, func(text string) bool { return !strings.Contains(text, "the backup tag") })
-		return len(st.BackupRequests) == 1 && st.BackupRequests[0].Deployment == "shop--staging" &&
-			len(refused) == 2 && strings.Contains(refused[0], "name one in the tag") && strings.Contains(refused[1], "name one in the tag")
+		return len(refused) == 2 && strings.Contains(refused[0], "name one in the tag") && strings.Contains(refused[1], "name one in the tag")
+	})
+	pushTags("backup/shop@staging/1")
+	wait("the request", func(st *status.Status) bool {
+		return len(st.BackupRequests) == 1 && st.BackupRequests[0].Deployment == "shop--staging"
 	})
 
 	var bundle bytes.Buffer

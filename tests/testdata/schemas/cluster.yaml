@@ -29,5 +29,6 @@ backup:
         host_key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6
 oidc: {issuer: "https://id.example.com", client_id: jaco, client_secret: oidc, scopes: [email, roles], groups_claim: roles, dashboard_users: {groups: [ops], emails: ["*@example.com"]},
   dashboard_readers: [{groups: [qa], emails: [qa@example.com], deployments: ["*@staging"], logs: true}]}
+ingress: {webhook_secret: webhook}
 dashboard: {domain: status.example.com, login: oidc}
 metrics: {enabled: true, port: 7081}

@@ -6,5 +6,5 @@ steps:
     tags: {approve/app@prod/bad: bad}
     accepted: change
     pending: {app: change}
-    reasons: {app: needs a signature from alice}
+    reasons: {app: waiting for alice}
     runs: {blog: first, shop: base}
