@@ -409,6 +409,9 @@ func (h *hostPaths) pin(s *service, sl *slot) {
 	}
 	home, last := h.home(u, sl.number), u.newest(sl.number)
 	runs := last != nil && active(last) && !last.Stop && last.SpecHash == s.spec.SpecHash
+	if last == nil {
+		home.wait = cmp.Or(h.awaitsRemoval(u), home.wait)
+	}
 	switch {
 	case (home.node != "" || home.wait.text != "") && h.tolerates(u, last) && (sl.pin == "" || sl.pin == last.Node):
 		home = pathHome{node: last.Node, path: cmp.Or(home.path, u.data[0].Path)}
@@ -428,6 +431,23 @@ func (h *hostPaths) pin(s *service, sl *slot) {
 	sl.path, sl.why, sl.waits = home, home.wait, home.wait.text != ""
 	u.leaves = u.leaves || u.isWriter() && home.node != "" &&
 		slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && r.Node != home.node })
+}
+
+// awaitsRemoval returns a reason to wait if a deployment whose removal is not confirmed yet writes to a path of u. After a
+// rename of its folder, that deployment runs the same program as u, and two databases on one directory lose writes.
+func (h *hostPaths) awaitsRemoval(u *pathUser) reason {
+	for _, o := range h.users {
+		if o.key.Deployment == u.key.Deployment || !h.in.View.Approved[o.key.Deployment].Removed {
+			continue
+		}
+		for _, path := range u.data {
+			if !path.ReadOnly && slices.Contains(o.data, path) {
+				return reasonf(cluster.ServiceVolumeUnavailable, "host path %s is still in use by %s, whose removal waits for confirmation; see `jaco status`",
+					path.Path, h.in.View.DisplayName(o.key.Deployment))
+			}
+		}
+	}
+	return reason{}
 }
 
 // unavailable returns why no replica can use the paths of u on their node now, or the zero reason. The

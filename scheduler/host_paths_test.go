@@ -172,6 +172,21 @@ func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
 	m.wantPlacement(t, "db@n2")
 }
 
+// TestRenamedFolderWaitsForUnconfirmedRemoval checks that two databases never run on one directory.
+func TestRenamedFolderWaitsForUnconfirmedRemoval(t *testing.T) {
+	m := newPathSim(t, "n2/srv/db")
+	m.accept("shop", pathDB("v1"))
+	m.wantPlacement(t, "db@n2")
+	m.view.Approved = map[string]verified.ApprovedRevision{"shop": {Removed: true}}
+	m.accept("store", svc("pg", "v1", 1, writes("/srv/db")))
+	m.wantPlacement(t, "db@n2")
+	m.wantPathReason(t, "store/pg", "host path /srv/db is still in use by shop, whose removal waits for confirmation")
+	delete(m.view.Deployments, "shop")
+	m.view.Approved = nil
+	m.accept("store", svc("pg", "v1", 1, writes("/srv/db")))
+	m.wantPlacement(t, "pg@n2")
+}
+
 func TestHostPathKeepsServiceOnItsNode(t *testing.T) {
 	m := newPathSim(t, "n2/srv/db")
 	m.accept("shop", pathDB("v1"))
