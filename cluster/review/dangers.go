@@ -39,7 +39,7 @@ func loginDangers(before, after *desired.Deployment) (list []string) {
 			continue
 		case was.Auth != nil && r.Auth == nil:
 			list = append(list, fmt.Sprintf("route %s no longer requires a login", r.Key()))
-		case was.Auth != nil && !(was.Auth.Equal(r.Auth) && reflect.DeepEqual(before.PasswordFile(was.Auth.Basic), after.PasswordFile(r.Auth.Basic))):
+		case was.Auth != nil && (!was.Auth.Equal(r.Auth) || !reflect.DeepEqual(before.PasswordFile(was.Auth.Basic), after.PasswordFile(r.Auth.Basic))):
 			list = append(list, fmt.Sprintf("the login of route %s changes", r.Key()))
 		case r.Auth == nil && (was.Service != r.Service || was.Port != r.Port):
 			list = append(list, fmt.Sprintf("route %s exposes port %d of service %s without a login", r.Key(), r.Port, r.Service))

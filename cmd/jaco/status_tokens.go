@@ -26,7 +26,7 @@ func renderTokens(out io.Writer, st *status.Status, _ bool) error {
 		}
 		reads := ""
 		if k.Kind == cluster.TokenRead {
-			reads = k.ReadScope.String()
+			reads = k.String()
 		}
 		if k.IssuedAt != nil {
 			issued = k.IssuedAt.UTC().Format(time.DateTime)

@@ -147,7 +147,9 @@ func (w *world) play(steps []step) {
 		w.recover(w.nodes[m])
 		w.upgradeNode(w.nodes[m])
 	}
+	delayed := time.Until(w.delayedUntil)
 	w.mu.Unlock()
+	w.pass(delayed) // until then, the cluster's state may be behind the engines
 	w.rest()
 	w.checkReceipts()
 	w.mu.Lock()

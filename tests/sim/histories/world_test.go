@@ -34,6 +34,8 @@ type world struct {
 	resign   context.CancelFunc
 	turn     int // position in the round-robin of leaders
 	trouble  time.Time
+	// delayedUntil is when the last call that fate has delayed returns.
+	delayedUntil time.Time
 
 	head    tree // of the branch
 	past    []tree
@@ -82,7 +84,11 @@ func (w *world) fate(call string) (slow time.Duration, fault bool) {
 	case 0:
 		return 0, true
 	case 1, 2:
-		return time.Duration(dice>>8%45000) * time.Millisecond, false
+		slow = time.Duration(dice>>8%45000) * time.Millisecond
+		if end := time.Now().Add(slow); end.After(w.delayedUntil) {
+			w.delayedUntil = end
+		}
+		return slow, false
 	case 3, 4, 5:
 		return time.Duration(dice>>8%900) * time.Millisecond, false
 	}
