@@ -165,6 +165,7 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 	if err != nil {
 		return reviewGroup{}, err
 	}
+	change.Dangers = append(change.Dangers, rollbacksElsewhere(r.status, p)...)
 	g := reviewGroup{sections: []reviewSection{{change, "Change of " + c.Scope + commitRange(c), []string{p.Reason}}}}
 	if d, err := selectTarget(r.status, target{deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {
 		net, err := r.netChange(ctx, d, p, change)
@@ -180,6 +181,17 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 	g.tags, g.question = []reviewTag{approvalTag(c, c.Scope, "")}, "Approve this change of "+c.Scope+"?"
 	g.next = "To approve it, run: " + verified.ApproveCommand(c.Scope)
 	return g, nil
+}
+
+// rollbacksElsewhere returns a warning for each other environment that has rolled back the commit of a waiting change.
+func rollbacksElsewhere(st *status.Status, p *status.Pending) (warnings []string) {
+	folder, _ := signing.SplitUnitName(st.Cluster.Environments, p.Deployment)
+	for i := range st.Deployments {
+		if d := &st.Deployments[i]; d.Folder == folder && d.Name != p.Deployment && d.Target == p.Revision && d.Sync == status.AxisHeld {
+			warnings = append(warnings, fmt.Sprintf("%s has rolled this commit back; see `jaco status %[1]s`", d.DisplayName()))
+		}
+	}
+	return warnings
 }
 
 // netChange returns what a waiting change does to a deployment that does not run its approved revision.
