@@ -65,7 +65,7 @@ func TestVerifiedPromotion(t *testing.T) {
 		const environments = "environments: [staging, prod]\nclusters:\n  "
 		commit(map[string]string{"trust.yaml": strings.Replace(trust, "version: 1", "version: 2", 1) +
 			environments + fmt.Sprintf("main: {id: %s, environments: [prod, staging]}\n", look().Cluster.ID)})
-		await("the environments", func(s *status.Status) bool { return s.Keys.ClustersEntry != "" })
+		await("the environments", func(s *status.Status) bool { return len(s.Cluster.Environments) > 0 })
 		commit(map[string]string{"trust.yaml": strings.Replace(trust, "version: 1", "version: 3", 1) +
 			`  - {paths: ["deployments/**"], environments: [prod], verified_in: {environment: staging, for: 5m}}` + "\n" +
 			environments + look().Keys.ClustersEntry + "\n"})
