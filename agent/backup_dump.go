@@ -16,7 +16,7 @@ import (
 // saveDump backs up the output of the dump command, which runs in the service's container.
 func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents backup.Contents) (backup.Info, error) {
 	plan := r.Volume.Backup
-	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.Mounted)
+	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
 	if err != nil {
 		return backup.Info{}, fmt.Errorf("list the containers of service %s: %w", plan.Service, err)
 	}

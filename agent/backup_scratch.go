@@ -86,7 +86,7 @@ func (s *scratch) use(name string) (release func()) {
 
 // sweep removes the temporary containers and volumes that an earlier process left behind.
 func (s *scratch) sweep(ctx context.Context) {
-	containers, err := call(ctx, s.cfg.CallTimeout, s.engine.Mounted)
+	containers, err := call(ctx, s.cfg.CallTimeout, s.engine.ListAll)
 	for _, c := range containers {
 		if c.Labels[engine.LabelScratch] == s.cfg.Node && !s.holds(c.Name) {
 			err = errors.Join(err, s.engine.Destroy(ctx, c.ID))

@@ -84,7 +84,7 @@ func (k *backupKeeper) freeze(ctx context.Context, volumes []string) (thaw func(
 
 // runningWriters returns the running containers that can write to any of the volumes.
 func (k *backupKeeper) runningWriters(ctx context.Context, volumes ...string) ([]engine.Container, error) {
-	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.Mounted)
+	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
 	if err != nil {
 		return nil, fmt.Errorf("list the containers that use the volume: %w", err)
 	}

@@ -154,6 +154,9 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 			key.pinned, img, err = pinned, ran, nil
 		}
 	}
+	if err == nil {
+		err = x.checkReplacedProject(ctx, a.accepted.Desired.Replaces) // after the pull, which would add to the downtime
+	}
 	if err != nil {
 		return x.withError(ctx, d, err)
 	}
@@ -211,6 +214,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		return x.classifyEngineError(ctx, a.runsOnce(), "cannot start the container", err)
 	})
 	if err == nil && !ran {
+		x.resetUDPFlows(&spec)
 		err = x.postStart(ctx, &a, id)
 	}
 	if errors.Is(err, engine.ErrNotFound) { // the image, or something else that was prepared, has disappeared
@@ -227,6 +231,15 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		d.digest = d.container.ImageID // the tag was changed manually after the image was resolved
 	}
 	return d
+}
+
+// resetUDPFlows lets the clients of a published UDP port reach a container that has just started.
+func (x *executor) resetUDPFlows(spec *engine.ContainerSpec) {
+	if resetter, ok := x.engine.(engine.FlowResetter); ok {
+		if err := resetter.ResetUDPFlows(spec.Container.Ports); err != nil {
+			x.log.Warn("clients that keep their UDP socket may not reach the new container", "container", spec.Name, "error", err)
+		}
+	}
 }
 
 // findNetworks checks that the external networks among attachments exist.

@@ -22,13 +22,11 @@ func (h *fakeHandle) FindVolume(ctx context.Context, name string) error {
 
 func (h *fakeHandle) VolumeSize(context.Context, string) (int64, error) { return 0, nil }
 
-func (h *fakeHandle) Mounted(ctx context.Context) ([]engine.Container, error) {
+func (h *fakeHandle) ListAll(ctx context.Context) ([]engine.Container, error) {
 	return serve(ctx, h, "mounted", "", fakeQuick, func() ([]engine.Container, error) {
 		var out []engine.Container
 		for _, id := range slices.Sorted(maps.Keys(h.containers)) {
-			if c := h.containers[id]; len(c.Mounts) > 0 {
-				out = append(out, c.snapshot())
-			}
+			out = append(out, h.containers[id].snapshot())
 		}
 		return out, nil
 	})

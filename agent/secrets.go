@@ -94,20 +94,24 @@ type replicaFiles struct {
 // encrypted file is unusable. Other errors can be retried.
 func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.ContainerSpec) error {
 	c := &a.service.Container
-	if len(c.Secrets)+len(c.SecretEnvironment) == 0 {
+	if len(c.Secrets)+len(c.SecretEnvironment)+len(c.SecretValues) == 0 {
 		return nil
 	}
 	key, err := k.keys.Key(ctx, a.replica.Deployment)
 	if err != nil {
 		return fmt.Errorf("get the decryption key of deployment %s: %w", a.replica.Deployment, err)
 	}
-	env := maps.Clone(spec.Container.Environment)
-	for i := range c.SecretEnvironment {
-		if env == nil {
-			env = map[string]string{}
-		}
-		if err := addVariables(env, key, a, &c.SecretEnvironment[i]); err != nil {
-			return err
+	env, variables := map[string]string{}, map[string]string{}
+	maps.Copy(env, spec.Container.Environment)
+	if err := addVariables(env, key, a, c.SecretEnvironment); err != nil {
+		return err
+	}
+	if err := addVariables(variables, key, a, c.SecretSources); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.SecretValues)) {
+		if env[name], err = c.SecretValues[name].Resolve(variables); err != nil {
+			return &finalError{fmt.Errorf("environment.%s in commit %s: %w", name, a.accepted.Revision.Short(), err)}
 		}
 	}
 	spec.Container.Environment = env
@@ -117,13 +121,9 @@ func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.Conta
 	files := make([]SecretFile, len(c.Secrets))
 	for i := range c.Secrets {
 		s := &c.Secrets[i]
-		plain, err := decrypt(key, a, &s.File)
+		data, err := secretContent(key, a, s, variables)
 		if err != nil {
 			return err
-		}
-		data, err := plain.Bytes()
-		if err != nil {
-			return secretError(a, &s.File, err)
 		}
 		files[i] = SecretFile{Data: data, UID: s.UID, GID: s.GID, Mode: s.Mode}
 	}
@@ -145,19 +145,42 @@ func (k *replicaFiles) hold(replica string) {
 	k.held[replica] = true
 }
 
-func addVariables(env map[string]string, key Key, a action, s *desired.SecretEnvironment) error {
-	plain, err := decrypt(key, a, &s.File)
-	if err != nil {
-		return err
-	}
-	values, err := plain.Variables()
-	if err != nil {
-		return secretError(a, &s.File, err)
-	}
-	for _, name := range s.Names {
-		env[name] = values[name]
+// addVariables adds the listed variables of encrypted files to env.
+func addVariables(env map[string]string, key Key, a action, files []desired.SecretEnvironment) error {
+	for i := range files {
+		plain, err := decrypt(key, a, &files[i].File)
+		if err != nil {
+			return err
+		}
+		values, err := plain.Variables()
+		if err != nil {
+			return secretError(a, &files[i].File, err)
+		}
+		for _, name := range files[i].Names {
+			env[name] = values[name]
+		}
 	}
 	return nil
+}
+
+// secretContent returns the plaintext of a secret, which is a file or uses the given variables.
+func secretContent(key Key, a action, s *desired.Secret, variables map[string]string) ([]byte, error) {
+	if s.Value != nil {
+		text, err := s.Value.Resolve(variables)
+		if err != nil {
+			return nil, &finalError{fmt.Errorf("secret %s in commit %s: %w", s.Name, a.accepted.Revision.Short(), err)}
+		}
+		return []byte(text), nil
+	}
+	plain, err := decrypt(key, a, &s.File)
+	if err != nil {
+		return nil, err
+	}
+	data, err := plain.Bytes()
+	if err != nil {
+		return nil, secretError(a, &s.File, err)
+	}
+	return data, nil
 }
 
 // decrypt decrypts one file of the replica's deployment. Its errors are final.

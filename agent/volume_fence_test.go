@@ -106,7 +106,7 @@ func withFailover(t *testing.T, scenario func(*world, *fakeContact)) {
 
 // writers counts the running containers that can write to the volume.
 func (w *world) writers() (n int) {
-	all, err := w.agent.Engine.Mounted(w.t.Context())
+	all, err := w.agent.Engine.ListAll(w.t.Context())
 	if err != nil {
 		w.t.Fatal(err)
 	}

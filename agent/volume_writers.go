@@ -126,7 +126,7 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 	if why := x.fence.blockReason(volumes); why != "" {
 		return &retryAfterError{at: time.Now().Add(handoverRetryDelay), err: &blockedError{errors.New(why)}}
 	}
-	others, err := call(ctx, x.cfg.CallTimeout, x.engine.Mounted)
+	others, err := call(ctx, x.cfg.CallTimeout, x.engine.ListAll)
 	if err != nil {
 		return fmt.Errorf("list the containers that use the volumes: %w", err)
 	}
@@ -177,12 +177,14 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 			if !ours || successor || !a.view.MayShare(m.Volume, self, its) {
 				return "volume " + m.Volume
 			}
-		// Many services share a host path, such as a socket, so only two kinds of container
+		// Many services share a host path, such as a socket, so only three kinds of container
 		// conflict over a path. The first is the replica's predecessor in the same slot, or a
 		// command of the same service, unless the service allows its replicas to overlap. The second
-		// is a container of a removed service.
+		// is a container of a removed service. The third is the same service under Compose or Swarm.
 		case m.Volume == "" && slices.Contains(paths, m.Source):
-			if ours && ((successor || oneOff && self == its) && verified.LimitOf(declared).Slot < 2 || !a.view.Wants(its)) {
+			project, service := other.ComposeService()
+			if !ours && service == self.Service && project == cmp.Or(a.accepted.Desired.Project, self.Deployment) && a.view.Cluster.MayHoldData(m.Source) ||
+				ours && ((successor || oneOff && self == its) && verified.LimitOf(declared).Slot < 2 || !a.view.Wants(its)) {
 				return "path " + m.Source
 			}
 		}

@@ -302,6 +302,9 @@ type Service struct {
 	// Request identifies the restart tag that raised ReplaceBefore, until the restart has finished.
 	// It is written from FormatRelease3 on.
 	Request RunID
+	// Depth is desired.Service.Depth, which orders the stops once the service is removed. It is written
+	// from FormatRelease4 on.
+	Depth uint32
 
 	CreateIndex uint64
 	ModifyIndex uint64

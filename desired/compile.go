@@ -1,7 +1,7 @@
 package desired
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -16,21 +16,8 @@ import (
 // OverlayFile is the name of the file with JACO's own settings, next to the compose file.
 const OverlayFile = "jaco.yaml"
 
-// defaultEnvironment is the optional file that supplies ${VAR} values, as in Docker Compose.
-// jaco.yaml can name a different file.
-const defaultEnvironment = ".env"
-
-// composeFiles returns the default names of a compose file, in Docker Compose's order. The first
-// that exists is used.
-func composeFiles() []string {
-	return []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
-}
-
-// overrideFiles returns the names of the files that Docker Compose merges automatically. JACO reads
-// them only if jaco.yaml lists them, because they usually hold development settings.
-func overrideFiles() []string {
-	return []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
-}
+// needsUpgrade ends the message about a setting that Options.Legacy refuses.
+const needsUpgrade = "needs a newer version of JACO on every node: finish the upgrade first"
 
 var deploymentName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 
@@ -60,11 +47,11 @@ func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 	return CompileWith(fsys, name, prefix, Options{})
 }
 
-// CompileWith is like Compile, but applies options. Except for Options.Environment, the options
+// CompileWith is like Compile, but applies options. Except for Environment and Legacy, the options
 // affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
 	c := newCompilation(fsys, name, prefix).in(options.Environment)
-	c.budget.enforced, c.rep.strict = options.Strict, options.Strict
+	c.budget.enforced, c.rep.strict, c.legacy = options.Strict, options.Strict, options.Legacy
 	d, err := c.compile(options)
 	if c.budget.exceeded() {
 		return nil, c.budget.problem(prefix)
@@ -78,7 +65,8 @@ func newCompilation(fsys fs.FS, name, prefix string) *compilation {
 	return &compilation{
 		fsys: &layeredFS{folder: &budgetFS{folder: fsys, budget: rep.budget, seen: map[string]bool{}}},
 		name: name, folder: name, prefix: prefix, rep: rep, budget: rep.budget,
-		expander: &expander{budget: rep.budget}, envFiles: map[string][]byte{},
+		expander: &expander{budget: rep.budget}, envFiles: map[string][]byte{}, encrypted: map[string]parsedSecret{},
+		layeredValues: map[string]map[string]string{}, unset: map[int][]string{},
 	}
 }
 
@@ -99,7 +87,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	rep := c.rep
 	b := &builder{
 		compilation: c, rep: c.fileReport(file), tree: tree, overlay: over,
-		folders: map[string]string{}, folderData: map[string]string{}, encrypted: map[string]parsedSecret{},
+		folders: map[string]string{}, folderData: map[string]string{},
 	}
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
@@ -113,7 +101,6 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 		return nil, err
 	}
 	d.Ignored, d.Size = rep.sortedNotes(), c.size
-	d.Project = c.projectName
 	d.NearLimits, d.Settings = b.nearLimits(d), c.settingsFile(c.listed)
 	return d, nil
 }
@@ -138,12 +125,16 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 		}
 	}
 	over = c.readOverlay()
+	if !c.legacy { // COMPOSE_FILE may name the files
+		c.readVariables(over)
+	}
 	files := c.findCompose(over)
 	if len(files) == 0 {
 		return nil, "", nil, c.rep.err()
 	}
-	c.listed = files
-	c.readVariables(over)
+	if c.listed = files; c.legacy {
+		c.readVariables(over)
+	}
 	tree = c.readCompose(files, over)
 	if c.budget.exceeded() {
 		return nil, "", nil, errOverBudget
@@ -161,15 +152,21 @@ type compilation struct {
 	folder          string // differs from name in a further environment
 	environmentName string // "" without environments
 	prefix          string
-	projectName     string   // see Deployment.Project
+	legacy          bool     // see Options.Legacy
+	projectName     string   // the top-level name of the compose files
+	projectVariable string   // COMPOSE_PROJECT_NAME in the files for ${VAR}
 	listed          []string // the compose files, without those that they include
 	size            Size
 	rep             *report // collects the problems of the whole folder
 	budget          *budget
 	expander        *expander
-	variables       map[string]string // values for ${VAR}; the host's environment is never read
-	variablesFile   string            // the file that jaco.yaml names in place of .env
-	envFiles        map[string][]byte // cached contents by real path, since many services may use one file
+	variables       map[string]string            // values for ${VAR}; the host's environment is never read
+	variableOrigins map[string]string            // the plain file that sets each variable
+	variablesFiles  []string                     // the plain files that jaco.yaml names in place of .env
+	layeredValues   map[string]map[string]string // the variables of each such file that an environment extends
+	unset           map[int][]string             // the unset variables that a line of a compose file refers to
+	encrypted       map[string]parsedSecret      // by real path, since many services may use one file
+	envFiles        map[string][]byte            // cached contents by real path, since many services may use one file
 	needs           []Need
 	triggers        map[string]*value        // the triggers field of each job, by name
 	tags            map[string]string        // contents of ImagesFile; nil until it is read
@@ -188,85 +185,6 @@ func (c *compilation) exists(name string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// findCompose returns the names of the compose files. If a file is missing, it reports a problem
-// and returns nil.
-func (c *compilation) findCompose(over *overlay) []string {
-	if over.files != nil {
-		return c.listedFiles(over.files, c.overlayReport(over, over.files))
-	}
-	found := slices.DeleteFunc(composeFiles(), func(name string) bool { return !c.exists(name) })
-	if len(found) == 0 {
-		c.rep.addf(0, "", "no compose file: add one of %s", strings.Join(composeFiles(), ", "))
-		return nil
-	}
-	for _, name := range found[1:] {
-		c.fileReport(name).notef(0, "", "ignored: %s takes precedence, as in docker compose", found[0])
-	}
-	for _, name := range overrideFiles() {
-		if c.exists(name) {
-			c.fileReport(name).notef(0, "", "ignored: JACO reads an override file only if `files` in %s lists it", OverlayFile)
-		}
-	}
-	return found[:1]
-}
-
-// listedFiles returns the compose files that jaco.yaml lists, or nil if any entry is invalid.
-func (c *compilation) listedFiles(files *value, rep *report) (names []string) {
-	for i, file := range files.items {
-		field := fmt.Sprintf("files[%d]", i)
-		switch {
-		case !c.checkInsideFolder(file.text, file.line, field, rep):
-		case !c.exists(path.Clean(file.text)):
-			rep.addf(file.line, field, "%s: no such file", quoted(file.text))
-		default:
-			names = append(names, path.Clean(file.text))
-		}
-	}
-	if len(files.items) == 0 {
-		rep.addf(files.line, "files", "at least one file is needed")
-	}
-	if len(names) < len(files.items) {
-		return nil
-	}
-	return names
-}
-
-// readVariables loads the values for ${VAR} from the environment file.
-func (c *compilation) readVariables(over *overlay) {
-	c.variables = map[string]string{}
-	defer c.setProjectName()
-	nothing := envSource{outer: func(string) (string, bool) { return "", false }}
-	if over.environment == nil {
-		if !c.exists(defaultEnvironment) {
-			return
-		}
-		values, err := c.readEnv(defaultEnvironment, nothing)
-		if err != nil {
-			c.fileReport(defaultEnvironment).addf(0, "", "%s", readError(err))
-			return
-		}
-		c.variables = values
-		return
-	}
-	rep := c.overlayReport(over, over.environment)
-	name := over.environment.text
-	c.variablesFile = path.Clean(name)
-	if !c.checkInsideFolder(name, over.environment.line, "environment", rep) {
-		return
-	}
-	values, err := c.readEnv(name, nothing)
-	if err != nil {
-		rep.addf(over.environment.line, "environment", "%s: %s", quoted(name), readError(err))
-		return
-	}
-	c.variables = values
-}
-
-// setProjectName sets the only variable that Compose itself defines.
-func (c *compilation) setProjectName() {
-	c.variables["COMPOSE_PROJECT_NAME"] = c.name
-}
-
 // checkInsideFolder reports whether a path stays inside the deployment's folder, and adds a problem
 // if it does not.
 func (c *compilation) checkInsideFolder(name string, line int, field string, rep *report) bool {
@@ -275,30 +193,6 @@ func (c *compilation) checkInsideFolder(name string, line int, field string, rep
 	}
 	rep.addf(line, field, "%s", refused(notPlanned, quoted(name)+" is outside of the deployment's folder; copy the file into it"))
 	return false
-}
-
-// readEnvLayer reads and parses one of the files that envLayers returned.
-func (c *compilation) readEnvLayer(name string, from envSource) (map[string]string, error) {
-	data, known := c.envFiles[name]
-	if !known {
-		var err error
-		if data, err = readFile(c.fsys.folder, name); err != nil {
-			return nil, err
-		}
-		c.envFiles[name] = data
-	}
-	rep := c.layerReport(name)
-	if !c.budget.spend(1+bytes.Count(data, []byte("\n")), variableCost) || !c.budget.spend(len(data), 1) {
-		return nil, errOverBudget
-	}
-	if err := c.expander.spend(len(data)); err != nil {
-		rep.addf(0, "", "%s", err)
-		return map[string]string{}, nil
-	}
-	if line := notUTF8(withoutComments(data)); line > 0 { // not a compile error, because earlier versions accepted it
-		c.needs = append(c.needs, Need{Privilege: forbidden, File: sanitize(rep.file), Line: line, Why: saveAsUTF8})
-	}
-	return parseEnv(data, rep, c.expander, from), nil
 }
 
 // builder turns compose-go's model into a Deployment.
@@ -315,7 +209,6 @@ type builder struct {
 	folders    map[string]string
 	folderData map[string]string
 	mounted    int
-	encrypted  map[string]parsedSecret // by real path, since many services may use one file
 }
 
 // failf reports a problem at a field of the compose file. The parameter steps is the field's path,
@@ -328,7 +221,7 @@ func (b *builder) failf(steps []string, format string, args ...any) {
 
 // deployment builds the deployment. The result is incomplete if the budget is exceeded.
 func (b *builder) deployment() *Deployment {
-	d := &Deployment{Name: b.name}
+	d := &Deployment{Name: b.name, Project: cmp.Or(b.projectVariable, b.projectName)}
 	if b.environmentName != "" {
 		d.Folder, d.Environment = b.folder, b.environmentName
 	}
@@ -341,21 +234,25 @@ func (b *builder) deployment() *Deployment {
 		}
 	}
 	b.shareNetworks(d)
+	b.addLinkDependencies(d)
 	b.checkJobDependencies(d)
 	b.checkCycles(d)
 	b.markAwaitedJobs(d)
 	b.checkTimeouts(d)
 	d.Networks = b.networks(d)
 	d.Volumes = b.volumes(d)
+	d.Routes = b.routes(d)
+	b.replaceOtherProxies(d)
 	for i := range d.Services {
+		b.refuseSecretLabels(&d.Services[i])
 		d.Services[i].SpecHash = specHash(d, &d.Services[i].Container)
 	}
 	b.checkFixedAddresses(d)
 	b.reportOtherTemplates()
 	b.addAliases(d) // after hashing, because the mesh's DNS resolves these names and a change needs no new container
-	d.Routes = b.routes(d)
-	b.suggestRoutes(d)
 	b.noteImageVariables()
+	b.warnOfProjectName(d)
+	b.readReplaces(d)
 	d.Needs = sortedNeeds(b.needs)
 	return d
 }

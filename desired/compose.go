@@ -81,7 +81,7 @@ type project struct {
 // only the fields that JACO supports. It returns nil if a problem prevents further checks.
 func (c *compilation) readCompose(names []string, over *overlay) *value {
 	table := newFieldTable()
-	m := &composer{compilation: c, table: table, found: map[*value]*findings{}, check: checker{table: table, casts: casts(), expander: c.expander}}
+	m := &composer{compilation: c, table: table, found: map[*value]*findings{}, check: checker{table: table, casts: casts(), expander: c.expander, legacy: c.legacy, unset: c.unset}}
 	tree := m.project(names, project{directory: ".", variables: c.variables})
 	if tree == nil || !c.budget.spendTree(tree, textCost) {
 		return nil
@@ -108,6 +108,9 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 		m.merger(rep).removeRedefined(e.value, "services."+e.key)
 	}
 	before := len(*rep.problems)
+	if c.refuseMisplacedSecrets(tree, rep); len(*rep.problems) > before {
+		return nil
+	}
 	c.triggers = validateWithJobs(tree, rep)
 	if len(*rep.problems) > before || m.check.broken {
 		return nil
@@ -125,9 +128,14 @@ func (m *composer) reportFindings(services *value, rep *report) {
 			*rep.notes = append(*rep.notes, found.notes...)
 			m.check.broken = m.check.broken || found.broken
 		}
-		if build := e.value.remove("build"); build != nil && e.value.child("image") == nil {
-			rep.addf(build.line, join("services."+e.key, "build"), "%s",
-				refused(notPlanned, "images are pulled, never built; push the image and name it with `image`"))
+		build, field := e.value.remove("build"), join("services."+e.key, "build")
+		switch image := e.value.child("image"); {
+		case build == nil:
+		case image == nil:
+			rep.addf(build.line, field, "%s", refused(notPlanned, "images are pulled, never built; push the image and name it with `image`"))
+		default:
+			rep.warnf(build.line, field, "ignored: nodes pull %s, and never build it; push your build under that name, and set `build: !reset null` to confirm",
+				quoted(image.text))
 		}
 	}
 }
@@ -182,13 +190,15 @@ func (m *composer) read(name, directory string, variables map[string]string, sec
 	if len(sections) > 0 {
 		tree.entries = slices.DeleteFunc(tree.entries, func(e entry) bool { return !slices.Contains(sections, e.key) })
 	}
-	if project := tree.child("name"); project != nil && slices.Contains(m.listed, name) && objectName.MatchString(project.text) {
-		m.projectName = project.text
+	m.check.find = func(name string) (string, bool) { v, ok := variables[name]; return v, ok }
+	if project := tree.child("name"); project != nil && slices.Contains(m.listed, name) && !m.skipValidation {
+		if text, _, _ := new(expander).expand(project.text, m.check.find); objectName.MatchString(text) {
+			m.projectName = text
+		}
 	}
 	tree.shiftLines(len(*rep.sources) << lineBits)
 	*rep.sources = append(*rep.sources, source{file: rep.file, directory: directory, variables: variables})
 	m.check.rep = rep
-	m.check.find = func(name string) (string, bool) { v, ok := variables[name]; return v, ok }
 	m.check.service = m.checkService
 	m.check.walk(tree, "", "")
 	override := m.isOverrideFile(name)

@@ -98,6 +98,8 @@ type checker struct {
 	rep      *report
 	expander *expander
 	find     lookup
+	legacy   bool
+	unset    map[int][]string                  // see compilation.unset
 	service  func(v *value, path, name string) // called to walk each service or job
 	ports    int                               // published ports so far, ranges expanded
 	broken   bool                              // a value is invalid, so compose-go must be skipped
@@ -137,18 +139,23 @@ func (c *checker) checkEntry(e entry, path, name string) bool {
 	case f == nil && strings.HasPrefix(e.key, "x-jaco-"):
 		c.rep.addf(e.line, childName, "%s", unknownExtension(e.key))
 		return false
+	case f == nil && path == "services.*" && uncloudExtensions[e.key] != "":
+		c.rep.warnf(e.line, childName, "ignored: this is a setting of Uncloud; use %s", uncloudExtensions[e.key])
+		return false
 	case f == nil && strings.HasPrefix(e.key, "x-"):
 		return false // extensions are allowed anywhere and have no effect
 	case f == nil:
 		c.rep.addf(e.line, childName, "unknown field")
 		return false
+	case childPath == "services.*.build":
+		return true // see reportFindings
 	case f.verdict == ignored:
 		c.rep.notef(e.line, childName, "ignored: %s", f.note)
 		if childPath == "services.*.deploy.labels" {
 			c.keepServiceLabels(e.value)
 			return true
 		}
-		return childPath == "services.*.build" // kept so that reportFindings can refuse build without image
+		return false
 	case f.verdict != honoured:
 		c.rep.addf(e.line, childName, "%s", f.refusal())
 		return false
@@ -166,6 +173,11 @@ func (c *checker) checkEntry(e entry, path, name string) bool {
 		c.walk(e.value, childPath, childName)
 	}
 	return true
+}
+
+// uncloudExtensions maps the service extensions of Uncloud to their replacements.
+var uncloudExtensions = map[string]string{
+	"x-ports": "`routes` in jaco.yaml, or ports", "x-caddy": "`routes` in jaco.yaml", "x-machines": "`hosts` in jaco.yaml",
 }
 
 // walkLenient checks a nonessential field (see field.lenient). If the value is invalid, its first
@@ -240,14 +252,17 @@ func (c *checker) scalar(v *value, path, name string) {
 			c.breakf(v, name, "%s", err)
 			return
 		}
-		for _, variable := range unset {
-			c.rep.notef(v.line, name, "variable %s is not set and expands to an empty string", truncate(variable, maxQuoted))
-		}
-		if strings.ContainsRune(expanded, 0) {
+		c.reportUnset(v, path, name, text, unset)
+		if c.expander.secrets.hasNUL(expanded) {
 			c.breakf(v, name, "a value cannot contain a NUL character")
 			return
 		}
-		v.scalar, v.text = expanded, expanded
+		if v.scalar, v.text = expanded, expanded; hasPlaceholder(expanded) {
+			if strings.HasPrefix(path, "include") || strings.HasPrefix(path, "services.*.extends") || strings.HasPrefix(path, "services.*.profiles") {
+				c.breakf(v, name, "%s", c.expander.misplacedSecret(expanded, name))
+			}
+			return // refuseMisplacedSecrets checks the fields that remain after merging
+		}
 		if cast := c.casts[path]; cast != nil {
 			typed, err := cast(expanded)
 			if f, ok := typed.(float64); err != nil || ok && (math.IsNaN(f) || math.IsInf(f, 0)) {

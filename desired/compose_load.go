@@ -136,9 +136,6 @@ func firstLine(err error) string {
 	return line
 }
 
-// profilesVariable is the variable in the environment file that lists the active profiles.
-const profilesVariable = "COMPOSE_PROFILES"
-
 // dropInactive removes the services that are limited to inactive profiles. A service without
 // profiles is always kept.
 func (c *compilation) dropInactive(services *value, over *overlay, rep *report) {

@@ -24,7 +24,11 @@ func MergedConfig(fsys fs.FS, name, prefix, environment string) ([]byte, error) 
 		return nil, err
 	}
 	for _, service := range tree.child("services").entries {
-		setEnvironment(service.value, d.Service(service.key).Container.Environment)
+		setEnvironment(service.value, d.Service(service.key).Container.shownEnvironment())
+		if labels := service.value.child("labels"); labels != nil { // those with encrypted variables are not on the container
+			labels.items = slices.DeleteFunc(labels.items, func(label *value) bool { return hasPlaceholder(label.text) })
+			labels.entries = slices.DeleteFunc(labels.entries, func(label entry) bool { return hasPlaceholder(label.value.text) })
+		}
 	}
 	document := configNode(tree)
 	var routes yaml.Node

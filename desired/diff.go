@@ -117,6 +117,8 @@ func replacedFields(old, new *Deployment, a, b *Service) []string {
 		switch name {
 		case "environment":
 			out = append(out, differingKeys(name, a.Container.Environment, b.Container.Environment)...)
+		case "secret_values":
+			out = append(out, differingKeys("environment", encodedSecretValues(&a.Container), encodedSecretValues(&b.Container))...)
 		case "labels":
 			out = append(out, differingKeys(name, a.Container.Labels, b.Container.Labels)...)
 		case "files":

@@ -101,7 +101,7 @@ func fieldText(d *Deployment, service, field string) string {
 	}
 	switch section {
 	case "environment":
-		return mapEntryText(s.Container.Environment, key)
+		return mapEntryText(s.Container.shownEnvironment(), key)
 	case "labels":
 		return mapEntryText(s.Container.Labels, key)
 	case "replicas":
@@ -114,6 +114,19 @@ func fieldText(d *Deployment, service, field string) string {
 		return routeText(d, service, key)
 	}
 	return valueText(reflect.ValueOf(fieldValues(d, s)[field]))
+}
+
+// shownEnvironment returns the container's variables, with encrypted variables in the form ${NAME}.
+func (c *Container) shownEnvironment() map[string]string {
+	if len(c.SecretValues) == 0 {
+		return c.Environment
+	}
+	all := map[string]string{}
+	maps.Copy(all, c.Environment)
+	for name, text := range c.SecretValues {
+		all[name] = text.String()
+	}
+	return all
 }
 
 func mapEntryText(values map[string]string, key string) string {

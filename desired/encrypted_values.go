@@ -1,6 +1,9 @@
 package desired
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
 // EncryptedValue is a value in cluster.yaml that is encrypted to the cluster's recipient.
 type EncryptedValue struct {
@@ -34,10 +37,12 @@ func EncryptedValues(data []byte) []EncryptedValue {
 func (s *Service) EncryptedFiles() []EncryptedFile {
 	var files []EncryptedFile
 	for i := range s.Container.Secrets {
-		files = append(files, s.Container.Secrets[i].File)
+		if secret := &s.Container.Secrets[i]; secret.Value == nil {
+			files = append(files, secret.File)
+		}
 	}
-	for i := range s.Container.SecretEnvironment {
-		files = append(files, s.Container.SecretEnvironment[i].File)
+	for _, variables := range slices.Concat(s.Container.SecretEnvironment, s.Container.SecretSources) {
+		files = append(files, variables.File)
 	}
 	return files
 }

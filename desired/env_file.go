@@ -18,6 +18,9 @@ type envSource struct {
 	raw    bool              // the file is in rawFormat
 	outer  lookup            // variables that take precedence over the file's own earlier lines
 	before map[string]string // variables from the service's earlier env files; lowest precedence
+	// overrides holds the variables of an environment's file while the shared file is parsed. They take
+	// precedence over the file's own lines, except in a line such as A=${A}x.
+	overrides map[string]string
 }
 
 // parseEnv parses an env file in Compose's format: NAME=value lines with quotes, escapes, comments
@@ -47,7 +50,7 @@ func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]
 	rep.checkLimit(variablesLimit, 0, len(p.values))
 	for _, key := range []string{"sops_mac", "sops_version"} {
 		if _, ok := p.values[key]; ok {
-			rep.addf(0, "", "encrypted with SOPS, but would be read as a plain env file: use secrets, or env_file with a file named *.sops.env")
+			rep.addf(0, "", "encrypted with SOPS, but would be read as a plain env file: name it *.sops.env, and list it under env_file, or under `environment` in jaco.yaml")
 			break
 		}
 	}
@@ -124,11 +127,11 @@ func (p *envParser) next() bool {
 		return p.fail("more than the limit of %d variables in one file", MaxEntries)
 	}
 	line := p.line
-	v, ok := p.value()
+	v, ok := p.value(key)
 	if !ok {
 		return false
 	}
-	if strings.ContainsRune(v, 0) {
+	if p.expander.secrets.hasNUL(v) {
 		p.line = line
 		return p.fail("%s: a value cannot contain a NUL character", quoted(key))
 	}
@@ -209,12 +212,12 @@ func (p *envParser) key() (key string, separator rune, ok bool) {
 }
 
 // value parses the value after the separator.
-func (p *envParser) value() (string, bool) {
+func (p *envParser) value(key string) (string, bool) {
 	if p.rest == "" || p.rest[0] != '"' && p.rest[0] != '\'' {
 		line := p.line
 		text := strings.TrimSuffix(p.consume(lineLength(p.rest)), "\n")
 		text, _, _ = strings.Cut(text, " #")
-		return p.expand(line, strings.TrimRightFunc(text, unicode.IsSpace))
+		return p.expand(line, key, strings.TrimRightFunc(text, unicode.IsSpace))
 	}
 	line, quote := p.line, p.rest[0]
 	text, length, ok := unquote(p.rest, quote)
@@ -228,12 +231,15 @@ func (p *envParser) value() (string, bool) {
 		}
 		return text, true
 	}
-	return p.expand(line, unescape(text))
+	return p.expand(line, key, unescape(text))
 }
 
-func (p *envParser) expand(line int, text string) (string, bool) {
+func (p *envParser) expand(line int, key, text string) (string, bool) {
 	v, unset, err := p.expander.expand(text, func(name string) (string, bool) {
 		if v, ok := p.outer(name); ok {
+			return v, true
+		}
+		if v, ok := p.overrides[name]; ok && name != key {
 			return v, true
 		}
 		if v, ok := p.values[name]; ok {
@@ -247,7 +253,11 @@ func (p *envParser) expand(line int, text string) (string, bool) {
 		return "", p.fail("%s", err)
 	}
 	for _, name := range unset {
-		p.rep.notef(line, "", "variable %s is not set and expands to an empty string; for a literal $ write $$, or put the value in single quotes",
+		note := p.rep.notef
+		if isSecretName(key) || isSecretName(name) {
+			note = p.rep.warnf
+		}
+		note(line, "", "variable %s is not set and expands to an empty string; for a literal $ write $$, or put the value in single quotes",
 			truncate(name, maxQuoted))
 	}
 	return v, true

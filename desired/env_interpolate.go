@@ -15,10 +15,15 @@ type lookup func(name string) (string, bool)
 type expander struct {
 	spent  int // bytes of output so far, at most MaxExpandedBytes
 	budget *budget
+
+	secrets         secretTable
+	lenient         bool // an unset variable is no error, even if the deployment has encrypted variables
+	usedProjectName bool // some value refers to COMPOSE_PROJECT_NAME
 }
 
 // expand returns s with all references expanded. It also returns the unset variables that have no
-// default. They expand to "", as in Compose.
+// default. They expand to "", as in Compose. If the deployment has encrypted variables, they are an error
+// instead, because any of them could be a missing secret.
 func (x *expander) expand(s string, find lookup) (out string, unset []string, err error) {
 	if !strings.Contains(s, "$") {
 		return s, nil, x.spend(len(s))
@@ -98,7 +103,11 @@ func (e *expansion) reference(s string, depth int) (rest string, err error) {
 
 // variable writes the value of a variable that has no default.
 func (e *expansion) variable(name string) error {
-	v, ok := e.find(name)
+	v, ok := e.lookup(name)
+	if !ok && len(e.secrets.files) > 0 && !e.lenient {
+		return fmt.Errorf("variable %s is not set; add it to a file that `environment` in %s lists, with an empty value if it needs none",
+			truncate(name, maxQuoted), OverlayFile)
+	}
 	if !ok {
 		e.unset = append(e.unset, name)
 	}
@@ -115,7 +124,10 @@ func (e *expansion) braced(body string, depth int) error {
 	if operator == "" {
 		return e.variable(name)
 	}
-	v, set := e.find(name)
+	v, set := e.lookup(name)
+	if strings.HasPrefix(operator, ":") && e.secrets.mayBeEmpty(v) {
+		return e.deferTest(v, operator, word, depth)
+	}
 	if strings.HasPrefix(operator, ":") && v == "" {
 		set = false
 	}
@@ -139,6 +151,25 @@ func (e *expansion) braced(body string, depth int) error {
 		}
 	}
 	return e.write(v)
+}
+
+// deferTest writes a placeholder for an operator whose result depends on encrypted variables.
+func (e *expansion) deferTest(tested, operator, word string, depth int) error {
+	inner := expansion{expander: e.expander, find: e.find}
+	if operator != ":?" {
+		if err := inner.run(word, depth+1); err != nil {
+			return err
+		}
+	}
+	if err := e.spend(len(tested)); err != nil {
+		return err
+	}
+	return e.write(e.secrets.placeholder(secretEntry{operator: operator, tested: tested, word: inner.out.String()}))
+}
+
+func (e *expansion) lookup(name string) (string, bool) {
+	e.usedProjectName = e.usedProjectName || name == projectNameVariable
+	return e.find(name)
 }
 
 // cutBraces splits "{body}rest", counting the braces inside the body.

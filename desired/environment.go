@@ -132,46 +132,6 @@ func (c *compilation) layerReport(layer string) *report {
 	return c.rep.forFile(path.Join(c.prefix, layer))
 }
 
-// envLayers returns the files that supply the variables of an env file. The files for ${VAR} and
-// for image tags are merged. The environment's version of any other file replaces the shared file.
-func (c *compilation) envLayers(name string) []string {
-	if name == defaultEnvironment || name == ImagesFile || name == c.variablesFile {
-		return c.fsys.layers(name)
-	}
-	return []string{c.fsys.resolve(name)}
-}
-
-// readEnv reads and parses an env file in the folder. Problems in its content are added to the
-// report under the file's name. It returns an error only if the file cannot be read.
-func (c *compilation) readEnv(name string, from envSource) (map[string]string, error) {
-	var all map[string]string
-	for _, layer := range c.envLayers(path.Clean(name)) {
-		if all != nil { // the environment's file can refer to the shared variables
-			before := map[string]string{}
-			maps.Copy(before, from.before)
-			maps.Copy(before, all)
-			from.before = before
-		}
-		values, err := c.readEnvLayer(layer, from)
-		switch {
-		case err != nil:
-			return nil, err
-		case all == nil:
-			all = values
-		default:
-			maps.Copy(all, values)
-		}
-	}
-	return all, nil
-}
-
-// noteUnmergedMount warns that a mounted env file lacks the shared variables.
-func (b *builder) noteUnmergedMount(name string) {
-	if layers := b.envLayers(name); len(layers) > 1 {
-		b.fileReport(name).notef(0, "", "mounted without the variables of the shared %s, because mounted files are not merged; use env_file to get both", layers[0])
-	}
-}
-
 // inFurtherEnvironment reports whether the deployment runs in an environment other than the
 // cluster's first.
 func (c *compilation) inFurtherEnvironment() bool { return c.name != c.folder }
@@ -207,6 +167,7 @@ func (d *Deployment) isMisplaced(n Need) bool {
 // merge applies an environment's jaco.yaml to the shared jaco.yaml.
 func (o *overlay) merge(own *overlay) {
 	o.files, o.environment, o.profiles = cmp.Or(own.files, o.files), cmp.Or(own.environment, o.environment), cmp.Or(own.profiles, o.profiles)
+	o.replaces = cmp.Or(own.replaces, o.replaces)
 	maps.Copy(o.origins, own.origins)
 	for _, s := range own.services {
 		if shared := o.service(s.name); shared.at != nil {

@@ -50,7 +50,11 @@ type ImageUpdate struct {
 // NAME:${VAR:-default} or NAME:${VAR:?message}.
 var imageWithVariable = regexp.MustCompile(`^(.+):\$(?:([A-Za-z_][A-Za-z0-9_]*)|\{([A-Za-z_][A-Za-z0-9_]*)(?::?-[\w.@:-]*|:?\?[^{}$]*)?\})$`)
 
-// imageLine matches a line of ImagesFile.
+// imageAssignment splits a line of ImagesFile into the text up to the value, the variable, the value with
+// its quotes, and the comment.
+var imageAssignment = regexp.MustCompile(`^(\x{FEFF}?\s*(?:export\s+)?(\w+)\s*=\s*)("[^"]*"|'[^']*'|[^\s"']*)((?: [ \t]*#.*)?\s*)$`)
+
+// imageLine matches a line of ImagesFile without quotes, spaces and comments.
 var imageLine = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?:@sha256:[0-9a-f]{64})?)$`)
 
 // ImageUpdates returns the x-jaco-update settings of a deployment. It takes the same arguments as
@@ -186,6 +190,8 @@ func (c *compilation) readImageTags(file string) map[string]string {
 		switch {
 		case err != nil:
 			rep.addf(number, "", "%s", err)
+		case c.legacy && !isBareImageLine(string(line)):
+			rep.addf(number, "", "a line that is not just VARIABLE=TAG or a comment %s", needsUpgrade)
 		case variable != "" && twice:
 			rep.addf(number, "", "%s is set twice", variable)
 		case variable != "":
@@ -198,46 +204,58 @@ func (c *compilation) readImageTags(file string) map[string]string {
 // parseImageLine parses one line of ImagesFile. It returns an empty variable for a blank line or a
 // comment.
 func parseImageLine(line string) (variable, tag string, err error) {
-	line = strings.TrimSpace(line)
+	line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff"))
 	if line == "" || strings.HasPrefix(line, "#") {
 		return "", "", nil
 	}
-	parts := imageLine.FindStringSubmatch(line)
-	if parts == nil {
-		return "", "", fmt.Errorf("want VARIABLE=TAG or VARIABLE=TAG@sha256:…, not %s: %s", quoted(line), imageLineAdvice(line))
+	if parts := imageAssignment.FindStringSubmatch(line); parts != nil {
+		if variable, tag = parts[2], unquoteTag(parts[3]); CheckImageTag(variable, tag) == nil {
+			return variable, tag, nil
+		}
 	}
-	return parts[1], parts[2], nil
+	advice := "only x-jaco-update reads this file"
+	switch {
+	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
+		advice = "save the file as UTF-8"
+	case strings.HasSuffix(line, "="):
+		advice = "add a tag, or delete the line"
+	}
+	return "", "", fmt.Errorf("want VARIABLE=TAG or VARIABLE=TAG@sha256:…, not %s: %s", quoted(line), advice)
 }
 
-// imageLineAdvice explains an invalid line of ImagesFile, whose syntax is stricter than that of .env.
-func imageLineAdvice(line string) string {
-	switch {
-	case strings.HasPrefix(line, "\ufeff"), strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
-		return "save the file as UTF-8 without a byte order mark"
-	case strings.Contains(line, "#"):
-		return "put the comment on its own line"
-	case strings.ContainsAny(line, `"'`):
-		return "remove the quotes"
-	case strings.HasSuffix(line, "="):
-		return "add a tag, or delete the line"
+// unquoteTag removes the quotes around a value that imageAssignment has matched.
+func unquoteTag(value string) string {
+	if value != "" && strings.Contains(`"'`, value[:1]) {
+		return value[1 : len(value)-1]
 	}
-	return "only x-jaco-update reads this file"
+	return value
+}
+
+// isBareImageLine reports whether the releases up to log format 13 accept a line of ImagesFile.
+func isBareImageLine(line string) bool {
+	line = strings.TrimSpace(line)
+	return line == "" || line[0] == '#' || imageLine.MatchString(line)
 }
 
 // SetImageTags updates the given variables in the text of an ImagesFile. Missing variables are
-// appended in sorted order, and all other lines are preserved.
+// appended in sorted order, and all other text is preserved.
 func SetImageTags(text string, tags map[string]string) string {
 	var out strings.Builder
 	done := map[string]bool{}
 	for line := range strings.Lines(text) {
-		variable, _, err := parseImageLine(line)
+		variable, old, err := parseImageLine(line)
 		tag, found := tags[variable]
+		parts := imageAssignment.FindStringSubmatch(line)
 		if err != nil || !found || variable == "" {
 			out.WriteString(line)
 			continue
 		}
 		done[variable] = true
-		out.WriteString(variable + "=" + tag + "\n")
+		if parts == nil { // the line starts or ends with unusual white space
+			out.WriteString(variable + "=" + tag + "\n")
+			continue
+		}
+		out.WriteString(parts[1] + strings.Replace(parts[3], old, tag, 1) + parts[4])
 	}
 	if s := out.String(); s != "" && !strings.HasSuffix(s, "\n") {
 		out.WriteString("\n")

@@ -77,6 +77,9 @@ func (c *compilation) imageVariables() map[string]imageVariable {
 		for line := range strings.Lines(string(data)) {
 			number++
 			name, value, found := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
+			if variable, tag, _ := parseImageLine(line); variable != "" {
+				name, value = variable, tag
+			}
 			if name = strings.TrimSpace(name); found && name != "" && nameLength(name) == len(name) {
 				c.assignments[name] = imageVariable{strings.Trim(value, ` "'`), layer, number}
 			}

@@ -10,7 +10,8 @@ import (
 // overlay is a parsed jaco.yaml. Its settings override the compose file.
 type overlay struct {
 	files       *value // nil selects the first existing name in composeFiles
-	environment *value // nil selects defaultEnvironment
+	environment *value // a file or a list of files; nil selects defaultEnvironment
+	replaces    *value // see Deployment.Replaces
 	profiles    *value // nil selects the profiles in the environment file
 	services    []*overlayService
 	routes      []*overlayRoute
@@ -111,8 +112,19 @@ func (o *overlay) read(tree *value, folder string, rep *report) {
 			}
 		},
 		"environment": func(e entry, name string) {
-			if _, ok := rep.text(e.value, name); ok {
+			var ok bool
+			if rep.expect(name, yamlschema.Of(yamlschema.String, yamlschema.Array)); e.value.shape == list {
+				ok = rep.texts(e.value, name)
+			} else {
+				_, ok = rep.text(e.value, name)
+			}
+			if ok {
 				o.environment = e.value
+			}
+		},
+		"replaces": func(e entry, name string) {
+			if _, ok := rep.text(e.value, name); ok {
+				o.replaces = e.value
 			}
 		},
 		"profiles": func(e entry, name string) {
@@ -213,6 +225,19 @@ func (b *builder) checkOverlayServices() {
 		if _, ok := b.project.Services[s.name]; !ok {
 			b.failOverlayf(s.at, "the compose file has no service %s", quoted(s.name))
 		}
+	}
+}
+
+// readReplaces sets d.Replaces.
+func (b *builder) readReplaces(d *Deployment) {
+	switch v := b.overlay.replaces; {
+	case v == nil:
+	case b.legacy:
+		b.overlayReport(b.overlay, v).addf(v.line, "replaces", "%s", needsUpgrade)
+	case len(v.text) > maxEngineName || !objectName.MatchString(v.text):
+		b.overlayReport(b.overlay, v).addf(v.line, "replaces", "%s is not the name of a Compose project or a Swarm stack", quoted(v.text))
+	default:
+		d.Replaces = v.text
 	}
 }
 

@@ -30,6 +30,10 @@ type Options struct {
 	// hide text in a diff. Leave it unset for content that was accepted earlier and must keep running.
 	// Gate ignores this field.
 	Strict bool
+	// Legacy compiles as the releases up to log format 13 did, where later releases correct their result
+	// or accept more. Set it for content that was accepted under those formats, so that an upgrade
+	// changes nothing that runs. Gate ignores this field.
+	Legacy bool
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,

@@ -111,6 +111,12 @@ func (r *report) notef(line int, field, format string, args ...any) {
 	*r.notes = append(*r.notes, Note{File: sanitize(file), Line: line, Field: sanitize(r.originalField(field)), Message: sanitize(fmt.Sprintf(format, args...))})
 }
 
+// warnf adds a note with Note.Warning set.
+func (r *report) warnf(line int, field, format string, args ...any) {
+	r.notef(line, field, format, args...)
+	(*r.notes)[len(*r.notes)-1].Warning = true
+}
+
 func (r *report) failed() bool { return len(*r.problems) > 0 }
 
 // err returns the problems, sorted and truncated to maxProblems, or nil if there are none.
@@ -136,6 +142,7 @@ func (r *report) err() error {
 }
 
 // sortedNotes returns the notes sorted by file, line and field, and truncated to maxNotes.
+// A truncated list starts with the warnings.
 func (r *report) sortedNotes() []Note {
 	if len(*r.notes) == 0 {
 		return nil
@@ -147,6 +154,8 @@ func (r *report) sortedNotes() []Note {
 	})
 	notes = slices.Compact(notes)
 	if more := len(notes) - maxNotes; more > 0 {
+		isPlain := func(n Note) bool { return !n.Warning }
+		notes = append(slices.DeleteFunc(slices.Clone(notes), isPlain), slices.DeleteFunc(notes, func(n Note) bool { return n.Warning })...)
 		notes = append(notes[:maxNotes:maxNotes], Note{File: r.file, Message: fmt.Sprintf("and %d more notes", more)})
 	}
 	return notes

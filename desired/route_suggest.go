@@ -2,6 +2,7 @@ package desired
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,18 +10,12 @@ import (
 	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
 
-// suggestRoutes adds a note for each route that is configured for another proxy, such as Traefik.
-func (b *builder) suggestRoutes(d *Deployment) {
-	in := &proxyimport.Deployment{
-		HasDeployLabels: slices.ContainsFunc(*b.rep.notes, func(n Note) bool { return strings.HasSuffix(n.Field, ".deploy.labels") }),
-	}
-	for i := range d.Services {
-		in.Services = append(in.Services, b.proxiedService(d, &d.Services[i]))
-	}
-	for i := range d.Routes {
-		in.RoutedDomains = append(in.RoutedDomains, d.Routes[i].Domain)
-	}
-	rules := &proxyimport.Rules{
+// maxProxyRoutes is the limit for the routes of other proxies in one deployment.
+const maxProxyRoutes = 200
+
+// ProxyRules returns the rules under which the routes of other proxies are translated.
+func ProxyRules() *proxyimport.Rules {
+	return &proxyimport.Rules{
 		Domain: func(text string) string {
 			domain, _ := parseDomain(text)
 			return domain
@@ -29,10 +24,57 @@ func (b *builder) suggestRoutes(d *Deployment) {
 			return len(text) <= maxRoutePath && strings.Trim(text, routePathCharacters) == ""
 		},
 		RefusedField: refusedRouteField, Quote: quoted,
-		MaxNoteBytes: maxMessage, MaxHeaderEdits: maxHeaderEdits, MaxRateLimit: maxRateLimit,
+		MaxRoutes: maxProxyRoutes, MaxNoteBytes: maxMessage, MaxHeaderEdits: maxHeaderEdits, MaxRateLimit: maxRateLimit,
 	}
-	for _, note := range proxyimport.Suggest(in, rules) {
+}
+
+// replaceOtherProxies handles the routes that are configured for another proxy, such as Traefik. It suggests
+// a route for each. If jaco.yaml has routes for all domains of a service, it removes the service's proxy
+// labels, so that a proxy that still runs does not send requests to the container.
+func (b *builder) replaceOtherProxies(d *Deployment) {
+	in := &proxyimport.Deployment{
+		HasDeployLabels: slices.ContainsFunc(*b.rep.notes, func(n Note) bool { return strings.HasSuffix(n.Field, ".deploy.labels") }),
+	}
+	runsProxy := false
+	for i := range d.Services {
+		in.Services = append(in.Services, b.proxiedService(d, &d.Services[i]))
+		_, isProxy := proxyimport.IsProxy(d.Services[i].Container.Image)
+		runsProxy = runsProxy || isProxy
+	}
+	for i := range d.Routes {
+		in.RoutedDomains = append(in.RoutedDomains, d.Routes[i].Domain)
+	}
+	for _, note := range proxyimport.Suggest(in, ProxyRules()) {
 		b.notef(note.Field, "%s", note.Message)
+	}
+	uncovered, proxied := proxyimport.StillProxied(in, ProxyRules())
+	for i := range d.Services {
+		s := &d.Services[i]
+		joinsOthers := slices.ContainsFunc(d.Networks, func(n Network) bool {
+			return n.Engine != "" && slices.ContainsFunc(s.Container.Networks, func(a Attachment) bool { return a.Network == n.Name })
+		})
+		switch {
+		case b.legacy:
+		case uncovered[s.Name] && !runsProxy && !joinsOthers:
+			b.warnf([]string{"services", s.Name}, "the container keeps its settings for another proxy; if that proxy runs on the node, "+
+				"it may send requests to the container and fail; add routes for all of the service's domains, or remove those settings")
+		case !uncovered[s.Name]:
+			removeProxyLabels(s.Container.Labels, proxied[s.Name])
+		}
+	}
+}
+
+// removeProxyLabels removes the labels of other proxies. If all is false, no proxy has a route to the container,
+// so only labels with encrypted variables are removed, and only if Traefik ignores the container.
+func removeProxyLabels(labels map[string]string, all bool) {
+	disabled := labels[proxyimport.TraefikEnable] == "false"
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		if !proxyimport.IsLabel(key) || !all && (!disabled || !hasPlaceholder(labels[key])) {
+			continue
+		}
+		if delete(labels, key); !strings.HasPrefix(key, "caddy") {
+			labels[proxyimport.TraefikEnable] = "false"
+		}
 	}
 }
 
@@ -53,6 +95,8 @@ func (b *builder) proxiedService(d *Deployment, s *Service) proxyimport.Service 
 	for _, file := range c.SecretEnvironment {
 		out.EncryptedVariables = append(out.EncryptedVariables, file.Names...)
 	}
+	out.EncryptedVariables = slices.AppendSeq(out.EncryptedVariables, maps.Keys(c.SecretValues))
+	slices.Sort(out.EncryptedVariables)
 	for _, m := range c.Mounts {
 		out.MountTargets = append(out.MountTargets, m.Target)
 	}

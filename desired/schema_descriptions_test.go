@@ -142,7 +142,8 @@ var clusterDescriptions = map[string]string{
 var overlayDescriptions = map[string]string{
 	"":            "JACO's settings for one deployment. They override the compose file.",
 	"deployment":  "The name of the deployment's folder. Any other value is an error.",
-	"environment": "The file with the values for ${VAR}. The default is .env.",
+	"environment": "The file or files with the values for ${VAR}. A *.sops.env file is encrypted. The default is .env.",
+	"replaces":    "A Compose project or Swarm stack. No replica starts on a node where it still runs.",
 	"files":       "The compose files, instead of the default file. Later files override earlier files.",
 	"profiles":    "The active compose profiles. They override COMPOSE_PROFILES.",
 

@@ -154,6 +154,13 @@ func (b *builder) notef(steps []string, format string, args ...any) {
 	b.rep.notef(at.line, at.name, format, args...)
 }
 
+// warnf is like notef, but sets Note.Warning.
+func (b *builder) warnf(steps []string, format string, args ...any) {
+	b.budget.spend(1, itemCost)
+	at := locate(b.tree, steps)
+	b.rep.warnf(at.line, at.name, format, args...)
+}
+
 // hostGateway is the extra_hosts value that the engine replaces with the node's address.
 const hostGateway = "host-gateway"
 

@@ -28,6 +28,7 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 			source = b.resolvePathAt(declared.File, append(at, "file"))
 		case declared.Environment != "":
 			file.Data, source = b.variable(declared.Environment, append(at, "environment")), "environment"
+			b.refuseSecret(file.Data, append(at, "environment")...)
 		case declared.Content != "" || b.has(append(at, "content")):
 			file.Data = declared.Content
 		default:

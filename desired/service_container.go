@@ -71,6 +71,7 @@ func (b *builder) container(svc types.ServiceConfig, over *overlayService) Conta
 	c.Environment, c.SecretEnvironment = b.environment(svc)
 	b.configs(svc, &c.Mounts)
 	c.Secrets = b.secrets(svc, &c.Mounts)
+	b.separateSecretValues(svc.Name, &c)
 	slices.SortFunc(c.Mounts, func(a, b Mount) int { return cmp.Compare(a.Target, b.Target) })
 	b.limitSecrets(svc.Name, &c)
 	if svc.StopGracePeriod != nil {
@@ -111,6 +112,7 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 			own[name] = *v
 		} else if outer, ok := b.variablesAt("services", svc.Name, "environment", name)[name]; ok {
 			own[name] = outer
+			b.expander.usedProjectName = b.expander.usedProjectName || name == projectNameVariable
 		}
 	}
 	env, secret := map[string]string{}, secretNames{}
@@ -126,9 +128,21 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 			secret.drop(name)
 		}
 	}
+	var encrypted []string
+	for _, file := range secret.files {
+		encrypted = append(encrypted, file.Names...)
+	}
+	slices.Sort(encrypted)
 	for name := range svc.Environment {
 		secret.drop(name)
-		if v, ok := own[name]; ok {
+		v, ok := own[name]
+		if len(encrypted) > 0 {
+			b.checkHiddenSecret(svc.Name, name, ok, encrypted)
+		}
+		if _, inFile := env[name]; !ok && (inFile || isSecretName(name)) {
+			b.warnf([]string{"services", svc.Name, "environment", name}, "has no value, because no file for ${VAR} sets it")
+		}
+		if ok {
 			env[name] = v
 		} else {
 			delete(env, name)
@@ -346,6 +360,7 @@ func (b *builder) hooks(service, field string, hooks []types.ServiceHook) []Hook
 			if err := envNameError(name); err != nil {
 				b.failf(append(slices.Clone(at), "environment"), "%s: %s", quoted(name), err)
 			}
+			b.refuseSecret(value, append(slices.Clone(at), "environment", name)...)
 			if ok && hook.Environment == nil {
 				hook.Environment = map[string]string{}
 			}

@@ -59,8 +59,12 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 				for i := range files {
 					files[i].UID, files[i].GID = uid, gid
 				}
-				b.notef(place, "%s is copied for each replica from the repository: anything that a container writes there is lost when the container is replaced",
-					quoted(v.Source))
+				const lost = "%s is copied for each replica from the repository: anything that a container writes there is lost when the container is replaced"
+				if files[0].Path == "" {
+					b.notef(place, lost, quoted(v.Source))
+				} else {
+					b.warnf(place, lost+"; add :ro, or remove the folder from the repository to get a volume", quoted(v.Source))
+				}
 			}
 			return m, nil
 		}
@@ -72,7 +76,16 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 		return m, errOverBudget
 	}
 	m.Kind, m.Volume = VolumeMount, folderVolume(name)
-	b.notef(place, "%s is not in the deployment's folder, so the volume %s is mounted instead and starts empty", quoted(v.Source), m.Volume)
+	const replaced = "%s is not in the deployment's folder, so the volume %s is mounted instead"
+	switch declared, isDeclared := b.project.Volumes[m.Volume]; {
+	case declared.Name != "" || bool(declared.External) || len(declared.DriverOpts) > 0:
+		b.notef(place, replaced, quoted(v.Source), m.Volume)
+	case !isDeclared && (m.ReadOnly || fileName.MatchString(name) || !fs.ValidPath(name)):
+		b.warnf(place, replaced+" and starts empty; commit the files, mount an absolute path of the node, or declare %[2]s under volumes to confirm",
+			quoted(v.Source), m.Volume)
+	default:
+		b.notef(place, replaced+" and starts empty", quoted(v.Source), m.Volume)
+	}
 	for _, volume := range slices.Sorted(maps.Keys(b.folders)) {
 		if other := b.folders[volume]; strings.HasPrefix(other, name+"/") || strings.HasPrefix(name, other+"/") {
 			b.notef(place, "%s and %s are separate volumes: files in one are not visible in the other", quoted(v.Source), quoted(other))
@@ -81,6 +94,9 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 	b.folders[m.Volume] = name
 	return m, nil
 }
+
+// fileName matches a path that probably names a file, such as tls.pem or .env, but not conf.d.
+var fileName = regexp.MustCompile(`\.[A-Za-z][A-Za-z0-9]{1,6}$`)
 
 // numericUser parses a user of the form UID[:GID]. It returns root for a named user, because
 // programs that start as root usually chown the files that they need.

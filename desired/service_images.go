@@ -16,18 +16,20 @@ type ServiceImage struct {
 // ServiceImages returns the image of each service of a deployment, sorted by service. The
 // parameters have the same meaning as for Compile and Options.Environment.
 //
-// The result decides whether a receipt matches, so all versions of JACO must agree on it.
+// It reads the files as Options.Legacy does. The result decides whether a receipt matches, so all versions of JACO must agree on it.
 // ServiceImages therefore only merges and interpolates the files, and does not validate any field.
 // It fails only if it cannot find the services.
 //
 // The files may be unapproved, and every file that is read is copied into the raft log.
 // ServiceImages therefore reads only the files that define the services.
 func ServiceImages(fsys fs.FS, name, prefix, environment string) ([]ServiceImage, error) {
-	return newCompilation(fsys, name, prefix).in(environment).readImages()
+	c := newCompilation(fsys, name, prefix).in(environment)
+	c.legacy = true
+	return c.readImages()
 }
 
-// ServiceImagesBudgeted is like ServiceImages, but fails if it exceeds the budget of
-// Options.Strict. It succeeds for every deployment that compiles within that budget.
+// ServiceImagesBudgeted is like ServiceImages, but without Options.Legacy. It fails if it exceeds the budget of
+// Options.Strict, and succeeds for every deployment that compiles within that budget.
 func ServiceImagesBudgeted(fsys fs.FS, name, prefix, environment string) ([]ServiceImage, error) {
 	c := newCompilation(fsys, name, prefix).in(environment)
 	c.budget.enforced = true

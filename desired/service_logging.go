@@ -33,6 +33,9 @@ func (b *builder) logging(svc types.ServiceConfig) Logging {
 			b.need(privilegeLogging+l.Driver, why, append(slices.Clone(at), "options", name)...)
 		}
 	}
+	if _, limited := l.Options["max-size"]; svc.Logging.Driver == "" && !limited && !b.legacy {
+		l.Driver = "" // keep the default rotation
+	}
 	return l
 }
 

@@ -206,7 +206,11 @@ func (b *builder) explicitEngineName(section, key, name string, external bool, p
 		b.failf(at, "names that begin with %s are reserved for JACO; choose another name", enginePrefix)
 	}
 	for _, field := range []string{"driver", "labels", "internal"} {
-		if external && b.has([]string{section, key, field}) {
+		switch {
+		case !external || !b.has([]string{section, key, field}):
+		case section == "networks" && field == "driver" && !b.legacy:
+			b.notef([]string{section, key, field}, "ignored: an external network already exists")
+		default:
 			b.failf([]string{section, key, field}, "cannot be set together with external, because an external volume or network already exists")
 		}
 	}

@@ -81,7 +81,7 @@ func (b *builder) networks(d *Deployment) []Network {
 		config := b.project.Networks[name]
 		place := []string{"networks", name}
 		b.checkObjectName("networks", name)
-		if !slices.Contains([]string{"", "bridge", "overlay"}, config.Driver) {
+		if !slices.Contains([]string{"", "bridge", "overlay"}, config.Driver) && !bool(config.External) {
 			b.failf(append(place, "driver"), "%s",
 				refused(notPlanned, quoted(config.Driver)+" is not bridge; remove the driver, because JACO connects the nodes itself"))
 		}
@@ -120,13 +120,43 @@ func (b *builder) dependencies(svc types.ServiceConfig) []Dependency {
 		default:
 			b.failf(append(place, "condition"), "unknown condition %s", quoted(condition))
 		}
-		if _, ok := b.project.Services[name]; !ok {
+		switch _, exists := b.project.Services[name]; {
+		case !exists && (d.Required || b.legacy):
 			b.failf(place, "there is no service %s", quoted(name))
-			continue
+		case exists && !d.Required:
+			b.notef(place, "the service does not wait for this optional dependency, although docker compose does; set required: true to wait")
+			fallthrough
+		case exists:
+			out = append(out, d)
 		}
-		out = append(out, d)
 	}
 	return out
+}
+
+// addLinkDependencies makes each service start after the services in its links, as in Docker Compose. It
+// omits a link that would close a cycle.
+func (b *builder) addLinkDependencies(d *Deployment) {
+	for i := range d.Services {
+		s := &d.Services[i]
+		for _, link := range b.project.Services[s.Name].Links {
+			name, _, _ := strings.Cut(link, ":")
+			listed := slices.ContainsFunc(s.DependsOn, func(on Dependency) bool { return on.Service == name })
+			if to := d.Service(name); b.legacy || listed || to == nil || to.Triggered() || b.dependsOn(d, to, s.Name, map[string]bool{}) {
+				continue
+			}
+			s.DependsOn = append(s.DependsOn, Dependency{Service: name, Condition: Started, Required: true})
+			slices.SortFunc(s.DependsOn, func(x, y Dependency) int { return cmp.Compare(x.Service, y.Service) })
+		}
+	}
+}
+
+// dependsOn reports whether s is the named service, or depends on it directly or indirectly.
+func (b *builder) dependsOn(d *Deployment, s *Service, name string, seen map[string]bool) bool {
+	if s == nil || seen[s.Name] || !b.budget.spend(len(s.DependsOn)*len(d.Services), 1) {
+		return false
+	}
+	seen[s.Name] = true
+	return s.Name == name || slices.ContainsFunc(s.DependsOn, func(on Dependency) bool { return b.dependsOn(d, d.Service(on.Service), name, seen) })
 }
 
 // markAwaitedJobs turns a service into a job if another service depends on it with
@@ -158,7 +188,7 @@ func (b *builder) markAwaitedJobs(d *Deployment) {
 }
 
 // checkCycles reports cycles in depends_on. Each cycle is reported once, at the dependency that
-// closes it.
+// closes it. It also sets Service.Depth.
 func (b *builder) checkCycles(d *Deployment) {
 	state := map[string]int{} // 0 unseen, 1 on the path, 2 done
 	var way []string
@@ -177,6 +207,9 @@ func (b *builder) checkCycles(d *Deployment) {
 			case 1:
 				cycle := append(slices.Clone(way[slices.Index(way, dep.Service):]), dep.Service)
 				b.failf([]string{"services", name, "depends_on", dep.Service}, "dependency cycle: %s", quoted(strings.Join(cycle, " → ")))
+			}
+			if on := d.Service(dep.Service); on != nil {
+				s.Depth = max(s.Depth, on.Depth+1)
 			}
 		}
 		way = way[:len(way)-1]

@@ -3,8 +3,6 @@ package desired
 import (
 	"cmp"
 	"crypto/sha256"
-	"errors"
-	"fmt"
 	"path"
 	"regexp"
 	"slices"
@@ -34,22 +32,28 @@ func (b *builder) secrets(svc types.ServiceConfig, mounts *[]Mount) []Secret {
 		if slices.ContainsFunc(out, func(s Secret) bool { return s.Target == target }) {
 			b.failf(append(steps, "target"), "something is already mounted at %s", quoted(target))
 		}
-		if clear, source, ok := b.plaintextSecret(config.Source); ok {
-			file.Data = clear
+		secret := Secret{Name: config.Source, Target: target, UID: file.UID, GID: file.GID, Mode: file.Mode}
+		data, source, ok := b.plaintextSecret(config.Source)
+		switch {
+		case ok && hasPlaceholder(data) && b.project.Secrets[config.Source].Environment != "":
+			secret.Value = b.secretText(data, "secrets", config.Source, "environment")
+		case ok:
+			file.Data = data
 			b.mountFile(mounts, source, target, file, steps)
 			continue
+		default:
+			secret.File, _, ok = b.secretSource(config.Source, steps)
 		}
-		b.checkTargetUnused(*mounts, target, steps)
-		if encrypted, _, ok := b.secretSource(config.Source, steps); ok {
-			out = append(out, Secret{Name: config.Source, File: encrypted, Target: target, UID: file.UID, GID: file.GID, Mode: file.Mode})
+		if b.checkTargetUnused(*mounts, target, steps); ok {
+			out = append(out, secret)
 		}
 	}
 	slices.SortFunc(out, func(a, b Secret) int { return cmp.Compare(a.Target, b.Target) })
 	return out
 }
 
-// plaintextSecret returns the content and source of an unencrypted secret. ok is false if the
-// secret is encrypted or has no source.
+// plaintextSecret returns the content and source of a secret that is a variable or an unencrypted file. ok is
+// false if the secret is an encrypted file or has no source.
 func (b *builder) plaintextSecret(name string) (data, source string, ok bool) {
 	declared, known := b.project.Secrets[name]
 	if !known || declared.Environment == "" && (declared.File == "" || isEncrypted(declared.File)) {
@@ -93,7 +97,7 @@ func (b *builder) secretSource(name string, steps []string) (EncryptedFile, *sop
 		b.rep.addf(at.line, at.name, "a file is missing")
 		return EncryptedFile{}, nil, false
 	}
-	return b.readEncrypted(b.resolvePath(at.line, declared.File), at)
+	return b.readEncrypted(b.resolvePath(at.line, declared.File), at, b.rep)
 }
 
 // isEncrypted reports whether name has the form *.sops.*.
@@ -102,78 +106,7 @@ func isEncrypted(name string) bool {
 	return ok
 }
 
-// readEncrypted reads and parses a SOPS file in the deployment's folder. The parameter at locates
-// the compose field that refers to the file. A file that is not actually encrypted is refused.
-func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.File, bool) {
-	none := EncryptedFile{}
-	if !b.checkInsideFolder(name, at.line, at.name, b.rep) {
-		return none, nil, false
-	}
-	name = path.Clean(name)
-	file, layer := EncryptedFile{Path: b.repositoryPath(name)}, b.fsys.resolve(name)
-	if layer != name {
-		file.SharedPath = path.Join(b.prefix, name)
-	}
-	if !isEncrypted(name) {
-		b.rep.addf(at.line, at.name, "%s", refused(notPlanned,
-			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, "+
-				"and encrypt it: "+b.encryptCommand(file.Path)))
-		return none, nil, false
-	}
-	data, known := b.envFiles[layer]
-	if !known {
-		var err error
-		if data, err = readFile(b.fsys, name); err != nil {
-			b.rep.addf(at.line, at.name, "%s: %s", quoted(name), readError(err))
-			return none, nil, false
-		}
-		b.envFiles[layer] = data
-	}
-	if err := b.expander.spend(len(data)); err != nil { // the file counts each time it is used
-		b.fileReport(name).addf(0, "", "%s", err)
-		return none, nil, false
-	}
-	parsed, err := b.parseEncrypted(layer, data)
-	switch {
-	case errors.Is(err, sops.ErrNotEncrypted):
-		b.fileReport(name).addf(0, "",
-			"%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
-			err, b.encryptCommand(file.Path))
-		return none, nil, false
-	case err != nil:
-		b.fileReport(name).addf(0, "", "%s", err)
-		return none, nil, false
-	}
-	file.Data = string(data)
-	return file, parsed, true
-}
-
-// parsedSecret is the result of sops.Parse.
-type parsedSecret struct {
-	file *sops.File
-	err  error
-}
-
-// parseEncrypted parses a SOPS file, or returns the result of an earlier call.
-func (b *builder) parseEncrypted(layer string, data []byte) (*sops.File, error) {
-	parsed, known := b.encrypted[layer]
-	if !known {
-		if !b.budget.spend(len(data), parseCost) {
-			return nil, errOverBudget
-		}
-		parsed.file, parsed.err = sops.Parse(layer, data)
-		b.encrypted[layer] = parsed
-	}
-	return parsed.file, parsed.err
-}
-
-// encryptCommand returns the command that encrypts a file for this deployment.
-func (b *builder) encryptCommand(file string) string {
-	return fmt.Sprintf(`sops encrypt --in-place --age "$(jaco status recipient %s)" %s`, deploymentReference(b.name, b.folder, b.environmentName), file)
-}
-
-// envSecret reads an encrypted env file and returns it with its variable names. SOPS does not
-// encrypt the names, so no decryption key is needed.
+// envSecret reads an encrypted env file and returns it with its variable names.
 func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretEnvironment {
 	steps := b.itemSteps(service, "env_file", i)
 	at := locate(b.tree, steps)
@@ -184,30 +117,11 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 		return secret
 	}
 	b.need(PrivilegeEnvSecrets, whyStoredInPlaintext, steps...)
-	file, parsed, ok := b.readEncrypted(config.Path, at)
+	file, parsed, ok := b.readEncryptedEnv(config.Path, at, b.rep)
 	if !ok {
 		return secret
 	}
-	if parsed.Format() != sops.Dotenv {
-		b.rep.addf(at.line, at.name, "%s is not a dotenv file: an encrypted env_file must be named *.sops.env", quoted(name))
-		return secret
-	}
-	names := parsed.Keys()
-	if !b.budget.spend(len(names), itemCost) {
-		return secret
-	}
-	b.fileReport(name).checkLimit(variablesLimit, 0, len(names))
-	if len(names) > MaxEntries {
-		b.fileReport(name).addf(0, "", "more than the limit of %d variables in one file", MaxEntries)
-		return secret
-	}
-	for _, key := range names {
-		if !variableName.MatchString(key) {
-			b.fileReport(name).addf(0, "", "%s is not a valid variable name", quoted(key))
-		}
-	}
-	slices.Sort(names)
-	return SecretEnvironment{File: file, Names: names}
+	return SecretEnvironment{File: file, Names: slices.Sorted(slices.Values(parsed.Keys()))}
 }
 
 // secretNames tracks which encrypted file supplies each variable.
@@ -245,7 +159,7 @@ func (b *builder) limitSecrets(service string, c *Container) {
 	for _, s := range c.Secrets {
 		total += len(s.File.Data)
 	}
-	for _, s := range c.SecretEnvironment {
+	for _, s := range slices.Concat(c.SecretEnvironment, c.SecretSources) {
 		total += len(s.File.Data)
 	}
 	b.checkServiceLimit(secretsLimit, service, total)
@@ -256,7 +170,6 @@ func (b *builder) limitSecrets(service string, c *Container) {
 
 // secretFieldsOf returns the canonical fields of a secret. It hashes the ciphertext, because a hash
 // of the plaintext would reveal whether two secrets are equal.
-
 func secretFieldsOf(s *Secret) (f encodedFields) {
 	f.text("name", s.Name)
 	f.text("target", s.Target)
@@ -264,6 +177,7 @@ func secretFieldsOf(s *Secret) (f encodedFields) {
 	f.number("gid", int64(s.GID))
 	f.number("mode", int64(s.Mode))
 	f.group("file", encryptedFields(&s.File))
+	f.groups("value", each(s.Value, secretPartFields))
 	return f
 }
 

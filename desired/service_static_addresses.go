@@ -54,8 +54,9 @@ func (b *builder) checkAddressReferences(s *Service, all []fixedAddress) {
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Environment)) {
-		look(c.Environment[name], "", "environment", name)
+	environment := c.shownEnvironment()
+	for _, name := range slices.Sorted(maps.Keys(environment)) {
+		look(environment[name], "", "environment", name)
 	}
 	look(strings.Join(c.Command, "\n"), "", "command")
 	look(strings.Join(c.Entrypoint, "\n"), "", "entrypoint")

@@ -139,7 +139,7 @@ func (c *checker) keepServiceLabels(v *value) {
 	labels := &value{shape: list, line: v.line, tag: v.tag}
 	for _, item := range keyValues(v).items {
 		text, _, err := c.expander.expand(item.text, c.find)
-		if err == nil && text != "" && !strings.HasPrefix(text, "x-") && !strings.ContainsRune(text, 0) {
+		if err == nil && text != "" && !strings.HasPrefix(text, "x-") && !hasPlaceholder(text) {
 			labels.items = append(labels.items, &value{shape: scalar, line: item.line, text: text, scalar: text})
 		}
 	}

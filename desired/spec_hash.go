@@ -173,6 +173,7 @@ func specFields(d *Deployment, c *Container) encodedFields {
 	f.text("runtime", c.Runtime)
 	f.groups("post_start", each(c.PostStart, hookFields))
 	f.groups("pre_stop", each(c.PreStop, hookFields))
+	f.pairs("secret_values", encodedSecretValues(c))
 	return f
 }
 

@@ -21,8 +21,10 @@ type Deployment struct {
 	NearLimits limit.Warnings `json:"-"`
 	// Settings is set by Compile. Read it with SettingsFile.
 	Settings SettingsFile `json:"-"`
-	// Project is the literal top-level `name` of the compose files, or "".
+	// Project is the name that COMPOSE_PROJECT_NAME or the top-level `name` gives the Compose project, or "".
 	Project string `json:"-"`
+	// Replaces names a Compose project or Swarm stack. No replica starts on a node where that project runs.
+	Replaces string `json:",omitempty"`
 
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
@@ -64,7 +66,12 @@ type Note struct {
 	// Privilege is set if the note applies only while that privilege is not granted. See
 	// Deployment.Notes.
 	Privilege string `json:",omitempty"`
+	// Warning is set if the difference can lose data, drop or expose a secret, or run something else.
+	Warning bool `json:",omitempty"`
 }
+
+// String formats the note as "file:line: field: message".
+func (n Note) String() string { return Problem{n.File, n.Line, n.Field, n.Message}.String() }
 
 // Mode selects how a service's replica count is determined.
 type Mode string
@@ -117,6 +124,8 @@ type Service struct {
 	Rollback  *Update `json:",omitempty"`
 	Restart   Restart
 	DependsOn []Dependency // sorted by service
+	// Depth is the length of the longest chain of dependencies below the service.
+	Depth uint32 `json:"-"`
 	// Drain is how long a replica keeps serving after it stops receiving new clients. If it is nil,
 	// the replica serves while clients may have cached its address, up to DefaultDrain.
 	Drain *time.Duration
@@ -187,6 +196,11 @@ type Container struct {
 	// SecretEnvironment lists encrypted env files. Only their variable names are known here. The
 	// node decrypts the values when it creates the container.
 	SecretEnvironment []SecretEnvironment `json:",omitempty"`
+	// SecretValues holds the variables whose values contain encrypted variables. They are not in Environment.
+	SecretValues map[string]SecretText `json:",omitempty"`
+	// SecretSources lists the files with the encrypted variables of SecretValues and Secrets. It is not
+	// hashed, so a change to another variable of such a file does not replace the container.
+	SecretSources []SecretEnvironment `json:",omitempty"`
 	// DNS lists the resolvers for names outside the mesh, in order. They replace the node's
 	// resolvers.
 	DNS []netip.Addr `json:",omitempty"`
@@ -273,11 +287,12 @@ type EncryptedFile struct {
 	SharedPath string `json:",omitempty"`
 }
 
-// Secret is an encrypted file that is decrypted and mounted in a container.
+// Secret is an encrypted file or variable that is decrypted and mounted in a container.
 type Secret struct {
 	Name   string // its key under secrets in the compose file
 	File   EncryptedFile
-	Target string // absolute
+	Value  SecretText `json:",omitempty"` // set in place of File if the secret is an encrypted variable
+	Target string     // absolute
 	UID    uint32
 	GID    uint32
 	Mode   uint32 // default 0444

@@ -133,6 +133,9 @@ func Compute(in Input) Result {
 	}
 	services := p.services.schedulingOrder()
 	for _, s := range services {
+		if s.spec != nil && !s.runsCommands() && in.Format >= cluster.FormatRelease4 {
+			s.rec.Depth = s.spec.Depth
+		}
 		if s.spec != nil && !s.runsCommands() && !p.steady(s) {
 			p.chooseSlots(s)
 			s.needsWork = true

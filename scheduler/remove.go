@@ -7,11 +7,11 @@ import (
 )
 
 // retire stops a service that was removed, and drops the service's record once its last replica has
-// ended. A running migration finishes first.
+// ended. A running migration finishes first, and so do the removed services that may depend on s.
 func (p *pass) retire(s *service) {
-	witness := p.rollbacks.rollbackCause(s)
+	witness, needed := p.rollbacks.rollbackCause(s), p.services.hasStoppingDependent(s, p.nodes)
 	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool {
-		return r == witness || p.rollbacks.retainsRun(s, r) || p.migrations.migrationWait(r) != ""
+		return needed && r.Phase.Live() || r == witness || p.rollbacks.retainsRun(s, r) || p.migrations.migrationWait(r) != ""
 	})
 	if p.endReplicas(s, replicas, "the service was removed") > 0 || s.stored == nil || len(replicas) < len(s.replicas) {
 		return
@@ -19,6 +19,16 @@ func (p *pass) retire(s *service) {
 	p.out.plan.DropService = append(p.out.plan.DropService, s.key)
 	p.out.dependOnService(s)
 	p.out.addDecision(Decision{Action: ActionDrop, Deployment: s.key.Deployment, Service: s.key.Service, Why: "the removed service has no replicas left"})
+}
+
+// hasStoppingDependent reports whether a removed service that starts later than s still runs. Like docker
+// compose down, the scheduler stops the services in the reverse order of their start.
+func (ss *serviceSet) hasStoppingDependent(s *service, nodes *nodeSet) bool {
+	return !s.runsCommands() && slices.ContainsFunc(ss.of(s.key.Deployment), func(other *service) bool {
+		return other.spec == nil && !other.untouchable && other.rec.Depth > s.rec.Depth && slices.ContainsFunc(other.replicas, func(r *cluster.Replica) bool {
+			return !r.Phase.Final() && !r.StartedAt.IsZero() && !nodes.isDown(r.Node)
+		})
+	})
 }
 
 // removeSurplus ends the slots that are no longer wanted, because the service was scaled down or a

@@ -165,7 +165,11 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 	} else if monitor := monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)); monitor > 0 && !r.HealthyAt.IsZero() {
 		goal = fmt.Sprintf("stay up for %s", monitor)
 	}
-	return fmt.Sprintf("slot %d on node %s did not %s in %s%s", sl.number, r.Node, goal, countOf(r.Attempt+1, "attempt"), causeSuffix(r))
+	cause := causeSuffix(r)
+	if r.Succeeded() && s.spec.Restart.Condition == desired.RestartAny {
+		cause += `; if the service is meant to run once, set restart: "no"`
+	}
+	return fmt.Sprintf("slot %d on node %s did not %s in %s%s", sl.number, r.Node, goal, countOf(r.Attempt+1, "attempt"), cause)
 }
 
 // restoreFailed reports whether a replica failed before its x-jaco-restore completed, and the

@@ -170,7 +170,7 @@ func (s *service) rollbackSpec() *desired.Service {
 // cluster cheap.
 func (p *pass) steady(s *service) bool {
 	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.mesh.missingAddresses(s) != "" ||
-		s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
+		s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial || s.rec.Depth != s.stored.Depth ||
 		s.rec.Rollout.SpecHash != s.spec.SpecHash ||
 		s.rec.Rollout.State == cluster.RolloutProgressing || s.rec.Rollout.State == cluster.RolloutPaused ||
 		s.spec.Mode == desired.Global || len(s.replicas) != s.spec.Replicas {

@@ -122,7 +122,7 @@ func (s *Sources) checkRootVolume(ctx context.Context, source, root string) erro
 // containers. An earlier JACO version may have started those containers without recording their
 // mount points.
 func (s *Sources) RememberRunning(ctx context.Context) error {
-	containers, err := s.engine.Mounted(ctx)
+	containers, err := s.engine.ListAll(ctx)
 	if err != nil {
 		return err
 	}

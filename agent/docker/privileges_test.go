@@ -113,7 +113,7 @@ func TestLiveImageLabels(t *testing.T) {
 	temporary := e.spec("temporary")
 	temporary.Name = "jaco-scratch_" + e.cluster + "_data"
 	id := run(temporary).ID
-	listed, err := e.Mounted(ctx)
+	listed, err := e.ListAll(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

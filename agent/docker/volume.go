@@ -132,17 +132,15 @@ func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
 	return size, err
 }
 
-// Mounted implements engine.Engine.
-func (e *Engine) Mounted(ctx context.Context) ([]engine.Container, error) {
+// ListAll implements engine.Engine.
+func (e *Engine) ListAll(ctx context.Context) ([]engine.Container, error) {
 	res, err := e.api.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return nil, translate(err)
 	}
-	var out []engine.Container
-	for _, item := range res.Items {
-		if c := containerFromSummary(item); len(c.Mounts) > 0 {
-			out = append(out, c)
-		}
+	out := make([]engine.Container, len(res.Items))
+	for i, item := range res.Items {
+		out[i] = containerFromSummary(item)
 	}
 	return out, nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -74,9 +75,9 @@ type Engine interface {
 	ListVolumes(ctx context.Context) ([]Volume, error)
 	// VolumeSize returns the size of a volume's contents in bytes, or 0 if they are not accessible.
 	VolumeSize(ctx context.Context, name string) (int64, error)
-	// Mounted returns every container that has a mount, in any state, including containers that
-	// JACO did not create. Only the ID, name, labels, status and mounts are set.
-	Mounted(ctx context.Context) ([]Container, error)
+	// ListAll returns every container in any state, including containers that JACO did not create.
+	// Only the ID, name, labels, status and mounts are set.
+	ListAll(ctx context.Context) ([]Container, error)
 	// RemoveVolume removes a volume and its data. A missing volume is not an error. It returns
 	// ErrConflict if a container uses the volume.
 	RemoveVolume(ctx context.Context, name string) error
@@ -190,12 +191,30 @@ func (c *Container) WritesTo(volume string) bool {
 	return slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Volume == volume && m.Writable })
 }
 
+// ComposeService returns the Compose project or Swarm stack of a container that JACO did not create, and
+// its service. Both are "" for any other container.
+func (c *Container) ComposeService() (project, service string) {
+	if c.Labels[LabelReplica] != "" || c.Labels[LabelScratch] != "" {
+		return "", "" // an image that Compose has built has these labels too
+	}
+	if stack := c.Labels["com.docker.stack.namespace"]; stack != "" {
+		return stack, strings.TrimPrefix(c.Labels["com.docker.swarm.service.name"], stack+"_")
+	}
+	return c.Labels["com.docker.compose.project"], c.Labels["com.docker.compose.service"]
+}
+
 // Mount is a volume or a bind mount of a container.
 type Mount struct {
 	Volume   string // the engine's volume name; "" for a bind mount
 	Source   string // path on the node
 	Target   string // path in the container
 	Writable bool
+}
+
+// FlowResetter is an optional interface of an Engine.
+type FlowResetter interface {
+	// ResetUDPFlows makes the kernel forget the flows to the published UDP ports among the given ports.
+	ResetUDPFlows(ports []desired.Port) error
 }
 
 // Image describes a local image.

@@ -37,6 +37,10 @@ func (v *Verifier) compileForDisplay(src signing.Source, deployment string, comm
 	if err == nil && !key.tree.IsZero() {
 		result, err = compileUnit(src, key, desired.Options{Ungated: true})
 	}
+	if err == nil && result.invalid != nil { // an earlier release may have accepted it
+		key.legacy = true
+		result, err = compileUnit(src, key, desired.Options{Ungated: true})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s at commit %s: %w", deployment, commit.Short(), err)
 	}

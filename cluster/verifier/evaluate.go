@@ -88,6 +88,13 @@ type contentKey struct {
 	tree signing.Hash
 
 	folder, environment string // see signing.Unit
+	legacy              bool   // see desired.Options.Legacy
+}
+
+// under returns the key of the same content when it is accepted under the given rules.
+func (k contentKey) under(rules signing.Rules) contentKey {
+	k.legacy = rules < signing.RulesChanges
+	return k
 }
 
 // unitKey returns the key of a unit's approved content.
@@ -96,7 +103,7 @@ func unitKey(name string, u signing.Unit) contentKey {
 }
 
 // key returns the key of the revision's content.
-func (p *Pin) key(name string) contentKey { return unitKey(name, p.unit()) }
+func (p *Pin) key(name string) contentKey { return unitKey(name, p.unit()).under(p.Rules) }
 
 // compiled is the result of compiling one unit's content.
 type compiled struct {
@@ -176,7 +183,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			continue
 		}
 		// A revision that was refused because of a conflict is checked again with every claim.
-		key, policy := unitKey(name, unit), e.policyDigest()
+		key, policy := unitKey(name, unit).under(e.Rules), e.policyDigest()
 		result := cache(key)
 		if result == nil || policy == "" || result.policy != policy {
 			var err error
@@ -208,7 +215,9 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		}
 		pin := &Pin{Revision: unit.Revision, Tree: unit.Tree, Signers: unit.Signers, TrustVersion: e.Trust.Version, At: unit.At, Grounds: unit.Grounds}
 		pin.Folder, pin.Environment, pin.Promotion = unit.Folder, unit.Environment, unit.Promotion
-		pin.RequestedAt = e.requestedAt(src, unit)
+		if pin.RequestedAt = e.requestedAt(src, unit); e.Rules >= signing.RulesChanges {
+			pin.Rules = e.Rules
+		}
 		privileges := e.privileges(name)
 		pin.HostGateway = slices.Contains(privileges, desired.PrivilegeHostGateway)
 		if result.deployment != nil {
@@ -268,7 +277,7 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 		}
 		return result, nil
 	}
-	gate.Environment = key.environment
+	gate.Environment, gate.Legacy = key.environment, key.legacy
 	result.deployment, result.invalid = desired.CompileWith(signing.NewTreeFS(watched, tree), name, "deployments/"+cmp.Or(key.folder, name), gate)
 	if watched.err != nil {
 		return nil, fmt.Errorf("compile %s: %w", name, watched.err)

@@ -33,7 +33,7 @@ func (e *Evaluation) Halfway(src signing.Source) (signing.Hash, error) {
 			if passed.Tree.IsZero() {
 				continue
 			}
-			key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}
+			key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}.under(e.Rules)
 			result, err := compileUnit(e.Verdict.Computed.Over(src), key, e.gate(name))
 			if err != nil {
 				return signing.Hash{}, err

@@ -66,7 +66,7 @@ func (p *prover) fromPins(record *Record) (*Proof, error) {
 		if pin == nil || pin.Revision != p.revision {
 			continue
 		}
-		matches, err := p.compilesToSpec(contentKey{unit: p.deployment, tree: pin.Tree, folder: pin.Folder, environment: pin.Environment})
+		matches, err := p.compilesToSpec(pin.key(p.deployment))
 		if err != nil {
 			return nil, err
 		}
@@ -92,10 +92,20 @@ func (p *prover) fromClaim(claim cluster.Claim, position signing.Position) (*Pro
 	if err != nil {
 		return nil, err
 	}
-	if matches, err := p.compilesToSpec(unitKey(p.deployment, unit)); err != nil || !matches {
+	if matches, err := p.compilesToEitherSpec(unitKey(p.deployment, unit)); err != nil || !matches {
 		return nil, err
 	}
 	return &Proof{proof.ProofAnchor, unit.Signers, trust.Version, claim.Number, unit.Promotion}, nil
+}
+
+// compilesToEitherSpec also tries desired.Options.Legacy. A revision may have been activated by a later claim than
+// the claim that approved it, so the rules of that claim do not decide.
+func (p *prover) compilesToEitherSpec(key contentKey) (bool, error) {
+	if matches, err := p.compilesToSpec(key); matches || err != nil {
+		return matches, err
+	}
+	key.legacy = true
+	return p.compilesToSpec(key)
 }
 
 func (p *prover) compilesToSpec(key contentKey) (bool, error) {

@@ -96,7 +96,7 @@ func (e *Evaluation) supersededRevisions(src signing.Source, name string) (revis
 		if passed.Tree.IsZero() || name == signing.ClusterUnit {
 			continue
 		}
-		key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}
+		key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}.under(e.Rules)
 		if result, err := compileUnit(e.Verdict.Computed.Over(src), key, desired.Options{Ungated: true, Strict: true}); err == nil && result.invalid == nil {
 			revisions = append(revisions, result.deployment)
 		}

@@ -197,6 +197,9 @@ type Pin struct {
 	// to check the approval against a later trust policy (see signing.Unit).
 	At      time.Time        `json:"at,omitzero"`
 	Grounds []signing.Ground `json:"grounds,omitempty"`
+	// Rules is the version of the rules that activated the revision, or 0 before signing.RulesChanges. It
+	// selects how the revision is compiled, so that an upgrade does not change the result.
+	Rules signing.Rules `json:"rules,omitempty"`
 	// RequestedAt is verified.Accepted.RequestedAt.
 	RequestedAt time.Time          `json:"requested_at,omitzero"`
 	PathDates   verified.PathDates `json:"path_dates,omitempty"`

@@ -54,7 +54,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		if unit.Invalid != nil {
 			accepted.Invalid = &verified.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
 			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
-			if key := unitKey(name, record.Position.Units[name]); known[key] == nil {
+			if key := unitKey(name, record.Position.Units[name]); known[key] == nil { // only RulesChanges reuses this entry
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
 			}
 		}

@@ -10,9 +10,10 @@ import (
 
 // fileChange is the new content of a file in a clone.
 type fileChange struct {
-	path  string // relative to the clone's root, with slashes
-	data  []byte
-	isNew bool // git does not see a file at that path
+	path       string // relative to the clone's root, with slashes
+	data       []byte
+	isNew      bool // git does not see a file at that path
+	executable bool // applies only to a new file
 }
 
 // writeChanges writes all of the files, or none. It replaces each file atomically, and undoes the earlier
@@ -31,7 +32,12 @@ func writeChanges(dir string, changes []fileChange) error {
 		case c.isNew && err == nil:
 			err = errors.New("the file exists, but git ignores it; move it away")
 		case c.isNew && errors.Is(err, fs.ErrNotExist), err == nil:
-			err = replaceFile(root, path, c.data)
+			if err = root.MkdirAll(filepath.Dir(path), 0o755); err == nil {
+				err = replaceFile(root, path, c.data)
+			}
+			if err == nil && c.isNew && c.executable {
+				err = root.Chmod(path, 0o755)
+			}
 		}
 		if err != nil {
 			var failed error

@@ -18,10 +18,17 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+// planFlags holds the flags that select how a plan is computed.
+type planFlags struct {
+	offline      bool
+	environments []string
+	base         string
+}
+
 func newPlan(global *globalFlags, flags *statusFlags) *cobra.Command {
-	var offline bool
-	var environments []string
-	var base, config string
+	var how planFlags
+	var config string
+	var exitCode bool
 	cmd := &cobra.Command{
 		Use:   "plan [DIR]",
 		Short: "Preview what a commit of the working tree would change",
@@ -41,10 +48,10 @@ environments that trust.yaml declares, unless you pass --environment.`,
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(environments) > 0 && !offline {
+			if len(how.environments) > 0 && !how.offline {
 				return usagef("--environment requires --offline: a cluster plans its own environments")
 			}
-			if cmd.Flags().Changed("base") && (!offline || base == "") {
+			if cmd.Flags().Changed("base") && (!how.offline || how.base == "") {
 				return usagef("--base requires --offline and a commit")
 			}
 			dir, err := fleetRoot(append(args, ".")[0])
@@ -58,29 +65,40 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			if config != "" {
 				return showConfig(cmd.OutOrStdout(), files, config)
 			}
-			var plan *preview.Plan
-			if offline {
-				plan, err = planOffline(cmd.Context(), dir, files, environments, base)
-			} else {
-				plan, err = planOnline(cmd.Context(), global, files)
-			}
-			if err == nil {
-				err = addCloneDetails(cmd.Context(), dir, plan, base != "")
-			}
+			plan, err := computePlan(cmd.Context(), global, dir, files, how)
 			if err != nil {
 				return err
 			}
-			if encoded, err := encodeOutput(cmd.OutOrStdout(), flags.output, plan); encoded || err != nil {
-				return errors.Join(err, refusedError(plan))
+			outcome := refusedError(plan)
+			if outcome == nil && exitCode && len(plan.Units)+len(plan.Deployments) > 0 {
+				outcome = &exitCodeError{exitNotConverged, errors.New("the cluster has not accepted these changes")}
 			}
-			return errors.Join(renderPlan(cmd.OutOrStdout(), plan, flags.output == "wide"), refusedError(plan))
+			if encoded, err := encodeOutput(cmd.OutOrStdout(), flags.output, plan); encoded || err != nil {
+				return errors.Join(err, outcome)
+			}
+			return errors.Join(renderPlan(cmd.OutOrStdout(), plan, flags.output == "wide"), outcome)
 		},
 	}
-	cmd.Flags().BoolVar(&offline, "offline", false, "check only syntax and trust policy, without a cluster")
-	cmd.Flags().StringVar(&base, "base", "", "with --offline, compare with this `commit`, and verify the signatures since then")
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 3 if there are changes")
+	cmd.Flags().BoolVar(&how.offline, "offline", false, "check only syntax and trust policy, without a cluster")
+	cmd.Flags().StringVar(&how.base, "base", "", "with --offline, compare with this `commit`, and verify the signatures since then")
 	cmd.Flags().StringVar(&config, "config", "", "only print the merged configuration of this `deployment`, such as shop@prod")
-	cmd.Flags().StringArrayVar(&environments, "environment", nil, "with --offline, plan for a cluster with this environment `name` (repeatable)")
+	cmd.Flags().StringArrayVar(&how.environments, "environment", nil, "with --offline, plan for a cluster with this environment `name` (repeatable)")
 	return cmd
+}
+
+// computePlan returns the plan for the files of the clone in dir.
+func computePlan(ctx context.Context, global *globalFlags, dir string, files []preview.File, how planFlags) (plan *preview.Plan, err error) {
+	if how.offline {
+		plan, err = planOffline(ctx, dir, files, how.environments, how.base)
+	} else {
+		plan, err = planOnline(ctx, global, files)
+	}
+	if err != nil {
+		return nil, err
+	}
+	plan.Warnings = append(plan.Warnings, unreadFiles(ctx, dir, files, plan)...)
+	return plan, addCloneDetails(ctx, dir, plan, how.base != "")
 }
 
 // refusedError returns an error with the exit code exitVerification if the cluster would refuse any
@@ -185,7 +203,7 @@ func readTree(ctx context.Context, dir string) ([]preview.File, error) {
 	}
 	if len(t.files) == 0 {
 		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir),
-			"Run the command in the fleet repository, or pass its path.")
+			"Run the command in the fleet repository, or pass its path. To convert Compose stacks, run jaco bootstrap import.")
 	}
 	return t.files, nil
 }

@@ -154,6 +154,9 @@ func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
 	prefix := "\nIgnored:\n"
 	for _, d := range p.Deployments {
 		for _, n := range d.Ignored {
+			if n.Warning {
+				continue
+			}
 			if _, err := fmt.Fprintf(out, "%s  %s\n", prefix, environmentPrefix(d.Environment)+ignoredLine(n.File, n.Line, n.Field, n.Message)); err != nil {
 				return err
 			}

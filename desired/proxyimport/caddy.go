@@ -158,10 +158,10 @@ func caddyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 			for _, address := range addresses {
 				host := strings.TrimPrefix(strings.TrimPrefix(address, "https://"), "http://")
 				for _, r := range proxied {
-					if len(routes) > maxProxyRoutes {
+					if len(routes) > rules.MaxRoutes {
 						return routes
 					}
-					r.proxy, r.field, r.domain = proxyCaddy, "labels", strings.TrimSuffix(strings.TrimSuffix(host, ":80"), ":443")
+					r.proxy, r.stack, r.field, r.domain = proxyCaddy, s.Stack, "labels", strings.TrimSuffix(strings.TrimSuffix(host, ":80"), ":443")
 					if end := strings.IndexAny(r.domain, ":/"); end > 0 {
 						r.domain = r.domain[:end]
 						r.block("the port or path in the site address")

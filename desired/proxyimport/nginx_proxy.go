@@ -28,7 +28,7 @@ func nginxProxyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 	for _, s := range services {
 		env := map[string]string{}
 		maps.Copy(env, s.Environment)
-		r := proxyRoute{rules: rules, proxy: proxyNginx, service: s.Name, field: "environment", port: number(env["VIRTUAL_PORT"])}
+		r := proxyRoute{rules: rules, proxy: proxyNginx, stack: s.Stack, service: s.Name, field: "environment", port: number(env["VIRTUAL_PORT"])}
 		r.strip, r.https = env["VIRTUAL_DEST"] == "/", env["VIRTUAL_PROTO"] == "https"
 		for _, name := range s.EncryptedVariables {
 			if env[name] = "?"; nginxProxyVariable.MatchString(name) {

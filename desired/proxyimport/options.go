@@ -25,7 +25,8 @@ var (
 
 // proxyOptions holds the login and the options of a proxyRoute.
 type proxyOptions struct {
-	passwords string // the secret that the user must create for basic auth
+	passwords string   // the secret that the user must create for basic auth
+	users     []string // the htpasswd lines for that secret, if they are known; never put them into a note
 	forward   *forwardAuth
 	// headers and requestHeaders hold values by canonical name. The value "" removes the header.
 	headers, requestHeaders map[string]string
@@ -44,7 +45,7 @@ type forwardAuth struct {
 
 // requirePassword adds basic auth. The parameter source identifies the list of users.
 func (r *proxyRoute) requirePassword(source string) {
-	name := "htpasswd-" + source
+	name := "htpasswd-" + strings.ReplaceAll(source, "@", ".")
 	if r.passwords != "" && r.passwords != name || r.forward != nil {
 		r.block("two logins on one route")
 	}
@@ -132,8 +133,16 @@ func (r *proxyRoute) checkForwardAuth(d *Deployment) {
 	if r.forward == nil {
 		return
 	}
-	if !d.service(r.forward.service).Reachable {
+	named := slices.DeleteFunc(slices.Clone(d.Services), func(s Service) bool {
+		return s.Name != r.forward.service && !slices.Contains(s.Aliases, r.forward.service)
+	})
+	switch forward := *r.forward; { // a copy, because routes can share it
+	case len(named) != 1 || !named[0].Reachable:
 		r.block("an auth service that is not a reachable service of this deployment")
+	case named[0].Stack == r.stack:
+		forward.service, r.forward = named[0].Name, &forward
+	default:
+		forward.service, r.forward = named[0].Name+"."+named[0].Stack, &forward
 	}
 	if r.strip || len(r.requestHeaders) > 0 { // the auth service of a route sees the original request
 		r.block("forward auth together with a change of the request")

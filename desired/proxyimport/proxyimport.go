@@ -19,24 +19,32 @@ import (
 	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
-// tlsInternal is the value of a route's tls field that selects the cluster's CA.
-const tlsInternal = "internal"
+// Values of a route's tls field.
+const (
+	tlsInternal = "internal" // selects the cluster's CA
+	tlsOff      = "off"
+)
 
-// maxProxyRoutes limits how many routes of other proxies are examined, because every route is
-// compared with every other route.
+// maxProxyRoutes limits the alternatives of one rule, and the entries of one allow list.
 const maxProxyRoutes = 200
 
-// Deployment is the input of Suggest.
+// Deployment is the input of Suggest and Translate.
 type Deployment struct {
 	Services      []Service
 	RoutedDomains []string // the domains that already have a route in jaco.yaml
 	// HasDeployLabels is set if a service has deploy.labels, whose values the compiler has dropped.
 	HasDeployLabels bool
+	// Traefik is nil if the proxy's own configuration is unknown.
+	Traefik *Traefik
+	// Obstacle, if set, describes a setting that may restrict every route.
+	Obstacle string
 }
 
 // Service is the part of a service that another proxy reads.
 type Service struct {
 	Name, Image        string
+	Stack              string            // set if the services belong to several deployments
+	Aliases            []string          // further host names
 	Arguments          []string          // the entrypoint and the command
 	Labels             map[string]string // including label_file
 	Environment        map[string]string
@@ -58,6 +66,9 @@ type Rules struct {
 	// Quote shortens and quotes a user's value for a note.
 	Quote func(text string) string
 
+	// MaxRoutes limits how many routes are examined, because every route is compared with every other route.
+	MaxRoutes int
+
 	MaxNoteBytes, MaxHeaderEdits, MaxRateLimit int
 }
 
@@ -69,18 +80,21 @@ type Note struct {
 
 // proxyRoute is a route in the configuration of another proxy.
 type proxyRoute struct {
-	rules    *Rules
-	proxy    string
-	service  string // "" if the entry only restricts other routes
-	field    string // the service field that the note refers to
-	domain   string // "" if unknown; the route may then match any domain
-	path     string // without a trailing slash; "" is all paths
-	port     string
-	https    bool // the service expects TLS
-	strip    bool
-	tls      string         // "" or tlsInternal
-	allow    []netip.Prefix // nil allows all clients
-	priority int            // the proxy uses the matching route with the highest priority
+	rules     *Rules
+	proxy     string
+	stack     string
+	service   string // "" if the entry only restricts other routes
+	field     string // the service field that the note refers to
+	domain    string // "" if unknown; the route may then match any domain
+	path      string // without a trailing slash; "" is all paths
+	port      string
+	https     bool // the service expects TLS
+	strip     bool
+	tls       string         // "", tlsInternal or tlsOff
+	plainHTTP bool           // the proxy is known to serve the route without TLS
+	toHTTPS   bool           // the proxy redirects plain HTTP
+	allow     []netip.Prefix // nil allows all clients
+	priority  int            // the proxy uses the matching route with the highest priority
 	proxyOptions
 	loginText string // the result of login, which every pair of routes compares
 	// obstacle names the first setting that cannot be translated. It never includes a label's
@@ -185,7 +199,7 @@ func (r *proxyRoute) yaml() string {
 
 // proxyRoutes returns the routes that the deployment's services configure in other proxies.
 func proxyRoutes(d *Deployment, rules *Rules) []proxyRoute {
-	routes := slices.Concat(traefikRoutes(d.Services, rules), caddyRoutes(d.Services, rules), nginxProxyRoutes(d.Services, rules))
+	routes := slices.Concat(traefikRoutes(d, rules), caddyRoutes(d.Services, rules), nginxProxyRoutes(d.Services, rules))
 	obstacles := map[string]string{}
 	for _, proxy := range []string{proxyTraefik, proxyCaddy, proxyNginx} {
 		obstacles[proxy] = listenerObstacle(d.Services, proxy)
@@ -197,18 +211,21 @@ func proxyRoutes(d *Deployment, rules *Rules) []proxyRoute {
 	for i := range routes {
 		r := &routes[i]
 		r.domain = rules.Domain(r.domain)
-		r.port = cmp.Or(r.port, d.service(r.service).LikelyPort, "80")
-		r.block(obstacles[r.proxy])
-		r.loginText = r.login()
+		r.port = cmp.Or(r.port, d.service(r.stack, r.service).LikelyPort, "80")
+		r.block(cmp.Or(obstacles[r.proxy], d.Obstacle))
+		if d.Traefik != nil && r.service != "" && !d.service(r.stack, r.service).Reachable {
+			r.block("a service without a network of its own")
+		}
 		r.checkForwardAuth(d)
+		r.loginText = r.login()
 		r.checkSyntax()
 	}
 	return routes
 }
 
 // service returns the service with the given name, or the zero value.
-func (d *Deployment) service(name string) Service {
-	if i := slices.IndexFunc(d.Services, func(s Service) bool { return s.Name == name }); i >= 0 {
+func (d *Deployment) service(stack, name string) Service {
+	if i := slices.IndexFunc(d.Services, func(s Service) bool { return s.Stack == stack && s.Name == name }); i >= 0 {
 		return d.Services[i]
 	}
 	return Service{}
@@ -243,8 +260,8 @@ func suggestion(routes ...string) string {
 // suggested. Domains that already have a route in jaco.yaml are skipped.
 func Suggest(d *Deployment, rules *Rules) (notes []Note) {
 	routes := proxyRoutes(d, rules)
-	if len(routes) > maxProxyRoutes {
-		message := fmt.Sprintf("no route is suggested: the services configure more than %d in other proxies", maxProxyRoutes)
+	if len(routes) > rules.MaxRoutes {
+		message := fmt.Sprintf("no route is suggested: the services configure more than %d in other proxies", rules.MaxRoutes)
 		return []Note{{[]string{"services"}, message}}
 	}
 	chosen, refusals := chooseRoutes(routes, d.RoutedDomains)

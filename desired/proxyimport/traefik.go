@@ -50,8 +50,8 @@ type traefikLabels struct {
 
 // readTraefikLabels groups a service's Traefik labels by router and service. Middleware definitions
 // are added to the given map, because the whole deployment shares them.
-func readTraefikLabels(labels map[string]string, middlewares traefikObjects, rules *Rules) traefikLabels {
-	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}}
+func readTraefikLabels(labels map[string]string, middlewares traefikObjects, t *Traefik, rules *Rules) traefikLabels {
+	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}, disabled: !t.exposesByDefault()}
 	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
 	for _, written := range slices.Sorted(maps.Keys(labels)) {
 		key, value := strings.ToLower(written), labels[written]
@@ -62,7 +62,7 @@ func readTraefikLabels(labels map[string]string, middlewares traefikObjects, rul
 			kinds[m[1]].add(m[2], m[3], value)
 		} else if !traefikHarmlessLabel.MatchString(key) {
 			l.unknown = "the label " + rules.Quote(written)
-		} else if key == "traefik.enable" {
+		} else if key == TraefikEnable {
 			enabled, _ := strconv.ParseBool(value)
 			l.disabled = !enabled
 		}
@@ -71,29 +71,33 @@ func readTraefikLabels(labels map[string]string, middlewares traefikObjects, rul
 }
 
 // traefikRoutes returns the routes of Traefik's HTTP routers.
-func traefikRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
-	middlewares, entryPoint := traefikObjects{}, ""
+func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
+	middlewares, entryPoint, services := traefikObjects{}, "", d.Services
 	labels := make([]traefikLabels, len(services))
 	for i, s := range services {
-		labels[i] = readTraefikLabels(s.Labels, middlewares, rules)
+		labels[i] = readTraefikLabels(s.Labels, middlewares, d.Traefik, rules)
 		settings := strings.Join(s.Arguments, " ")
 		for name, value := range s.Environment {
 			if strings.HasPrefix(name, "TRAEFIK_") {
 				settings += " " + name + "=" + value
 			}
 		}
-		if traefikEntryPointSetting.MatchString(strings.ReplaceAll(settings, "0.0.0.0:", ":")) {
+		if d.Traefik == nil && traefikEntryPointSetting.MatchString(strings.ReplaceAll(settings, "0.0.0.0:", ":")) {
 			entryPoint = "the entry point settings of service " + s.Name
 		}
 	}
+	if d.Traefik != nil { // its own routers lead to no container, but may protect a path of another route
+		labels, services = append(labels, traefikLabels{routers: d.Traefik.fileObjects(middlewares)}), append(slices.Clone(services), Service{})
+		readUsersFiles(middlewares, d.Traefik)
+	}
 	for i, l := range labels {
 		for _, name := range slices.Sorted(maps.Keys(l.routers)) {
-			if l.disabled || len(routes) > maxProxyRoutes {
+			if l.disabled || len(routes) > rules.MaxRoutes {
 				break
 			}
 			for _, r := range parseTraefikRule(l.routers[name]["rule"], rules) {
-				r.rules, r.proxy, r.service, r.field = rules, proxyTraefik, services[i].Name, "labels"
-				r.applyTraefikRouter(l.routers[name], middlewares)
+				r.rules, r.proxy, r.stack, r.service, r.field = rules, proxyTraefik, services[i].Stack, services[i].Name, "labels"
+				r.applyTraefikRouter(l.routers[name], middlewares, d.Traefik)
 				r.applyTraefikService(l.routers[name]["service"], l.services)
 				r.block(l.unknown)
 				r.block(entryPoint)
@@ -104,11 +108,28 @@ func traefikRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 	return routes
 }
 
-func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects) {
+// readUsersFiles adds the lines of each middleware's usersfile to its users. If the file cannot be read, the
+// middleware gets no users at all.
+func readUsersFiles(middlewares traefikObjects, t *Traefik) {
+	for _, options := range middlewares {
+		if name := options["basicauth.usersfile"]; name != "" {
+			text, ok := t.ReadFile(name)
+			users := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.HasPrefix(line, "#") })
+			if options["basicauth.users"] = strings.Join(append(users, options["basicauth.users"]), ","); !ok {
+				delete(options, "basicauth.users")
+			}
+		}
+	}
+}
+
+func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects, t *Traefik) {
 	r.priority = len(options["rule"])
+	if t != nil {
+		r.applyEntryPoints(t, options, middlewares)
+	}
 	for _, option := range slices.Sorted(maps.Keys(options)) {
 		switch value := options[option]; {
-		case option == "service", traefikHarmlessRouter.MatchString(option):
+		case option == "service", traefikHarmlessRouter.MatchString(option), t != nil && (option == "entrypoints" || option == "tls.options"):
 		case option == "middlewares":
 			r.applyTraefikMiddlewares(commaList(value), middlewares)
 		case option == "priority":

@@ -45,6 +45,7 @@ func (r *proxyRoute) applyTraefikOption(middleware, option string, options map[s
 	kind, name, _ := strings.Cut(option, ".")
 	switch {
 	case traefikHarmlessMiddleware.MatchString(option):
+		r.toHTTPS = r.toHTTPS || kind == "redirectscheme"
 		// JACO cannot limit compression to some content types.
 		r.compress = r.compress || kind == "compress" && value != "false" && options["compress.excludedcontenttypes"]+options["compress.includedcontenttypes"] == ""
 	case traefikDetail.MatchString(option):
@@ -55,6 +56,7 @@ func (r *proxyRoute) applyTraefikOption(middleware, option string, options map[s
 		r.strip = true
 	case option == "basicauth.users", option == "basicauth.usersfile":
 		r.requirePassword(middleware)
+		r.users = commaList(options["basicauth.users"])
 	case option == "forwardauth.address":
 		r.requireForwardAuth(value, commaList(options["forwardauth.authresponseheaders"]))
 	case option == "ratelimit.average":

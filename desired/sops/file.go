@@ -137,6 +137,15 @@ func (f *File) Keys() []string {
 	return keys
 }
 
+// Ciphertexts returns the stored text of each top-level string, by key.
+func (f *File) Ciphertexts() map[string]string {
+	texts := make(map[string]string, len(f.root))
+	for _, it := range f.root {
+		texts[it.key], _ = it.value.(string)
+	}
+	return texts
+}
+
 // WrappedKey is the data key, encrypted to one age recipient.
 type WrappedKey struct {
 	Recipient string // "age1…", as stated in the file and not verified

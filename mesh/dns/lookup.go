@@ -61,7 +61,29 @@ func (c *client) lookup(name string) found {
 	if stack.known {
 		return stack
 	}
-	return c.first(func(n *network) *group { return n.aliases[key{"", name}] })
+	if f := c.first(func(n *network) *group { return n.aliases[key{"", name}] }); f.known {
+		return f
+	}
+	return c.neighbour(name)
+}
+
+// neighbour looks up a service of another deployment in the client's environment, as Docker does on a
+// shared network. If several deployments have such a service, the answer is empty, because the client could
+// otherwise reach the wrong database. A name with a dot is skipped, so that a service cannot hide an outside name.
+func (c *client) neighbour(name string) found {
+	if !c.known || strings.Contains(name, ".") {
+		return found{}
+	}
+	owner := ""
+	for _, n := range c.networks {
+		for _, deployment := range n.providers[environmentKey{c.environment, name}] {
+			if owner != "" && deployment != owner {
+				return found{known: true}
+			}
+			owner = deployment
+		}
+	}
+	return c.first(func(n *network) *group { return n.services[key{owner, name}] })
 }
 
 // environmentAlias looks up an alias in the client's environment. For an unknown client on a network

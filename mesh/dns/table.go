@@ -41,13 +41,18 @@ type network struct {
 	environments map[string]map[string]*group
 	replicas     map[key]*group // by Endpoint.Names
 	// byName indexes services by name only, for clients whose deployment is unknown.
-	byName      map[string]*candidates
+	byName map[string]*candidates
+	// providers lists the deployments of an environment that have a service of a given name.
+	providers   map[environmentKey][]string
 	deployments map[string]bool
 	owners      map[netip.Addr]string // replica names for PTR records, including replicas that are not ready
 }
 
 // key is a name within a deployment.
 type key struct{ deployment, name string }
+
+// environmentKey is a name within an environment.
+type environmentKey struct{ environment, name string }
 
 // candidates describes the services that have the same name on a network.
 type candidates struct {
@@ -108,6 +113,7 @@ func (t *table) network(name string) *network {
 		n = &network{
 			services: map[key]*group{}, aliases: map[key]*group{}, replicas: map[key]*group{}, byName: map[string]*candidates{},
 			environments: map[string]map[string]*group{}, deployments: map[string]bool{}, owners: map[netip.Addr]string{},
+			providers: map[environmentKey][]string{},
 		}
 		t.networks[name] = n
 	}
@@ -144,6 +150,8 @@ func (t *table) addService(s *Service, marking *marker) {
 		if g == nil {
 			g = &group{service: service, deployment: deployment}
 			n.services[key{deployment, service}] = g
+			name := environmentKey{s.Environment, service}
+			n.providers[name] = append(n.providers[name], deployment)
 		}
 		g.add(all)
 		n.addReplicaNames(s, at.Network, all)

@@ -69,7 +69,7 @@ func (p *planner) compileUnit(name string, u signing.Unit, options desired.Optio
 
 // privileges returns the privileges that a policy grants to a deployment.
 func (p *planner) privileges(trust *signing.Trust, deployment string) []string {
-	return trust.UnitPrivileges(p.after, deployment)
+	return cmp.Or(p.grants, trust).UnitPrivileges(p.after, deployment)
 }
 
 // parseCluster parses the cluster's settings. Its problems name the file that the cluster uses.

@@ -135,6 +135,8 @@ type Note struct {
 	Line    int    `json:"line"`
 	Field   string `json:"field"`
 	Message string `json:"message"`
+	// Warning is set if the note is also in Plan.Warnings.
+	Warning bool `json:"warning,omitempty"`
 }
 
 // Action is the kind of change to a slot's replica.

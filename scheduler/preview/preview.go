@@ -89,6 +89,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.checkConflicts()
 	p.warnPolicyEffects()
 	p.warnLogins()
+	p.plan.Warnings = append(p.plan.Warnings, ambiguousNames(p.old, p.next, p.removed)...)
 	p.warnLimits()
 	p.searchVolumes(ctx)
 	p.leftVolumes()
@@ -106,6 +107,7 @@ type planner struct {
 	after        signing.Position               // the units once the change is approved
 	invalidTrust bool                           // the tree's trust files cannot take effect
 	policy       *signing.Trust                 // the policy that deployments are checked against
+	grants       *signing.Trust                 // if set, a new policy that supplies only the privileges
 	old, next    map[string]*desired.Deployment // the accepted deployments, and their new revisions
 	refused      map[string]string              // the problems of each refused unit
 	settings     *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
@@ -180,7 +182,9 @@ func (p *planner) review() error {
 		state := p.Units[u.Unit]
 		return u.Unit != signing.TrustUnit && (state.Since.IsZero() || state.Waits != u.Tree) // not a change that already waits
 	}) {
-		p.warn("changes to trust.yaml and keys/ need a commit of their own, so push them first; this plan checks the other changes against the current trust policy")
+		p.warn("changes to trust.yaml and keys/ need a commit of their own, so commit them first; " +
+			"this plan checks the other changes against the new privileges, and otherwise against the current trust policy")
+		p.grants, _ = signing.LoadTreeTrust(p.source, p.Tree.Root) // the review has parsed it
 		return nil
 	}
 	// A new trust policy that is the only change takes effect, and may allow deployments that were
@@ -320,6 +324,7 @@ func (p *planner) policyOptions(trust *signing.Trust, name string) desired.Optio
 	return desired.Options{
 		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned, Reserved: trust.For(p.after, name),
 		Strict:   p.verifyOptions().Rules >= signing.RulesChanges,
+		Legacy:   p.verifyOptions().Rules < signing.RulesChanges,
 		TakeOver: func(desired.Need) string { return "" },
 	}
 }
@@ -536,7 +541,10 @@ func (p *planner) addDeployments() {
 		p.warnOfReturns(name, running, after)
 		if after != nil {
 			for _, n := range after.Notes(p.privileges(p.policy, name)) {
-				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
+				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Warning: n.Warning})
+				if n.Warning && !slices.Contains(p.plan.Warnings, n.String()) { // environments share files
+					p.warn(n.String())
+				}
 			}
 		}
 		p.plan.Deployments = append(p.plan.Deployments, d)

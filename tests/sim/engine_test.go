@@ -248,12 +248,10 @@ func (c *client) ListVolumes(ctx context.Context) (all []engine.Volume, err erro
 
 func (c *client) VolumeSize(context.Context, string) (int64, error) { return 0, nil }
 
-func (c *client) Mounted(ctx context.Context) (all []engine.Container, err error) {
+func (c *client) ListAll(ctx context.Context) (all []engine.Container, err error) {
 	err = c.call(ctx, 0, func() error {
 		for _, one := range c.sortedLocked() {
-			if len(one.Mounts) > 0 {
-				all = append(all, one.Container)
-			}
+			all = append(all, one.Container)
 		}
 		return nil
 	})

@@ -6778,7 +6778,9 @@ type Service struct {
 	// From format 12 on: the service is not declared as a job, but has run to completion like one.
 	Completes bool `protobuf:"varint,15,opt,name=completes,proto3" json:"completes,omitempty"`
 	// From format 13 on: the id of the RunRequest of an unfinished restart.
-	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
+	Request []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
+	// From format 14 on: the length of the longest chain of dependencies below the service.
+	Depth         uint32 `protobuf:"varint,17,opt,name=depth,proto3" json:"depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6923,6 +6925,13 @@ func (x *Service) GetRequest() []byte {
 		return x.Request
 	}
 	return nil
+}
+
+func (x *Service) GetDepth() uint32 {
+	if x != nil {
+		return x.Depth
+	}
+	return 0
 }
 
 type DependencyDigest struct {
@@ -9351,7 +9360,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
 	"formerName\x12\x16\n" +
-	"\x06engine\x18\t \x01(\tR\x06engine\"\xca\x04\n" +
+	"\x06engine\x18\t \x01(\tR\x06engine\"\xe0\x04\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -9374,7 +9383,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fdependencies\x18\r \x03(\v2\x19.jaco.v1.DependencyDigestR\fdependencies\x12%\n" +
 	"\x0ereplace_before\x18\x0e \x01(\x04R\rreplaceBefore\x12\x1c\n" +
 	"\tcompletes\x18\x0f \x01(\bR\tcompletes\x12\x18\n" +
-	"\arequest\x18\x10 \x01(\fR\arequest\"D\n" +
+	"\arequest\x18\x10 \x01(\fR\arequest\x12\x14\n" +
+	"\x05depth\x18\x11 \x01(\rR\x05depth\"D\n" +
 	"\x10DependencyDigest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x04R\x06digest\"<\n" +

@@ -273,13 +273,11 @@ func (p *process) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
 
 func (*process) VolumeSize(context.Context, string) (int64, error) { return 0, nil }
 
-func (p *process) Mounted(ctx context.Context) ([]engine.Container, error) {
+func (p *process) ListAll(ctx context.Context) ([]engine.Container, error) {
 	return ask(ctx, p, "mounted", "", 0, func() ([]engine.Container, error) {
 		var out []engine.Container
 		for _, c := range p.sorted() {
-			if len(c.Mounts) > 0 {
-				out = append(out, c.shown())
-			}
+			out = append(out, c.shown())
 		}
 		return out, nil
 	})

@@ -1,0 +1,166 @@
+package stackimport
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/yamlhint"
+)
+
+// TrustFile is the path of the trust policy in the fleet repository.
+const TrustFile = "trust.yaml"
+
+// Grant is a privilege that a deployment needs.
+type Grant struct{ Deployment, Privilege string }
+
+// risks classifies the privileges, the most dangerous first.
+var risks = []struct {
+	privilege *regexp.Regexp
+	effect    string
+}{
+	{regexp.MustCompile(`^(privileged|cap:(ALL|SYS_ADMIN|SYS_MODULE)|bind:(/|/(var/)?run|/var|/(etc|root|proc|sys|dev|boot)|/var/lib(/(docker|jaco).*)?|` +
+		`.*(docker|containerd|podman)\.sock))$`), "can control the node"},
+	{regexp.MustCompile(`^(cap:|devices|security_opt|runtime:|annotation:|(network_mode|pid|ipc|uts|userns_mode):host)`), "weakens isolation"},
+	{regexp.MustCompile(`^(bind:|volume-driver:|host-gateway|logging:)`), "reaches the node"},
+	{regexp.MustCompile(`^(volume|network|auth|domain):`), "uses a shared name"},
+	{regexp.MustCompile(`^env-secrets$`), "Docker stores secrets on disk"},
+	{regexp.MustCompile(``), ""},
+}
+
+func (g Grant) rank() int {
+	for i, risk := range risks {
+		if risk.privilege.MatchString(g.Privilege) {
+			return i
+		}
+	}
+	return len(risks) - 1
+}
+
+// Effect describes what the privilege allows.
+func (g Grant) Effect() string { return risks[g.rank()].effect }
+
+func sortGrants(grants []Grant) {
+	slices.SortStableFunc(grants, func(a, b Grant) int { return cmp.Compare(a.rank(), b.rank()) })
+}
+
+var trustVersion = regexp.MustCompile(`(?m)^version: *([0-9]+)`)
+
+// addGrants adds the grants to trust.yaml, and raises its version.
+func (r *Result) addGrants(fleet fs.FS) error {
+	if len(r.Grants) == 0 {
+		return nil
+	}
+	var names, entries []string
+	privileges := map[string][]string{}
+	for _, g := range r.Grants {
+		if privileges[g.Deployment] == nil {
+			names = append(names, g.Deployment)
+		}
+		privileges[g.Deployment] = append(privileges[g.Deployment], yamlhint.Word(g.Privilege))
+	}
+	for _, name := range names {
+		entries = append(entries, fmt.Sprintf("- {deployment: %s, privileges: [%s]}", yamlhint.Word(name), strings.Join(privileges[name], ", ")))
+	}
+	data, err := fs.ReadFile(fleet, TrustFile)
+	if err != nil {
+		return err
+	}
+	var policy struct {
+		Allow []struct{ Deployment string }
+	}
+	text, err := insertEntries(string(data), "allow", entries)
+	if err = errors.Join(err, yaml.Unmarshal(data, &policy)); err != nil {
+		return fmt.Errorf("edit %s: %w", TrustFile, err)
+	}
+	for _, entry := range policy.Allow {
+		if privileges[entry.Deployment] != nil {
+			return fmt.Errorf("%s has an `allow` entry for %s already; remove it, or undo the earlier import with git restore", TrustFile, entry.Deployment)
+		}
+	}
+	text = trustVersion.ReplaceAllStringFunc(text, func(line string) string {
+		n, _ := strconv.Atoi(trustVersion.FindStringSubmatch(line)[1]) // the plan reports an invalid version
+		return "version: " + strconv.Itoa(n+1)
+	})
+	r.Files[TrustFile] = File{Data: []byte(text)}
+	return nil
+}
+
+// addNetworks adds the shared networks to cluster.yaml.
+func (r *Result) addNetworks(fleet fs.FS, networks []sharedNetwork) error {
+	data, err := fs.ReadFile(fleet, desired.ClusterFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var settings struct{ Networks map[string]yaml.Node }
+	if err := yaml.Unmarshal(data, &settings); err != nil {
+		return fmt.Errorf("read %s: %w", desired.ClusterFile, err)
+	}
+	var entries []string
+	for _, n := range networks {
+		_, known := settings.Networks[n.name]
+		if !n.declared || known || !slices.ContainsFunc(r.Grants, func(g Grant) bool { return g.Privilege == "network:"+n.name }) {
+			continue
+		}
+		options := "{}"
+		if n.internal {
+			options = "{internal: true}"
+		}
+		r.Networks, entries = append(r.Networks, n.name), append(entries, yamlhint.Word(n.name)+": "+options)
+	}
+	if len(entries) == 0 {
+		return nil
+	}
+	text, err := insertEntries(string(data), "networks", entries)
+	if err != nil {
+		return fmt.Errorf("edit %s: %w", desired.ClusterFile, err)
+	}
+	if _, err := fs.Stat(fleet, "clusters"); err == nil {
+		r.Todo = append(r.Todo, "if a file in clusters/ replaces cluster.yaml, copy the new networks into that file")
+	}
+	r.Files[desired.ClusterFile] = File{Data: []byte(text)}
+	return nil
+}
+
+// insertEntries adds lines at the start of a top-level list or mapping, and keeps all other text of the file.
+func insertEntries(text, key string, entries []string) (string, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &document); err != nil {
+		return "", err
+	}
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	lines := strings.SplitAfter(text, "\n")
+	block := func(indent int) string {
+		prefix := strings.Repeat(" ", indent)
+		return prefix + strings.Join(entries, "\n"+prefix) + "\n"
+	}
+	var pairs []*yaml.Node
+	if len(document.Content) > 0 {
+		pairs = document.Content[0].Content
+	}
+	for pair := range slices.Chunk(pairs, 2) {
+		name, value := pair[0], pair[len(pair)-1]
+		switch {
+		case name.Value != key:
+			continue
+		case len(value.Content) == 0 && value.Line == name.Line:
+			lines[name.Line-1] = key + ":\n" + block(2)
+		case value.Style&yaml.FlowStyle != 0 || len(value.Content) == 0:
+			return "", fmt.Errorf("write %s with one entry on each line, without brackets around all entries", key)
+		default:
+			lines[name.Line-1] += block(value.Column - 1)
+		}
+		return strings.Join(lines, ""), nil
+	}
+	return text + key + ":\n" + block(2), nil
+}

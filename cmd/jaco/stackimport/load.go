@@ -1,0 +1,206 @@
+package stackimport
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/sirupsen/logrus"
+)
+
+// configureLoader sets up compose-go as Docker Compose does. Its warnings are dropped, because the plan repeats them.
+var configureLoader = sync.OnceFunc(func() {
+	logrus.SetOutput(io.Discard)
+	dotenv.RegisterFormat("raw", func(r io.Reader, _ string, values map[string]string, lookup func(string) (string, bool)) error {
+		lines := bufio.NewScanner(r)
+		for lines.Scan() {
+			name, value, isSet := strings.Cut(strings.TrimLeft(lines.Text(), " \t"), "=")
+			if !isSet {
+				value, isSet = lookup(name)
+			}
+			if isSet && name != "" && name[0] != '#' {
+				values[name] = value
+			}
+		}
+		return lines.Err()
+	})
+})
+
+// load reads the stack as Docker Compose would.
+func (s *stack) load(ctx context.Context, getenv func(string) (string, bool)) {
+	configureLoader()
+	err := s.readFiles(getenv)
+	if err == nil {
+		err = s.loadModels(ctx)
+	}
+	if s.project == "" {
+		s.project = loader.NormalizeProjectName(cmp.Or(s.variables[consts.ComposeProjectName], filepath.Base(s.dir)))
+	}
+	if err != nil {
+		s.failf("%s", withoutValues(err.Error(), s.variables))
+		return
+	}
+	if s.swarm == nil {
+		s.git = readGit(ctx, s.dir)
+		s.compareWithContainers()
+	}
+}
+
+// readFiles reads the compose files and the values of their variables.
+func (s *stack) readFiles(getenv func(string) (string, bool)) (err error) {
+	if s.swarm != nil {
+		s.dir, s.files, s.variables = string(filepath.Separator), []string{swarmFile}, maps.Clone(s.swarm.variables)
+		s.sources = newSources(s.variables)
+		return s.sources.add(swarmFile, s.dir, s.swarm.compose)
+	}
+	if name := firstFile(s.dir, []string{".env"}); len(s.envFiles) == 0 && name != "" {
+		s.envFiles = []string{name}
+	}
+	shell := map[string]string{"PWD": s.dir}
+	shell["HOME"], _ = getenv("HOME")
+	if s.variables, err = dotenv.GetEnvFromFile(shell, s.envFiles); err != nil {
+		return errEnvFile(err)
+	}
+	if list := s.variables[consts.ComposeFilePath]; list != "" && s.findsFiles {
+		s.files = s.absolute(list, cmp.Or(s.variables[consts.ComposePathSeparator], ":"))
+		s.dir = filepath.Dir(cmp.Or(s.files...))
+	}
+	s.sources = newSources(s.variables)
+	for _, file := range s.files {
+		if err := s.sources.read(file, s.dir); err != nil {
+			return err
+		}
+	}
+	for name := range s.sources.uses {
+		value, inShell := getenv(name)
+		if name == "PWD" {
+			value, inShell = s.dir, true
+		}
+		if _, inFile := s.variables[name]; inShell && !inFile {
+			s.variables[name] = value
+		}
+	}
+	return nil
+}
+
+// loadModels sets s.model and s.written. It also activates the profiles of the services that run.
+func (s *stack) loadModels(ctx context.Context) (err error) {
+	profiles := strings.Fields(strings.ReplaceAll(s.variables[consts.ComposeProfiles], ",", " "))
+	load := func(resolvePaths bool) (*types.Project, error) {
+		details := types.ConfigDetails{WorkingDir: s.dir, Environment: maps.Clone(s.variables)}
+		for _, file := range s.files {
+			details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: s.sources.compose[file]})
+		}
+		return loader.LoadWithContext(ctx, details, func(o *loader.Options) {
+			name := cmp.Or(s.project, s.variables[consts.ComposeProjectName])
+			o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(s.dir))), name != "")
+			o.Profiles, o.ResolvePaths, o.SkipConsistencyCheck = profiles, resolvePaths, true
+			o.SkipResolveEnvironment, o.SkipResolveLabels = !resolvePaths, !resolvePaths
+		})
+	}
+	if s.model, err = load(true); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.model.DisabledServices)) {
+		needs := s.model.DisabledServices[name].Profiles
+		if s.containerOf(name).Running && !slices.ContainsFunc(needs, func(p string) bool { return slices.Contains(profiles, p) }) {
+			profiles = append(profiles, needs[0])
+			s.profiles = profiles
+		}
+	}
+	if s.profiles != nil {
+		if s.model, err = load(true); err != nil {
+			return err
+		}
+	}
+	s.project = s.model.Name
+	s.written, err = load(false)
+	return err
+}
+
+// compareWithContainers leaves the stack out if its files do not describe what runs. The cause is an edit that was
+// never applied, or a variable that was set in the shell.
+func (s *stack) compareWithContainers() {
+	const advice = "apply the files with docker compose up -d, or put the variables of your shell into .env"
+	for _, c := range s.containers {
+		if _, known := s.model.Services[c.Service]; c.Running && !known && c.Labels[labelOneOff] != "True" {
+			s.failf("container %s runs, but the compose files have no service %s; remove the container", c.Name, c.Service)
+		}
+	}
+	for _, name := range s.model.ServiceNames() {
+		service, c := s.model.Services[name], s.containerOf(name)
+		if !c.Running {
+			continue
+		}
+		var differing []string
+		if service.Image != "" && service.Image != c.Image && !strings.HasPrefix(c.Image, "sha256:") {
+			differing = append(differing, "image")
+		}
+		for _, variable := range slices.Sorted(maps.Keys(service.Environment)) {
+			if value := service.Environment[variable]; value != nil && *value != c.Environment[variable] {
+				differing = append(differing, variable)
+			}
+		}
+		for _, v := range service.Volumes {
+			if actual := c.Mounts[filepath.Clean(v.Target)].HostPath; actual != "" && s.isAbsolute(name, v.Target) && actual != v.Source && !sameFile(actual, v.Source) {
+				differing = append(differing, "the mount at "+v.Target)
+			}
+		}
+		if len(differing) > 0 {
+			s.failf("container %s differs from the compose files in %s; %s", c.Name, strings.Join(differing, ", "), advice)
+		}
+	}
+}
+
+// isAbsolute reports whether a compose file names the source of a service's mount with an absolute path.
+func (s *stack) isAbsolute(service, target string) bool {
+	return slices.ContainsFunc(s.written.Services[service].Volumes, func(v types.ServiceVolumeConfig) bool {
+		return v.Target == target && strings.HasPrefix(v.Source, "/")
+	})
+}
+
+// readEnvFile returns the variables of one env file.
+func readEnvFile(name, format string, lookup func(string) (string, bool)) (map[string]string, error) {
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	values := map[string]string{}
+	if err := dotenv.ParseWithFormat(file, name, values, lookup, format); err != nil {
+		return nil, errEnvFile(err)
+	}
+	return values, nil
+}
+
+// envFileError is the error of compose-go's parser without the text of the line, which may be a secret.
+type envFileError string
+
+func (e envFileError) Error() string { return string(e) }
+
+func errEnvFile(err error) error {
+	text, _, _ := strings.Cut(err.Error(), `"`)
+	text, _, _ = strings.Cut(text, "'")
+	return envFileError(strings.TrimSpace(text))
+}
+
+// withoutValues removes the values of secret variables from a message.
+func withoutValues(message string, variables map[string]string) string {
+	for name, value := range variables {
+		if value != "" && looksSecret(name, value) {
+			message = strings.ReplaceAll(message, value, "${"+name+"}")
+		}
+	}
+	return message
+}

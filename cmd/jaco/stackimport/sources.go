@@ -1,0 +1,225 @@
+package stackimport
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/template"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// sources describes the compose files of a stack as they are written, before variables are replaced.
+type sources struct {
+	variables map[string]string
+	compose   map[string][]byte // by absolute path, with the files of include and extends
+	envFiles  []string          // the files with the variables of included projects
+	uses      map[string]use    // by variable
+	// literals lists the fields that seem to have a secret in the file itself, by file.
+	literals map[string][]string
+	fields   int
+}
+
+// use describes where the compose files refer to a variable.
+type use struct {
+	structural bool // in a field such as an image, a mount or a port
+	text       bool // in free text that cannot hold an encrypted variable, such as a command
+	required   bool // at least once without a default
+}
+
+func newSources(variables map[string]string) *sources {
+	return &sources{variables: variables, compose: map[string][]byte{}, uses: map[string]use{}, literals: map[string][]string{}}
+}
+
+// read adds a compose file, whose relative paths start at dir.
+func (s *sources) read(file, dir string) error {
+	if s.compose[file] != nil {
+		return nil
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return s.add(file, dir, data)
+}
+
+var (
+	reference      = regexp.MustCompile(`\$\$|\$(?:\{(\w+)(:?[-+])?|([A-Za-z_]\w*))`)
+	passwordOption = regexp.MustCompile(`(?i)--?[\w.-]*(password|requirepass|token|secret)[= ]+["']?[^\s"'$/-]`)
+)
+
+// maxFields limits the work on a file whose aliases multiply its content.
+const maxFields = 1_000_000
+
+func (s *sources) add(file, dir string, data []byte) error {
+	s.compose[file] = append([]byte{}, data...)
+	var document yaml.Node
+	if err := yaml.Unmarshal(data, &document); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	var failed error
+	s.walk(&document, nil, func(steps []string, value string) {
+		s.recordUses(steps, value)
+		if isLiteralSecret(steps, value) {
+			s.literals[file] = append(s.literals[file], strings.Join(steps, "."))
+		}
+		if failed == nil {
+			failed = s.follow(steps, value, dir)
+		}
+	})
+	if s.fields > maxFields {
+		return fmt.Errorf("%s: more than %d values, counting an alias each time it is used", file, maxFields)
+	}
+	return failed
+}
+
+// walk visits each scalar with its keys. An item such as NAME=value in a list counts as the key NAME.
+func (s *sources) walk(n *yaml.Node, steps []string, visit func(steps []string, value string)) {
+	if s.fields++; s.fields > maxFields {
+		return
+	}
+	switch n.Kind {
+	case yaml.AliasNode:
+		s.walk(n.Alias, steps, visit)
+	case yaml.DocumentNode, yaml.SequenceNode:
+		for _, item := range n.Content {
+			name, value, isSet := strings.Cut(item.Value, "=")
+			switch keyed := item.Kind == yaml.ScalarNode && len(steps) > 0 && slices.Contains([]string{"environment", "labels"}, steps[len(steps)-1]); {
+			case keyed && isSet:
+				s.recordUses(steps[:len(steps)-1], name)
+				visit(append(slices.Clone(steps), name), value)
+			case keyed && !strings.Contains(name, "$"):
+				visit(append(slices.Clone(steps), name), "${"+name+"-}")
+			default:
+				s.walk(item, steps, visit)
+			}
+		}
+	case yaml.MappingNode:
+		if len(n.Content) == 0 { // an empty mapping can enable a feature
+			visit(steps, "")
+		}
+		for pair := range slices.Chunk(n.Content, 2) {
+			switch key := pair[0].Value; {
+			case key == "<<":
+				s.walk(pair[1], steps, visit)
+			case pair[1].Tag == "!!null" && len(steps) == 3 && steps[2] == "environment":
+				visit(append(slices.Clone(steps), key), "${"+key+"-}")
+			default:
+				s.walk(pair[1], append(slices.Clone(steps), key), visit)
+			}
+		}
+	case yaml.ScalarNode:
+		visit(steps, n.Value)
+	}
+}
+
+// serviceField returns the field of a service that the keys lead to, such as "image" or "deploy.labels", or "".
+func serviceField(steps []string) string {
+	switch {
+	case len(steps) < 3 || steps[0] != "services":
+		return ""
+	case steps[2] == "deploy" && len(steps) > 3:
+		return "deploy." + steps[3]
+	}
+	return steps[2]
+}
+
+// textFields are the fields of a service that hold free text, and cannot hold an encrypted variable.
+var textFields = []string{"command", "entrypoint", "healthcheck", "labels", "deploy.labels", "post_start", "pre_stop", "logging"}
+
+func (s *sources) recordUses(steps []string, value string) {
+	field := serviceField(steps)
+	if len(steps) == 0 || strings.HasPrefix(steps[0], "x-") || strings.HasPrefix(field, "x-") || field == "build" {
+		return
+	}
+	if len(steps) == 3 && steps[2] == "environment" && (steps[0] == "secrets" || steps[0] == "configs") {
+		value = "${" + value + "}"
+	}
+	for _, m := range reference.FindAllStringSubmatch(value, -1) {
+		if name := m[1] + m[3]; name != "" {
+			u := s.uses[name]
+			u.required = u.required || m[2] == ""
+			switch {
+			case field == "environment", steps[0] == "secrets" && steps[len(steps)-1] == "environment":
+			case slices.Contains(textFields, field), steps[0] == "configs":
+				u.text = true
+			default:
+				u.structural = true
+			}
+			s.uses[name] = u
+		}
+	}
+}
+
+// isLiteralSecret reports whether a value seems to be a secret that is not taken from a variable.
+func isLiteralSecret(steps []string, value string) bool {
+	if len(steps) == 0 || strings.Contains(strings.ReplaceAll(value, "$$", ""), "$") {
+		return false
+	}
+	key := ""
+	if len(steps) > 1 && slices.Contains([]string{"environment", "labels", "args"}, steps[len(steps)-2]) || strings.HasPrefix(steps[0], "x-") {
+		key = steps[len(steps)-1]
+	}
+	return desired.LooksSecret(key, value) || passwordOption.MatchString(value)
+}
+
+// follow reads the files that an include or extends field names.
+func (s *sources) follow(steps []string, value, dir string) error {
+	isInclude := len(steps) > 0 && steps[0] == "include"
+	if !isInclude && (serviceField(steps) != "extends" || steps[len(steps)-1] != "file") {
+		return nil
+	}
+	name, err := template.Substitute(value, func(name string) (string, bool) { value, ok := s.variables[name]; return value, ok })
+	if err != nil {
+		return err
+	}
+	file := resolve(dir, name)
+	switch steps[len(steps)-1] {
+	case "env_file":
+		s.envFiles = append(s.envFiles, file)
+	case "project_directory":
+		s.addEnvFile(file)
+	default:
+		if isInclude {
+			s.addEnvFile(filepath.Dir(file))
+		}
+		return s.read(file, filepath.Dir(file))
+	}
+	return nil
+}
+
+func (s *sources) addEnvFile(dir string) {
+	if file := firstFile(dir, []string{".env"}); file != "" {
+		s.envFiles = append(s.envFiles, file)
+	}
+}
+
+// gitFiles holds the absolute paths of the files that git tracks and that have no uncommitted changes. Their
+// content is in a repository already, so it may be copied to another.
+type gitFiles map[string]bool
+
+// readGit lists the files below dir. The result is empty if dir is not in a repository.
+func readGit(ctx context.Context, dir string) gitFiles {
+	files := gitFiles{}
+	for _, query := range []struct {
+		args    []string
+		tracked bool
+	}{{[]string{"ls-tree", "-r", "-z", "--name-only", "HEAD"}, true}, {[]string{"diff", "-z", "--name-only", "--relative", "--no-ext-diff", "HEAD"}, false}} {
+		out, err := exec.CommandContext(ctx, "git", append([]string{"-C", dir}, query.args...)...).Output()
+		if err != nil {
+			return nil
+		}
+		for name := range bytes.SplitSeq(out, []byte{0}) {
+			files[filepath.Join(dir, string(name))] = query.tracked && len(name) > 0
+		}
+	}
+	return files
+}

@@ -1,0 +1,107 @@
+package desired
+
+import (
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// readEncrypted reads and parses a SOPS file in the deployment's folder. The parameter at locates
+// the field that refers to the file. A file that is not actually encrypted is refused.
+func (c *compilation) readEncrypted(name string, at place, rep *report) (EncryptedFile, *sops.File, bool) {
+	none := EncryptedFile{}
+	if !c.checkInsideFolder(name, at.line, at.name, rep) {
+		return none, nil, false
+	}
+	name = path.Clean(name)
+	file, layer := EncryptedFile{Path: c.repositoryPath(name)}, c.fsys.resolve(name)
+	if layer != name {
+		file.SharedPath = path.Join(c.prefix, name)
+	}
+	if !isEncrypted(name) {
+		rep.addf(at.line, at.name, "%s", refused(notPlanned,
+			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, "+
+				"and encrypt it: "+c.encryptCommand(file.Path)))
+		return none, nil, false
+	}
+	data, known := c.envFiles[layer]
+	if !known {
+		var err error
+		if data, err = readFile(c.fsys, name); err != nil {
+			rep.addf(at.line, at.name, "%s: %s", quoted(name), readError(err))
+			return none, nil, false
+		}
+		c.envFiles[layer] = data
+	}
+	if err := c.expander.spend(len(data)); err != nil { // the file counts each time it is used
+		c.fileReport(name).addf(0, "", "%s", err)
+		return none, nil, false
+	}
+	parsed, err := c.parseEncrypted(layer, data)
+	switch {
+	case errors.Is(err, sops.ErrNotEncrypted):
+		c.fileReport(name).addf(0, "",
+			"%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
+			err, c.encryptCommand(file.Path))
+		return none, nil, false
+	case err != nil:
+		c.fileReport(name).addf(0, "", "%s", err)
+		return none, nil, false
+	}
+	file.Data = string(data)
+	return file, parsed, true
+}
+
+// parsedSecret is the result of sops.Parse.
+type parsedSecret struct {
+	file *sops.File
+	err  error
+}
+
+// parseEncrypted parses a SOPS file, or returns the result of an earlier call.
+func (c *compilation) parseEncrypted(layer string, data []byte) (*sops.File, error) {
+	parsed, known := c.encrypted[layer]
+	if !known {
+		if !c.budget.spend(len(data), parseCost) {
+			return nil, errOverBudget
+		}
+		parsed.file, parsed.err = sops.Parse(layer, data)
+		c.encrypted[layer] = parsed
+	}
+	return parsed.file, parsed.err
+}
+
+// encryptCommand returns the command that encrypts a file for this deployment.
+func (c *compilation) encryptCommand(file string) string {
+	return fmt.Sprintf(`sops encrypt --in-place --age "$(jaco status recipient %s)" %s`, deploymentReference(c.name, c.folder, c.environmentName), file)
+}
+
+// readEncryptedEnv is like readEncrypted for a file of variables. SOPS does not encrypt their names, so no
+// decryption key is needed.
+func (c *compilation) readEncryptedEnv(name string, at place, rep *report) (EncryptedFile, *sops.File, bool) {
+	file, parsed, ok := c.readEncrypted(name, at, rep)
+	if name = path.Clean(name); !ok {
+		return file, nil, false
+	}
+	if parsed.Format() != sops.Dotenv {
+		rep.addf(at.line, at.name, "%s is not a dotenv file: an encrypted env_file must be named *.sops.env", quoted(name))
+		return file, nil, false
+	}
+	names := parsed.Keys()
+	if !c.budget.spend(len(names), itemCost) {
+		return file, nil, false
+	}
+	c.fileReport(name).checkLimit(variablesLimit, 0, len(names))
+	if len(names) > MaxEntries {
+		c.fileReport(name).addf(0, "", "more than the limit of %d variables in one file", MaxEntries)
+		return file, nil, false
+	}
+	for _, key := range names {
+		if !variableName.MatchString(key) {
+			c.fileReport(name).addf(0, "", "%s is not a valid variable name", quoted(key))
+		}
+	}
+	return file, parsed, true
+}
