@@ -90,6 +90,11 @@ func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 	if !known || v.unrecorded || w.cluster.unaware[replica.ID] {
 		return // unknown replica, or the log format did not record volumes yet
 	}
+	// If an older release has already started a renamed deployment on a new volume, that volume is its data.
+	inUse := slices.ContainsFunc(w.machines, func(other *machine) bool {
+		o := other.volumes[v.Name]
+		return o != nil && o.unrecorded && o.writes > 0
+	})
 	var data []string
 	for _, other := range w.machines {
 		if !w.knows(other, min(replica.CreateIndex, v.decided)) {
@@ -103,7 +108,7 @@ func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 			if v.target != "" {
 				same = o.writer == slotOf(c) && o.target == target
 			}
-			if same || w.isLeft(replica, v.Name, o.Name) {
+			if same || !inUse && w.isLeft(replica, v.Name, o.Name) {
 				data = append(data, other.name+"/"+o.Name)
 			}
 		}
@@ -260,13 +265,13 @@ func (w *world) restless() string {
 }
 
 // tellsWhy reports whether a reason is useful. It must be more than progress counts, and a reason
-// about a volume must say where the volume is.
+// about a volume must say where the volume is, or which volume to take over.
 func tellsWhy(reason string) bool {
 	unplaced := strings.HasPrefix(strings.TrimPrefix(reason, "no node: "), "cannot place a replica: ") // older formats add a prefix
 	if !strings.Contains(reason, "volume") || unplaced {
 		return !progress.MatchString(reason)
 	}
-	return strings.Contains(reason, "node-") || strings.Contains(reason, "on no node")
+	return strings.Contains(reason, "node-") || strings.Contains(reason, "on no node") || strings.Contains(reason, "`x-jaco-from: ")
 }
 
 // progress matches reasons that only contain progress counts.

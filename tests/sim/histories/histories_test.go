@@ -16,6 +16,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
+// maxFailures is the number of failing histories after which a run ends.
+const maxFailures = 10
+
 // TestHistories runs random histories and checks the invariants in the package comment.
 func TestHistories(t *testing.T) {
 	first, count := 1, 300
@@ -30,16 +33,17 @@ func TestHistories(t *testing.T) {
 	}
 	last := first + count - 1
 	debug.SetGCPercent(400) // garbage collection would otherwise take half of the time
-	next := atomic.Int64{}
+	var next, failures atomic.Int64
 	next.Store(int64(first))
 	for range min(runtime.GOMAXPROCS(0), last-first+1) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
-			for i := int(next.Add(1)) - 1; i <= last && !t.Failed(); i = int(next.Add(1)) - 1 {
+			for i := int(next.Add(1)) - 1; i <= last && failures.Load() < maxFailures; i = int(next.Add(1)) - 1 {
 				seed := fmt.Sprint(i)
 				steps := draw(rand.New(rand.NewPCG(uint64(i), 1))) //nolint:gosec // the sequence must be repeatable
 				problem, log := run(t, seed, steps)
 				if problem != "" {
+					failures.Add(1)
 					report(t, seed, steps, problem)
 				}
 				if first == last {
