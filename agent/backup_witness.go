@@ -74,7 +74,7 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 	if target, err := backupTargetOf(view, v); err == nil && w.Applies(deployment, v) {
 		listed := l.readCached(ctx, w, target, name, v.EngineName(deployment))
 		report := listed.complete()
-		_ = l.report(ctx, report, w.Cluster) // the objection below does not depend on it, and the next attempt repeats it
+		_ = l.report(ctx, report, w) // the objection below does not depend on it, and the next attempt repeats it
 		if report.Listing.At.IsZero() {
 			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup",
 				v.Name, report.Listing.Problem)
@@ -146,7 +146,7 @@ func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *de
 		listed := l.readTarget(ctx, w, other, name, engineName)
 		switch failed := listed.report.Listing.At.IsZero(); {
 		case failed && recorded: // a worker has no access to the previous target
-			listed.report.Entries, listed.report.Listing = record.Listed(), cluster.BackupListing{At: time.Now()}
+			listed.report.Entries, listed.report.Listing = record.Listed(), cluster.BackupListing{At: time.Now(), Claim: w.View.Claim}
 		case failed && !record.Listing.At.After(w.Cluster.Since):
 			best.unread = listed.report.Listing.Problem
 		}
@@ -208,7 +208,7 @@ func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, targ
 		report.Listing.Problem = engine.ErrorReason(err)
 		return recentListing{report: report}
 	}
-	report.Listing.At = time.Now()
+	report.Listing.At, report.Listing.Claim = time.Now(), w.View.Claim
 	for _, r := range locked {
 		if w.IsOwn(r.Changed) && r.Changed.After(report.Listing.LockedAt) {
 			report.Listing.Locked, report.Listing.LockedAt = r.Folder, r.Changed
@@ -234,10 +234,10 @@ func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, targ
 
 // report proposes a listing, unless it would add nothing to the cluster's record. Only the first
 // failure is proposed, because other nodes may be able to reach the target.
-func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupList, era cluster.Era) error {
+func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupList, w *verified.Witness) error {
 	record, _ := l.state.Read().Backup(report.Name.Deployment, report.Name.Volume)
 	old, now := record.Listing, report.Listing
-	current := old.At.After(era.Since) && record.Describes(report.DockerName)
+	current := old.At.After(w.Cluster.Since) && record.Describes(report.DockerName) && !w.IsOutdated(&record)
 	sameEntry := func(a, b cluster.BackupEntry) bool { return a.At.Equal(b.At) && a.Verification == b.Verification }
 	if ctx.Err() != nil || now.At.IsZero() && (current || old.Problem != "") ||
 		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && record.Target == report.Target &&
@@ -306,7 +306,7 @@ func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before
 			next := before[engineName]
 			if !next.at.After(time.Now()) {
 				next.delay = wait.Backoff{Min: relistDelay, Max: maxRelistDelay}.After(next.delay)
-				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engineName).complete(), w.Cluster) != nil {
+				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engineName).complete(), w) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)

@@ -19,6 +19,9 @@ type BackupListing struct {
 	// LockedAt is when that repository last changed. Of several, this is the newest.
 	Locked   string
 	LockedAt time.Time
+	// Claim is the claim of the view under which the target was read. A later commit may give the volume
+	// another name or target, under which it has other backups.
+	Claim uint64
 }
 
 // The kinds of ReportBackupList and ReportBackupChoice.
@@ -142,11 +145,11 @@ func (w *encoder) backupListing(v BackupListing) *jacov1.BackupListing {
 	if v == (BackupListing{}) {
 		return nil
 	}
-	return &jacov1.BackupListing{At: w.time(v.At), Problem: w.text(v.Problem), Locked: w.text(v.Locked), LockedAt: w.time(v.LockedAt)}
+	return &jacov1.BackupListing{At: w.time(v.At), Problem: w.text(v.Problem), Locked: w.text(v.Locked), LockedAt: w.time(v.LockedAt), Claim: v.Claim}
 }
 
 func (r *decoder) backupListing(m *jacov1.BackupListing) BackupListing {
-	return BackupListing{At: r.time(m.GetAt()), Problem: m.GetProblem(), Locked: m.GetLocked(), LockedAt: r.time(m.GetLockedAt())}
+	return BackupListing{At: r.time(m.GetAt()), Problem: m.GetProblem(), Locked: m.GetLocked(), LockedAt: r.time(m.GetLockedAt()), Claim: m.GetClaim()}
 }
 
 func (c *ReportBackupList) encode(w *encoder, m *jacov1.Entry) {

@@ -136,6 +136,9 @@ func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 			lost = path.Path
 		}
 	}
+	if wait := h.unrecordedMove(evidence); wait.text != "" { // content on one node may be the copy from before a move
+		return pathHome{wait: wait}
+	}
 	if len(evidence) == 0 && lost != "" {
 		return pathHome{wait: reasonf(cluster.ServiceVolumeUnavailable,
 			"host path %s may have data on a node that was lost in the recovery; join that node again, or choose a node with %s", lost, constraintAdvice("NODE"))}
@@ -163,11 +166,14 @@ func (h *hostPaths) replacedHome(u *pathUser) reason {
 }
 
 // unrecordedMove returns a reason to wait if a replaced revision has named a node for one of the paths, and the
-// state of a recovered cluster knows no writes there. The recorded node may then have an outdated copy.
+// state of a recovered cluster knows no writes there. The nodes of the evidence may then have an outdated copy.
 func (h *hostPaths) unrecordedMove(evidence []pathEvidence) reason {
 	for _, past := range h.in.View.PastChoices.Paths {
 		recorded := slices.ContainsFunc(h.written(past.Path), func(r *pathRecord) bool { return r.Node == past.Node })
-		if !recorded && slices.ContainsFunc(evidence, func(e pathEvidence) bool { return desired.PathsOverlap(e.path, past.Path) }) {
+		elsewhere := func(e pathEvidence) bool {
+			return desired.PathsOverlap(e.path, past.Path) && !slices.Contains(e.nodes, past.Node)
+		}
+		if !recorded && slices.ContainsFunc(evidence, elsewhere) {
 			return reasonf(cluster.ServiceVolumeUnavailable, "host path %s may have moved to node %s before the recovery; choose a node with %s%s",
 				past.Path, past.Node, constraintAdvice("NODE"), h.filledNodes(past.Path))
 		}

@@ -170,6 +170,15 @@ func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
 	m.paths["n2/srv/db"] = cluster.PathFilled
 	commit("shop", 0, pathDB("v2", onHost("n2")))
 	m.wantPlacement(t, "db@n2")
+
+	// The state knows no writes at all, and only the node from before the move has content.
+	for filled, want := range map[string]string{"n1": "", "n2": "db@n2"} {
+		m, commit = recovered()
+		m.paths[filled+"/srv/db"] = cluster.PathFilled
+		m.view.PastChoices = m.view.PastChoices.WithPaths(&desired.Deployment{Services: []desired.Service{pathDB("v1", onHost("n2"))}})
+		commit("shop", time.Hour, pathDB("v2"))
+		m.wantPlacement(t, want)
+	}
 }
 
 // TestRenamedFolderWaitsForUnconfirmedRemoval checks that two databases never run on one directory.

@@ -263,7 +263,7 @@ func (in *Input) Witness(view *verified.View) *verified.Witness {
 	}
 	era := in.Era
 	era.ID = in.ClusterID
-	return &verified.Witness{View: view, Records: in.Backups, Volumes: in.Volumes, IsMember: isMember, Cluster: era, Format: in.Format, Now: in.Now}
+	return &verified.Witness{View: view, Records: in.Backups, Volumes: in.Volumes, IsMember: isMember, Cluster: era, Format: in.Format, Now: in.Now, Preview: in.Preview}
 }
 
 // witness returns the verified.Witness of the pass. It has the volume records as indexVolumes has left them.

@@ -141,9 +141,20 @@ func addHostPaths(in Input, status *Status) {
 // storage.
 func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, string) {
 	_, member := in.Snapshot.Node(h.Node)
+	var named []string // by revisions whose writes the recovered state may lack
+	for _, past := range in.View.PastChoices.Paths {
+		if desired.PathsOverlap(past.Path, h.Path) && !slices.Contains(named, past.Node) {
+			named = append(named, past.Node)
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(named), func(node string) bool { return node == h.Node })
 	switch {
 	case !local:
 		return HostPathShared, ""
+	case len(h.Writers) == 0 && slices.Contains(named, h.Node):
+		return HostPathUnused, "may have the newest data, because a commit named this node before the recovery; compare the copies before you choose a node"
+	case len(h.Writers) > 0 && !h.Missing && len(others) > 0:
+		return HostPathLive, "may be outdated, because a commit named " + cluster.ListNames(others) + " before the recovery; compare the copies before you choose a node"
 	case len(h.Writers) == 0:
 		return HostPathUnused, "has content that no service has selected; JACO never deletes a host path"
 	case h.Missing:

@@ -23,6 +23,8 @@ type Witness struct {
 	Cluster  cluster.Era
 	Format   uint32
 	Now      time.Time
+	// Preview is set if View is that of a planned commit, under which no node can have read a target.
+	Preview bool
 }
 
 // WitnessState is the part of a cluster.Snapshot that a Witness needs.
@@ -298,7 +300,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		return RestoreAdvice{}
 	}
 	own, line := w.record(name), desired.VolumeRestore{}
-	if text := w.unknownBackups(v, &own); text != "" {
+	if text := w.unknownBackups(deployment, v, &own); text != "" {
 		return RestoreAdvice{Unknown: true, Text: text}
 	}
 	source, entries := own, w.ownEntries(&own)
@@ -419,11 +421,21 @@ func passwordAdvice(record *cluster.Backup) string {
 		record.Listing.Locked, record.Target, desired.ClusterFile)
 }
 
+// IsOutdated reports whether a record has only a listing from before the newest commit. After a recovery, the commits
+// that the state backup lacks arrive in several steps, and each may reveal a name or target with newer backups.
+func (w *Witness) IsOutdated(record *cluster.Backup) bool {
+	listed := record.Listing.Claim
+	if w.Preview {
+		listed++
+	}
+	return w.Cluster.Recovered && !record.Ended.After(w.Cluster.Since) && listed < w.View.Claim
+}
+
 // unknownBackups returns a message if a volume's record may lack the newest backup, or "".
-func (w *Witness) unknownBackups(v *desired.Volume, record *cluster.Backup) string {
+func (w *Witness) unknownBackups(deployment string, v *desired.Volume, record *cluster.Backup) string {
 	l := record.Listing
 	switch {
-	case w.Format < cluster.FormatRelease4 || v.Backup == nil || l.At.After(w.Cluster.Since):
+	case w.Format < cluster.FormatRelease4 || v.Backup == nil || l.At.After(w.Cluster.Since) && !(w.IsOutdated(record) && w.IsLost(deployment, v)):
 		return ""
 	case l.Problem == "":
 		return "JACO is reading the backup target"

@@ -255,3 +255,30 @@ func TestNoRestoreAdviceIfHomeSelectsAnotherCopy(t *testing.T) {
 		t.Errorf("the advice is %q", got)
 	}
 }
+
+// TestNoAdviceFromListingOfEarlierCommit plays a recovery in which a later commit renames the folder, so that the first
+// listing lacks the backups under the new name.
+func TestNoAdviceFromListingOfEarlierCommit(t *testing.T) {
+	recovery := time.Date(2026, 12, 29, 12, 0, 0, 0, time.UTC)
+	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, From: "old/data", Engine: "jaco_old_data"}
+	for _, test := range []struct {
+		listedAs string
+		claim    uint64
+		preview  bool
+		unknown  bool
+	}{{"old", 4, false, true}, {"shop", 4, false, true}, {"shop", 5, false, false}, {"shop", 4, true, false}, {"shop", 3, true, true}} {
+		report := cluster.ReportBackupList{
+			Name: cluster.DataName{Deployment: test.listedAs, Volume: "data"}, DockerName: v.Engine, Target: "main",
+			Entries: []cluster.BackupEntry{{At: recovery.Add(-time.Hour), Verification: cluster.VerifiedReadBack}},
+			Listing: cluster.BackupListing{At: recovery.Add(time.Minute), Claim: test.claim},
+		}
+		w := Witness{
+			View:    &View{Claim: 5, Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
+			Records: []cluster.Backup{report.Update(cluster.Backup{})}, Cluster: cluster.Era{ID: "self", Since: recovery, Recovered: true},
+			Format: cluster.FormatRelease4, Now: recovery.Add(time.Hour), Preview: test.preview,
+		}
+		if advice := w.RestoreAdvice("shop", "data"); advice.Unknown != test.unknown || (advice.Restore == "") != test.unknown {
+			t.Errorf("%+v: advice %+v", test, advice)
+		}
+	}
+}

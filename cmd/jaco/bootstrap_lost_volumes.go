@@ -71,6 +71,8 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	lost := b.Lost
 	v := lostVolume{label: d.DisplayName() + "/" + b.Volume, deployment: d, edit: composeedit.Volume{Name: b.Volume, Value: lost.Restore, Remove: lost.Remove}}
 	switch kept := slices.DeleteFunc(slices.Clone(lost.Remove), composeedit.Removable); {
+	case d.Sync == status.AxisAwaitingApproval: // the change may rename the volume, or remove it
+		v.problem = "a change of this deployment is not in force yet, and may reveal newer backups; approve or confirm it first, as jaco status shows"
 	case lost.LaterCopy != "":
 		v.problem = fmt.Sprintf("node %s has a later copy; use it with `x-jaco-home: %[1]s` in place of any x-jaco-node or x-jaco-failover", lost.LaterCopy)
 	case !lost.Listed || lost.Locked != "":

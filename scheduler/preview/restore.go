@@ -31,6 +31,7 @@ func (p *planner) chooseBackup(view *verified.View, deployment string, v *desire
 // restore line from an earlier commit whose restore has not succeeded yet.
 func (p *planner) restores(view *verified.View) {
 	w := p.State.Witness(view)
+	w.Preview = true
 	for name, d := range p.next {
 		for i := range d.Volumes {
 			switch v := &d.Volumes[i]; {

@@ -6333,8 +6333,10 @@ type BackupListing struct {
 	At      *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Problem string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The newest repository that no known password opens, and the time of its last change.
-	Locked        string                 `protobuf:"bytes,3,opt,name=locked,proto3" json:"locked,omitempty"`
-	LockedAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=locked_at,json=lockedAt,proto3" json:"locked_at,omitempty"`
+	Locked   string                 `protobuf:"bytes,3,opt,name=locked,proto3" json:"locked,omitempty"`
+	LockedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=locked_at,json=lockedAt,proto3" json:"locked_at,omitempty"`
+	// The claim whose names and targets were listed.
+	Claim         uint64 `protobuf:"varint,5,opt,name=claim,proto3" json:"claim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6395,6 +6397,13 @@ func (x *BackupListing) GetLockedAt() *timestamppb.Timestamp {
 		return x.LockedAt
 	}
 	return nil
+}
+
+func (x *BackupListing) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
 }
 
 // ReportBackupList records the backups that a target has of a volume that no node holds. From format
@@ -9322,12 +9331,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05place\x18\x13 \x01(\tR\x05place\x122\n" +
 	"\bwarnings\x18\x14 \x03(\v2\x16.jaco.v1.BackupWarningR\bwarnings\x12\x16\n" +
 	"\x06folder\x18\x15 \x01(\tR\x06folder\x120\n" +
-	"\alisting\x18\x16 \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"\xa6\x01\n" +
+	"\alisting\x18\x16 \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"\xbc\x01\n" +
 	"\rBackupListing\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x16\n" +
 	"\x06locked\x18\x03 \x01(\tR\x06locked\x127\n" +
-	"\tlocked_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blockedAt\"\xf0\x01\n" +
+	"\tlocked_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blockedAt\x12\x14\n" +
+	"\x05claim\x18\x05 \x01(\x04R\x05claim\"\xf0\x01\n" +
 	"\x10ReportBackupList\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1e\n" +
 	"\n" +
