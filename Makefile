@@ -5,7 +5,7 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 # "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
 # and MORE in full. Tests that -short skips call stage.Full.
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
-MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos
+MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos adoption reference
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER. That release has a newer engine and Docker Compose 2.
 ENGINE   := engine push mesh isolation dns drift reference

@@ -19,6 +19,7 @@ import (
 // starts, and one deployment does not delay another. The loop ensures that actions with the same
 // key never overlap.
 type executor struct {
+	cutover      cutoverGate
 	engine       engine.Engine
 	cfg          Config
 	cluster      string
@@ -155,7 +156,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		}
 	}
 	if err == nil {
-		err = x.checkReplacedProject(ctx, a.accepted.Desired.Replaces) // after the pull, which would add to the downtime
+		err = x.checkReplacedProject(ctx, &a) // after the pull, which would add to the downtime
 	}
 	if err != nil {
 		return x.withError(ctx, d, err)

@@ -94,38 +94,18 @@ type replicaFiles struct {
 // encrypted file is unusable. Other errors can be retried.
 func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.ContainerSpec) error {
 	c := &a.service.Container
-	if len(c.Secrets)+len(c.SecretEnvironment)+len(c.SecretValues) == 0 {
-		return nil
-	}
-	key, err := k.keys.Key(ctx, a.replica.Deployment)
+	env, files, err := k.open(ctx, a)
 	if err != nil {
-		return fmt.Errorf("get the decryption key of deployment %s: %w", a.replica.Deployment, err)
-	}
-	env, variables := map[string]string{}, map[string]string{}
-	maps.Copy(env, spec.Container.Environment)
-	if err := addVariables(env, key, a, c.SecretEnvironment); err != nil {
 		return err
 	}
-	if err := addVariables(variables, key, a, c.SecretSources); err != nil {
-		return err
+	if len(env) > 0 {
+		all := map[string]string{}
+		maps.Copy(all, spec.Container.Environment)
+		maps.Copy(all, env)
+		spec.Container.Environment = all
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.SecretValues)) {
-		if env[name], err = c.SecretValues[name].Resolve(variables); err != nil {
-			return &finalError{fmt.Errorf("environment.%s in commit %s: %w", name, a.accepted.Revision.Short(), err)}
-		}
-	}
-	spec.Container.Environment = env
-	if len(c.Secrets) == 0 {
+	if len(files) == 0 {
 		return nil
-	}
-	files := make([]SecretFile, len(c.Secrets))
-	for i := range c.Secrets {
-		s := &c.Secrets[i]
-		data, err := secretContent(key, a, s, variables)
-		if err != nil {
-			return err
-		}
-		files[i] = SecretFile{Data: data, UID: s.UID, GID: s.GID, Mode: s.Mode}
 	}
 	k.hold(a.replica.ID)
 	paths, err := k.files.Put(a.replica.ID, files)
@@ -136,6 +116,39 @@ func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.Conta
 		spec.Secrets = append(spec.Secrets, engine.SecretMount{Source: paths[i], Target: c.Secrets[i].Target})
 	}
 	return nil
+}
+
+// open returns a replica's secret variables and files.
+func (k *secretKeeper) open(ctx context.Context, a action) (env map[string]string, files []SecretFile, err error) {
+	c := &a.service.Container
+	if len(c.Secrets)+len(c.SecretEnvironment)+len(c.SecretValues) == 0 {
+		return nil, nil, nil
+	}
+	key, err := k.keys.Key(ctx, a.replica.Deployment)
+	if err != nil {
+		return nil, nil, fmt.Errorf("get the decryption key of deployment %s: %w", a.replica.Deployment, err)
+	}
+	env, variables := map[string]string{}, map[string]string{}
+	if err := addVariables(env, key, a, c.SecretEnvironment); err != nil {
+		return nil, nil, err
+	}
+	if err := addVariables(variables, key, a, c.SecretSources); err != nil {
+		return nil, nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.SecretValues)) {
+		if env[name], err = c.SecretValues[name].Resolve(variables); err != nil {
+			return nil, nil, &finalError{fmt.Errorf("environment.%s in commit %s: %w", name, a.accepted.Revision.Short(), err)}
+		}
+	}
+	for i := range c.Secrets {
+		s := &c.Secrets[i]
+		data, err := secretContent(key, a, s, variables)
+		if err != nil {
+			return nil, nil, err
+		}
+		files = append(files, SecretFile{Data: data, UID: s.UID, GID: s.GID, Mode: s.Mode})
+	}
+	return env, files, nil
 }
 
 // hold records that a replica is about to have files.

@@ -4,7 +4,8 @@
 #   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
 #   build/deps.sh test      for "make test"
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap
-#                           and systemd-nspawn, and oauth2-proxy if micromamba exists
+#                           and systemd-nspawn, and with micromamba also oauth2-proxy, Docker Compose,
+#                           Traefik and sops
 #   build/deps.sh bench     for "make bench"; adds the Docker CLI and restic to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
@@ -107,19 +108,24 @@ need_etcd() {
   need etcdctl etcd-client
 }
 
-# Debian has no oauth2-proxy. Without micromamba, its test is skipped.
-install_oauth2_proxy() {
-  command -v oauth2-proxy >/dev/null && return
+# Installs programs that Debian lacks from conda-forge. Without micromamba, their
+# tests are skipped.
+install_tools() {
+  local prefix=/usr/local/lib/jaco-tools program complete=yes
+  for program in oauth2-proxy docker-compose traefik sops; do
+    [ -x "$prefix/bin/$program" ] || complete=
+  done
+  [ -z "$complete" ] || return 0
   if ! command -v micromamba >/dev/null || [ "$(id -u)" -ne 0 ]; then
-    say "not installing oauth2-proxy, which needs micromamba and root"
+    say "not installing programs from conda-forge, which needs micromamba and root"
     return
   fi
-  local prefix=/usr/local/lib/jaco-oauth2-proxy
-  say "installing from conda-forge: oauth2-proxy"
-  if micromamba create -y -q -p "$prefix" --override-channels -c conda-forge oauth2-proxy; then
+  local packages=(oauth2-proxy docker-compose traefik go-sops)
+  say "installing from conda-forge: ${packages[*]}"
+  if micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "${packages[@]}"; then
     ln -sf "$prefix/bin/oauth2-proxy" /usr/local/bin/oauth2-proxy
   else
-    say "cannot install oauth2-proxy; see above"
+    say "cannot install them; see above"
   fi
 }
 
@@ -216,7 +222,8 @@ case ${1:-} in
     need_etcd
     need_prometheus
     need_machines
-    install_oauth2_proxy
+    need_cli
+    install_tools
     ;;
   bench)
     need_test

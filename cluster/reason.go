@@ -92,3 +92,10 @@ func (c *ReportReplicas) hasTypedReasons() bool {
 func (r *Replica) RejectedForTime() bool {
 	return r.Phase == Rejected && r.Code() == ReplicaClockSkew
 }
+
+// WaitsForCutover is part of the reason of a replica that has its image and its secrets, but must not start
+// before the Compose project that it replaces is gone.
+const WaitsForCutover = "waiting for the cutover"
+
+// CutoverVolume returns the name of the empty Docker volume that tells a node that a Compose project will not return.
+func CutoverVolume(project string) string { return "jaco-cutover-" + project }

@@ -108,7 +108,7 @@ func TestImageReaderCostIsFrozen(t *testing.T) {
 		"compose.yaml": "include: [db/compose.yaml]\nservices:\n  a: {image: \"web:$TAG\", ports: [80-90:80-90], command: run}\n  b: {extends: a}\n",
 		"more.yaml":    "services: {a: {user: web}}\n", "db/compose.yaml": "services: {db: {image: db}}\n", "db/.env": "A=1\n",
 	}), "shop", "deployments/shop").in("prod")
-	if images, err := c.readImages(); err != nil || len(images) != 3 || c.budget.spent != 82352 {
+	if images, err := c.readImages(); err != nil || len(images) != 3 || c.budget.spent != 85448 {
 		t.Errorf("images %v, error %v, cost %d", images, err, c.budget.spent)
 	}
 }

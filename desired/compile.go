@@ -221,7 +221,7 @@ func (b *builder) failf(steps []string, format string, args ...any) {
 
 // deployment builds the deployment. The result is incomplete if the budget is exceeded.
 func (b *builder) deployment() *Deployment {
-	d := &Deployment{Name: b.name, Project: cmp.Or(b.projectVariable, b.projectName)}
+	d := &Deployment{Name: b.name, Project: cmp.Or(b.projectVariable, b.projectName), Legacy: b.legacy}
 	if b.environmentName != "" {
 		d.Folder, d.Environment = b.folder, b.environmentName
 	}

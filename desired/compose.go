@@ -386,7 +386,7 @@ func (m *composer) merge(earlier, later *value, rep *report) *value {
 }
 
 func (m *composer) merger(rep *report) *merger {
-	return &merger{table: m.table, rep: rep, directory: func(line int) string { return m.sourceOf(line).directory }}
+	return &merger{table: m.table, rep: rep, legacy: m.legacy, directory: func(line int) string { return m.sourceOf(line).directory }}
 }
 
 // mergeEntry merges two definitions of a service, network, volume, secret or config. A merged

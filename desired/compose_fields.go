@@ -258,7 +258,7 @@ func (c *checker) scalar(v *value, path, name string) {
 			return
 		}
 		if v.scalar, v.text = expanded, expanded; hasPlaceholder(expanded) {
-			if strings.HasPrefix(path, "include") || strings.HasPrefix(path, "services.*.extends") || strings.HasPrefix(path, "services.*.profiles") {
+			if strings.HasPrefix(path, "include") || strings.HasPrefix(path, "services.*.extends") {
 				c.breakf(v, name, "%s", c.expander.misplacedSecret(expanded, name))
 			}
 			return // refuseMisplacedSecrets checks the fields that remain after merging

@@ -149,7 +149,8 @@ func (c *compilation) dropInactive(services *value, over *overlay, rep *report) 
 	}
 	services.entries = slices.DeleteFunc(services.entries, func(e entry) bool {
 		profiles := e.value.child("profiles")
-		if profiles == nil || profiles.shape != list || len(profiles.items) == 0 {
+		if profiles == nil || profiles.shape != list || len(profiles.items) == 0 ||
+			slices.ContainsFunc(profiles.items, func(p *value) bool { return hasPlaceholder(p.text) }) { // keep the service, so that it is refused
 			return false
 		}
 		if slices.ContainsFunc(profiles.items, func(p *value) bool { return slices.Contains(active, p.text) || slices.Contains(active, "*") }) {

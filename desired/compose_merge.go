@@ -53,8 +53,9 @@ func ruleOf(path string) mergeRule {
 
 // merger merges trees that the checker has already processed.
 type merger struct {
-	table *fieldTable
-	rep   *report
+	table  *fieldTable
+	rep    *report
+	legacy bool // see Options.Legacy
 	// directory returns the base directory for relative paths on a line.
 	directory func(line int) string
 }
@@ -68,7 +69,7 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 	case ruleOf(path) == mergeNever, ruleOf(path) == mergeMappings && earlier.shape != later.shape:
 		return later
 	case ruleOf(path) == mergeKeyValues:
-		return unique(concatLists(keyValues(earlier), keyValues(later)), variableOf)
+		return m.mergeKeyValues(earlier, later, name)
 	case ruleOf(path) == mergeLists:
 		return unique(concatLists(listOf(earlier), listOf(later)), m.itemKey(path))
 	case ruleOf(path) == mergeNames:
@@ -105,6 +106,29 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 		}
 	}
 	return earlier
+}
+
+// mergeKeyValues merges KEY=VALUE lists or mappings. The result is a list, in which a key with the tag !reset keeps
+// that tag until removeReset.
+func (m *merger) mergeKeyValues(earlier, later *value, name string) *value {
+	if m.legacy { // a key with !reset became a key without a value
+		return unique(concatLists(keyValues(earlier), keyValues(later)), variableOf)
+	}
+	tagged := func(v *value) *value {
+		items := keyValues(v)
+		for _, e := range v.entries {
+			if e.value.tag == resetTag {
+				items.items = append(items.items, &value{line: e.line, text: e.key, scalar: e.key, tag: resetTag})
+			}
+		}
+		return items
+	}
+	all := concatLists(tagged(earlier), tagged(later))
+	if earlier.shape == list && slices.ContainsFunc(later.entries, func(e entry) bool { return e.value.tag == resetTag }) {
+		m.rep.warnf(later.line, name, "!reset removes the key, but docker compose keeps a key of a list or of a merged value; "+
+			"to get the same result in both, use !override and list the keys that stay")
+	}
+	return unique(all, variableOf)
 }
 
 // concatLists returns a list with the items of both lists.

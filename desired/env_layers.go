@@ -93,7 +93,7 @@ func (c *compilation) readEnvLayer(name string, from envSource, rep *report) (ma
 	return parseEnv(data, rep, c.expander, from), nil
 }
 
-// noteUnmergedMount warns that a mounted env file lacks the shared variables.
+// noteUnmergedMount warns that a mounted env file does not include the shared variables.
 func (b *builder) noteUnmergedMount(name string) {
 	if layers := b.envLayers(name); len(layers) > 1 {
 		b.fileReport(name).notef(0, "", "mounted without the variables of the shared %s, because mounted files are not merged; use env_file to get both", layers[0])

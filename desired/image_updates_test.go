@@ -126,11 +126,8 @@ func TestImageUpdateProblems(t *testing.T) {
 		"unknown key":  {service(`"shop/web:${A:-1}"`, "{tag: digest, platform: arm64}"), "services.web.x-jaco-update.platform: unknown field"},
 		"on a volume":  {map[string]string{"compose.yaml": "services: {a: {image: a}}\nvolumes: {v: {x-jaco-update: {}}}\n"}, "only allowed on a service"},
 		"a wrong line": {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "\nWEB_TAG=../other:1\n"}, "images.env:2: want VARIABLE=TAG"},
-		"quotes":       {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: `WEB_TAG="1"`}, "remove the quotes"},
-		"a comment":    {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "WEB_TAG=1 # new"}, "on its own line"},
 		"no value":     {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "WEB_TAG="}, "add a tag"},
-		"UTF-8 mark":   {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "\ufeffWEB_TAG=1"}, "without a byte order mark"},
-		"UTF-16 mark":  {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "\xff\xfeW\x00"}, "without a byte order mark"},
+		"UTF-16 mark":  {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "\xff\xfeW\x00"}, "save the file as UTF-8"},
 		"set twice":    {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "WEB_TAG=1\nWEB_TAG=2\n"}, "images.env:2: WEB_TAG is set twice"},
 	}
 	for name, test := range tests {
@@ -205,4 +202,18 @@ func FuzzImagesFile(f *testing.F) {
 			t.Errorf("set in %q: %v, %v", text, after, c.rep.err())
 		}
 	})
+}
+
+func TestImagesFileIsAnEnvFile(t *testing.T) {
+	for _, line := range []string{`WEB_TAG="1.4"`, "WEB_TAG='1.4'\r\n", "WEB_TAG=1.4 # was 1.3\n", "\ufeffexport WEB_TAG = \"1.4\"  # 1.4 is fine\n"} {
+		folder := updateFolder(map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: line})
+		if d, err := Compile(folder, "shop", "deployments/shop"); err != nil || !strings.HasSuffix(d.Service("web").Container.Image, ":1.4") {
+			t.Errorf("%q: %+v, %v", line, d, err)
+		}
+		_, err := CompileWith(folder, "shop", "deployments/shop", Options{Legacy: true})
+		wantProblem(t, err, needsUpgrade)
+		if got, want := SetImageTags(line, map[string]string{"WEB_TAG": "2"}), strings.Replace(line, "1.4", "2", 1); strings.TrimSpace(got) != strings.TrimSpace(want) {
+			t.Errorf("the bot writes %q, want %q", got, want)
+		}
+	}
 }

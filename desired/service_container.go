@@ -139,7 +139,9 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 		if len(encrypted) > 0 {
 			b.checkHiddenSecret(svc.Name, name, ok, encrypted)
 		}
-		if _, inFile := env[name]; !ok && (inFile || isSecretName(name)) {
+		if _, inFile := env[name]; !ok && isSecretName(name) && len(b.expander.secrets.sources) > 0 {
+			b.failf([]string{"services", svc.Name, "environment", name}, "has no value; add the secret to the encrypted file, or remove this entry")
+		} else if !ok && (inFile || isSecretName(name)) {
 			b.warnf([]string{"services", svc.Name, "environment", name}, "has no value, because no file for ${VAR} sets it")
 		}
 		if ok {
@@ -150,7 +152,9 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 	}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		b.budget.spend(len(env[name]), 1)
-		if err := envNameError(name); err != nil {
+		if hasPlaceholder(name) {
+			b.failf([]string{"services", svc.Name, "environment"}, "the name %s contains an encrypted variable; use it only in values", quoted(b.expander.display(name)))
+		} else if err := envNameError(name); err != nil {
 			b.failf([]string{"services", svc.Name, "environment"}, "%s: %s", quoted(name), err)
 		}
 	}
@@ -176,7 +180,7 @@ func (b *builder) envFile(service string, i int, file types.EnvFile, own, before
 	values, err := b.readEnv(file.Path, envSource{
 		raw: file.Format == rawFormat, before: before,
 		outer: func(name string) (string, bool) {
-			if v, ok := b.sourceOf(at.line).variables[name]; ok {
+			if v, ok := b.fileVariables(at)[name]; ok {
 				return v, true
 			}
 			v, ok := own[name]
@@ -187,6 +191,15 @@ func (b *builder) envFile(service string, i int, file types.EnvFile, own, before
 		b.rep.addf(at.line, at.name, "%s: %s", quoted(file.Path), readError(err))
 	}
 	return values
+}
+
+// fileVariables returns the variables for an env_file or label_file. Docker Compose reads these files last, so the
+// variables of an included project no longer apply.
+func (b *builder) fileVariables(at place) map[string]string {
+	if b.legacy {
+		return b.sourceOf(at.line).variables
+	}
+	return b.variables
 }
 
 // allLabels merges a service's label_file and labels fields. The labels field takes precedence.
@@ -201,7 +214,7 @@ func (b *builder) allLabels(svc types.ServiceConfig) map[string]string {
 		if !b.checkInsideFolder(file, at.line, at.name, b.rep) {
 			continue
 		}
-		values, err := b.readEnv(file, envSource{outer: func(name string) (string, bool) { v, ok := b.sourceOf(at.line).variables[name]; return v, ok }})
+		values, err := b.readEnv(file, envSource{outer: func(name string) (string, bool) { v, ok := b.fileVariables(at)[name]; return v, ok }})
 		if err != nil {
 			b.rep.addf(at.line, at.name, "%s: %s", quoted(file), readError(err))
 		}

@@ -23,7 +23,9 @@ type Deployment struct {
 	Settings SettingsFile `json:"-"`
 	// Project is the name that COMPOSE_PROJECT_NAME or the top-level `name` gives the Compose project, or "".
 	Project string `json:"-"`
-	// Replaces names a Compose project or Swarm stack. No replica starts on a node where that project runs.
+	// Legacy is the Options.Legacy that the deployment was compiled with.
+	Legacy bool `json:"-"`
+	// Replaces names a Compose project or Swarm stack. No replica starts on a node until that project is gone from it.
 	Replaces string `json:",omitempty"`
 
 	Services []Service // sorted by name

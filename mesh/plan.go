@@ -280,6 +280,7 @@ func addService(config *dns.Config, s *edgestate.Service, node string, down map[
 		for _, network := range slices.Sorted(maps.Keys(addresses)) {
 			config.Clients = append(config.Clients, dns.Client{
 				Address: addresses[network], Deployment: s.Deployment, Environment: s.Environment, Networks: networks, Upstreams: upstreams,
+				Neighbours: s.Neighbours,
 			})
 		}
 	}

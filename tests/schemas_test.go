@@ -53,7 +53,7 @@ func parseOverlay(data []byte) error {
 	_, err := desired.Compile(fstest.MapFS{"jaco.yaml": {Data: data}}, "shop", "shop")
 	problems, _ := errors.AsType[desired.Problems](err)
 	problems = slices.DeleteFunc(problems, func(p desired.Problem) bool {
-		missingFile := strings.HasPrefix(p.Field, "files[") && strings.HasPrefix(p.Message, `"`)
+		missingFile := (strings.HasPrefix(p.Field, "files[") || p.Field == "environment") && strings.HasPrefix(p.Message, `"`)
 		return p.File != "shop/jaco.yaml" || missingFile
 	})
 	if len(problems) == 0 {

@@ -126,6 +126,9 @@ func fieldPaths(typ reflect.Type, prefix string) (paths []string) {
 		for elem.Kind() == reflect.Pointer || elem.Kind() == reflect.Slice {
 			elem = elem.Elem()
 		}
+		if slices.Contains([]string{"SecretValues", "SecretSources", "Secrets.Value"}, prefix+f.Name) {
+			continue // the agent resolves them, and SecretText is recursive
+		}
 		if elem.Kind() == reflect.Struct && elem != reflect.TypeFor[netip.Addr]() {
 			paths = append(paths, fieldPaths(elem, prefix+f.Name+".")...)
 		} else {

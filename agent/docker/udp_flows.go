@@ -15,7 +15,7 @@ import (
 // ResetUDPFlows implements engine.FlowResetter.
 //
 // A packet that arrives while no container publishes its port leaves a conntrack entry without NAT. Each
-// later packet from the same socket renews that entry, so such a client would never reach the new container.
+// later packet from the same socket renews that entry, so that client would never reach the new container.
 func (*Engine) ResetUDPFlows(ports []desired.Port) error {
 	var filter inboundUDP
 	for _, p := range ports {

@@ -191,13 +191,16 @@ func (c *Container) WritesTo(volume string) bool {
 	return slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Volume == volume && m.Writable })
 }
 
+// LabelStack is the label in which Swarm names a container's stack.
+const LabelStack = "com.docker.stack.namespace"
+
 // ComposeService returns the Compose project or Swarm stack of a container that JACO did not create, and
 // its service. Both are "" for any other container.
 func (c *Container) ComposeService() (project, service string) {
 	if c.Labels[LabelReplica] != "" || c.Labels[LabelScratch] != "" {
 		return "", "" // an image that Compose has built has these labels too
 	}
-	if stack := c.Labels["com.docker.stack.namespace"]; stack != "" {
+	if stack := c.Labels[LabelStack]; stack != "" {
 		return stack, strings.TrimPrefix(c.Labels["com.docker.swarm.service.name"], stack+"_")
 	}
 	return c.Labels["com.docker.compose.project"], c.Labels["com.docker.compose.service"]

@@ -229,7 +229,7 @@ func (b *builder) attach(found map[string]*Service, d *desired.Deployment, spec 
 		}
 		s := found[spec.Name]
 		if s == nil {
-			s = &Service{Deployment: d.Name, Name: spec.Name, DNS: slices.Clone(spec.Container.DNS), Endpoints: []Endpoint{}}
+			s = &Service{Deployment: d.Name, Name: spec.Name, Neighbours: !d.Legacy, DNS: slices.Clone(spec.Container.DNS), Endpoints: []Endpoint{}}
 			if d.Environment != "" && d.Name != d.Folder {
 				s.Environment, s.EnvironmentAliases = d.Environment, desired.FolderAliases(d.Folder, spec.Name)
 			}

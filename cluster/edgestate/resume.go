@@ -69,7 +69,7 @@ func (b *builder) keepServices(deployment string, found map[string]*Service) (ke
 		s := found[old.Name]
 		if s == nil {
 			s = &Service{Deployment: deployment, Name: old.Name, Published: old.Published, DNS: slices.Clone(old.DNS), Endpoints: []Endpoint{}}
-			s.Environment, s.EnvironmentAliases = old.Environment, slices.Clone(old.EnvironmentAliases)
+			s.Environment, s.EnvironmentAliases, s.Neighbours = old.Environment, slices.Clone(old.EnvironmentAliases), old.Neighbours
 		}
 		for _, at := range old.Networks {
 			_, declared := b.declared[at.Network]

@@ -89,6 +89,8 @@ type Service struct {
 	Environment string `json:"environment,omitempty"`
 	// EnvironmentAliases lists the aliases that only clients in that environment can resolve.
 	EnvironmentAliases []string `json:"environment_aliases,omitempty"`
+	// Neighbours is set if the service resolves the plain names of other deployments' services.
+	Neighbours bool `json:"neighbours,omitempty"`
 	// Networks lists the networks on this node that the service is attached to, with its
 	// aliases in each.
 	Networks []Attachment `json:"networks"`

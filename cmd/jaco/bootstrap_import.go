@@ -17,18 +17,17 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
 )
-
-// cutoverFile is the script that import writes into the clone. It is not meant to be committed.
-const cutoverFile = "cutover.sh"
 
 // importFlags holds the flags of "jaco bootstrap import".
 type importFlags struct {
 	into       string
 	recipients []string
 	offline    bool
+	check      []string
 	options    stackimport.Options
 }
 
@@ -50,6 +49,9 @@ The files of the other stacks are still written.`,
 		Example: "  jaco bootstrap import --into fleet --age age1…",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.options.Paths = args
+			if len(flags.check) > 0 {
+				return withClient(global, func(client *rpc.Client) error { return checkCutover(cmd.Context(), client, flags.check) })
+			}
 			if flags.offline {
 				return flags.run(cmd, global, nil)
 			}
@@ -61,7 +63,8 @@ The files of the other stacks are still written.`,
 	cmd.Flags().StringArrayVar(&flags.recipients, "age", nil, "also encrypt secrets to this age or SSH public `key` (repeatable)")
 	cmd.Flags().BoolVar(&flags.options.KeepProxy, "keep-proxy", false, "keep Traefik or another proxy, and write no routes")
 	cmd.Flags().BoolVar(&flags.options.AllowPlaintext, "allow-plaintext", false, "copy compose and config files that may hold secrets")
-	cmd.Flags().BoolVar(&flags.offline, "offline", false, "do not contact a cluster; secrets then lack the cluster's recipient")
+	cmd.Flags().BoolVar(&flags.offline, "offline", false, "do not contact a cluster; the cluster cannot decrypt the secrets")
+	cmd.Flags().StringSliceVar(&flags.check, "check", nil, "write nothing; fail unless these `deployments` wait only for the cutover")
 	return cmd
 }
 
@@ -114,7 +117,8 @@ func localNode(ctx context.Context, global *globalFlags, client *rpc.Client) (st
 
 // finish writes the files, and prints the plan and the next steps.
 func (f *importFlags) finish(ctx context.Context, out io.Writer, global *globalFlags, dir string, result *stackimport.Result) error {
-	changes := []fileChange{{path: cutoverFile, data: []byte(cutoverScript(global, result.Cutover))}}
+	maps.Copy(result.Files, stackimport.Unignore(ctx, dir, result.Files))
+	changes := []fileChange{{path: cutoverFile, data: []byte(cutoverScript(global, result))}}
 	for _, name := range slices.Sorted(maps.Keys(result.Files)) {
 		changes = append(changes, fileChange{path: name, data: result.Files[name].Data, executable: result.Files[name].Executable})
 	}
@@ -136,6 +140,7 @@ func (f *importFlags) finish(ctx context.Context, out io.Writer, global *globalF
 	if err != nil {
 		return fmt.Errorf("the files are written, but the plan failed: %w", err)
 	}
+	trimImportPlan(plan)
 	fmt.Fprintln(out)
 	if err := renderPlan(out, plan, false); err != nil {
 		return err
@@ -145,6 +150,18 @@ func (f *importFlags) finish(ctx context.Context, out io.Writer, global *globalF
 	}
 	printNextSteps(out, dir, result)
 	return refusedError(plan)
+}
+
+// trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also removes the
+// suggested routes, because the import has read the proxy's own access rules, which the plan does not know.
+func trimImportPlan(plan *preview.Plan) {
+	plan.Refused = slices.DeleteFunc(plan.Refused, func(r preview.Refusal) bool {
+		return r.Reason == string(signing.ReasonTrust) && r.Unit != signing.TrustUnit
+	})
+	for i := range plan.Deployments {
+		d := &plan.Deployments[i]
+		d.Ignored = slices.DeleteFunc(d.Ignored, func(n preview.Note) bool { return strings.Contains(n.Message, "routes: [") })
+	}
 }
 
 // printImportedStacks returns the number of stacks that are left out.
@@ -191,6 +208,8 @@ func printGrants(out io.Writer, result *stackimport.Result) error {
 }
 
 func printNextSteps(out io.Writer, dir string, result *stackimport.Result) {
+	private := slices.DeleteFunc(slices.Sorted(maps.Keys(result.Files)), func(name string) bool { return !result.Files[name].Private })
+	printList(out, "These files are not encrypted and were not in git. Check them for secrets before you commit:", private)
 	printList(out, "Before the cutover:", result.Todo)
 	var steps []string
 	if _, changed := result.Files[stackimport.TrustFile]; changed {
@@ -203,23 +222,6 @@ func printNextSteps(out io.Writer, dir string, result *stackimport.Result) {
 	steps = append(steps, add, `git commit -S -m "Import the stacks"`, "git push", "sh "+cutoverFile)
 	printList(out, "Review the files in "+sanitize(dir)+", and run these commands there:", steps)
 	printList(out, "The old containers serve until "+cutoverFile+", on their node, runs these commands:", result.Cutover)
-}
-
-// cutoverScript returns a script that runs the commands once the cluster has accepted the deployments.
-func cutoverScript(global *globalFlags, commands []string) string {
-	jaco := "jaco"
-	if global.changed("socket") {
-		jaco += " --socket " + status.ShellQuote(global.socket)
-	}
-	return `#!/bin/sh
-# Removes the old containers, so that JACO starts the imported deployments. All volumes are kept.
-set -eu
-cd "$(dirname "$0")"
-until ` + jaco + ` status plan --exit-code >/dev/null; do
-  echo "Waiting until the cluster has accepted the files in this folder; see jaco status plan" >&2
-  sleep 2
-done
-` + strings.Join(commands, "\n") + "\n" + jaco + " status --wait\n"
 }
 
 // encrypter encrypts files with the program sops. The plaintext is never written to a file.

@@ -80,21 +80,23 @@ type Note struct {
 
 // proxyRoute is a route in the configuration of another proxy.
 type proxyRoute struct {
-	rules     *Rules
-	proxy     string
-	stack     string
-	service   string // "" if the entry only restricts other routes
-	field     string // the service field that the note refers to
-	domain    string // "" if unknown; the route may then match any domain
-	path      string // without a trailing slash; "" is all paths
-	port      string
-	https     bool // the service expects TLS
-	strip     bool
-	tls       string         // "", tlsInternal or tlsOff
-	plainHTTP bool           // the proxy is known to serve the route without TLS
-	toHTTPS   bool           // the proxy redirects plain HTTP
-	allow     []netip.Prefix // nil allows all clients
-	priority  int            // the proxy uses the matching route with the highest priority
+	rules       *Rules
+	proxy       string
+	stack       string
+	service     string // "" if the entry only restricts other routes
+	field       string // the service field that the note refers to
+	domain      string // "" if unknown; the route may then match any domain
+	path        string // without a trailing slash; "" is all paths
+	port        string
+	https       bool // the service expects TLS
+	endsInSlash bool // the original prefix matches only whole segments, as the ingress does
+	complete    bool // the route is known to be written unless it has an obstacle
+	strip       bool
+	tls         string         // "", tlsInternal or tlsOff
+	plainHTTP   bool           // the proxy is known to serve the route without TLS
+	toHTTPS     bool           // the proxy redirects plain HTTP
+	allow       []netip.Prefix // nil allows all clients
+	priority    int            // the proxy uses the matching route with the highest priority
 	proxyOptions
 	loginText string // the result of login, which every pair of routes compares
 	// obstacle names the first setting that cannot be translated. It never includes a label's
@@ -107,7 +109,7 @@ func (r *proxyRoute) block(obstacle string) { r.obstacle = cmp.Or(r.obstacle, ob
 // setPath sets the route's path prefix. If jaco.yaml cannot express the prefix, it marks the route
 // as untranslatable.
 func (r *proxyRoute) setPath(prefix string) {
-	prefix = strings.TrimSuffix(prefix, "/")
+	prefix, r.endsInSlash = strings.CutSuffix(prefix, "/")
 	if prefix != "" && (!path.IsAbs(prefix) || path.Clean(prefix) != prefix || !r.rules.IsPath(prefix)) {
 		r.block("the path pattern")
 		return
@@ -165,7 +167,8 @@ func (r *proxyRoute) exposes(other *proxyRoute) bool {
 	if strings.HasPrefix(own, others) && !takesPrecedence { // the other proxy uses the other route
 		return stricter || !r.hasGuardsOf(&other.proxyOptions)
 	}
-	return stricter && strings.HasPrefix(others, own)
+	protectsItself := other.complete && other.endsInSlash && other.obstacle == "" && other.domain == r.domain
+	return stricter && strings.HasPrefix(others, own) && !protectsItself
 }
 
 // address returns the domain and path for a message.

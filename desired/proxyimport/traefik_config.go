@@ -71,6 +71,16 @@ func (t *Traefik) requiresClientCertificate(options string) bool {
 	return !known
 }
 
+// isSelfSigned reports whether Traefik has neither a certificate resolver nor certificate files.
+func (t *Traefik) isSelfSigned() bool {
+	return !hasSection(t.Static, "certificatesresolvers") && !t.HasCertificateFiles()
+}
+
+// HasCertificateFiles reports whether Traefik serves certificates from files.
+func (t *Traefik) HasCertificateFiles() bool {
+	return hasSection(t.Dynamic, "tls.certificates") || hasSection(t.Dynamic, "tls.stores.default.defaultcertificate")
+}
+
 // exposesByDefault reports whether Traefik reads the routers of a container that has no label traefik.enable.
 func (t *Traefik) exposesByDefault() bool {
 	return t == nil || !slices.ContainsFunc([]string{"docker", "swarm"}, func(provider string) bool {

@@ -76,6 +76,7 @@ func bothConditions(a proxyRoute, b *proxyRoute) proxyRoute {
 		a.block("a rule that repeats a matcher")
 	}
 	a.domain, a.path = cmp.Or(a.domain, b.domain), cmp.Or(a.path, b.path)
+	a.endsInSlash = a.endsInSlash || b.endsInSlash
 	if a.allow == nil {
 		a.allow = b.allow
 	}

@@ -31,6 +31,7 @@ func Translate(d *Deployment, rules *Rules) ([]Route, error) {
 	encrypted := map[string]bool{}                                                                  // by domain
 	for i := range routes {
 		r := &routes[i]
+		r.complete = r.proxy == proxyTraefik && r.service != "" && r.redirectTo == ""
 		if encrypted[r.domain] = encrypted[r.domain] || !r.plainHTTP; r.passwords != "" && len(r.users) == 0 {
 			r.block("the list of users for basic auth")
 		}
@@ -38,6 +39,8 @@ func Translate(d *Deployment, rules *Rules) ([]Route, error) {
 	for i := range routes {
 		if !encrypted[routes[i].domain] {
 			routes[i].tls = tlsOff
+		} else if d.Traefik != nil && d.Traefik.isSelfSigned() {
+			routes[i].tls = tlsInternal
 		}
 	}
 	chosen, refusals := chooseRoutes(routes, nil)
@@ -47,6 +50,8 @@ func Translate(d *Deployment, rules *Rules) ([]Route, error) {
 		case chosen[r.address()] != nil:
 		case r.service == "":
 			all = append(all, r.public("it is defined outside of a container's labels"))
+		case r.obstacle == "" && refusals[r] != "":
+			all = append(all, r.public(refusals[r]+" (in the old proxy, a prefix such as /admin also matches /admin.php); if nothing else needs protection, the route is "+r.yaml()))
 		default:
 			all = append(all, r.public(cmp.Or(refusals[r], "its rule names no domain")))
 		}

@@ -73,6 +73,8 @@ type Client struct {
 	Networks   []string // attached networks; only services on them are visible
 	// Environment is the Service.Environment of the client's service.
 	Environment string
+	// Neighbours lets the client omit the deployment from the name of another deployment's service.
+	Neighbours bool
 	// Upstreams replaces Config.Upstreams for this client if it is not empty. Loopback addresses
 	// and addresses in Config.Pool are ignored. If no entry is left, forwarded queries fail.
 	Upstreams []netip.AddrPort

@@ -16,18 +16,21 @@ func TestAliasesOnANetworkThatEnvironmentsShare(t *testing.T) {
 		s.Environment, s.EnvironmentAliases = "staging", automatic
 		return s
 	}
-	const gateway, prodClient, stagingClient = "10.64.0.1", "10.64.0.8", "10.64.0.9"
+	const gateway, legacyClient, prodClient, stagingClient = "10.64.0.1", "10.64.0.7", "10.64.0.8", "10.64.0.9"
 	s := newTestServer(Config{
 		Listeners: []Listener{{Address: address(gateway), Network: "shared"}},
 		Services: []Service{
 			service("shop", "db", "10.64.0.2", "sql"),
 			service("mail", "smtp", "10.64.0.3"),
+			service("mail", "queue", "10.64.0.10"),
+			service("shop", "queue", "10.64.0.11"),
 			inStaging(service("shop--staging", "db", "10.64.0.4", "db.shop", "shop_db", "sql", "mail_smtp", "preview"), "db.shop", "shop_db"),
 			inStaging(service("shop--staging", "cache", "10.64.0.5", "cache.shop", "shop_cache"), "cache.shop", "shop_cache"),
 		},
 		Clients: []Client{
-			{Address: address(prodClient), Deployment: "blog", Networks: []string{"shared"}},
-			{Address: address(stagingClient), Deployment: "blog--staging", Environment: "staging", Networks: []string{"shared"}},
+			{Address: address(prodClient), Deployment: "blog", Networks: []string{"shared"}, Neighbours: true},
+			{Address: address(legacyClient), Deployment: "wiki", Networks: []string{"shared"}},
+			{Address: address(stagingClient), Deployment: "blog--staging", Environment: "staging", Networks: []string{"shared"}, Neighbours: true},
 		},
 	}, forwarded)
 	for _, test := range []struct{ client, name, want string }{
@@ -35,6 +38,8 @@ func TestAliasesOnANetworkThatEnvironmentsShare(t *testing.T) {
 		{prodClient, "shop_cache", ""}, {prodClient, "cache.shop", ""},
 		{prodClient, "preview", "10.64.0.4"}, {prodClient, "db.shop--staging", "10.64.0.4"},
 		{stagingClient, "shop_db", "10.64.0.4"}, {stagingClient, "sql", "10.64.0.4"}, {stagingClient, "cache.shop", "10.64.0.5"},
+		{prodClient, "db", "10.64.0.2"}, {stagingClient, "db", "10.64.0.4"}, {prodClient, "cache", ""}, {stagingClient, "smtp", ""},
+		{prodClient, "queue", ""}, {prodClient, "queue.mail", "10.64.0.10"}, {legacyClient, "db", ""},
 	} {
 		reply := s.answer(t.Context(), incomingQuery{question4(test.name + "."), address(test.client), address(gateway)})
 		var got []string

@@ -71,7 +71,7 @@ func (c *client) lookup(name string) found {
 // shared network. If several deployments have such a service, the answer is empty, because the client could
 // otherwise reach the wrong database. A name with a dot is skipped, so that a service cannot hide an outside name.
 func (c *client) neighbour(name string) found {
-	if !c.known || strings.Contains(name, ".") {
+	if !c.neighbours || strings.Contains(name, ".") {
 		return found{}
 	}
 	owner := ""

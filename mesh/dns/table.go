@@ -28,6 +28,7 @@ type client struct {
 	environment string
 	networks    []*network // for an unknown client, the listener's network if there is one
 	upstreams   []netip.AddrPort
+	neighbours  bool // see Client.Neighbours
 	confined    bool // the client is only on internal networks
 }
 
@@ -121,7 +122,7 @@ func (t *table) network(name string) *network {
 }
 
 func (t *table) addClient(c *Client) {
-	out := &client{known: true, deployment: strings.ToLower(c.Deployment), environment: c.Environment, confined: len(c.Networks) > 0}
+	out := &client{known: true, deployment: strings.ToLower(c.Deployment), environment: c.Environment, neighbours: c.Neighbours, confined: len(c.Networks) > 0}
 	for _, name := range c.Networks {
 		n := t.network(name)
 		out.networks = append(out.networks, n)

@@ -72,6 +72,21 @@ func (p *planner) privileges(trust *signing.Trust, deployment string) []string {
 	return cmp.Or(p.grants, trust).UnitPrivileges(p.after, deployment)
 }
 
+// refuseEarlyPrivileges reports each deployment that needs a privilege of the new policy. The rest of the plan
+// describes the outcome once that policy is in force.
+func (p *planner) refuseEarlyPrivileges() {
+	if p.grants == nil {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.next)) {
+		if p.next[name].Gate(desired.Options{Privileges: p.policy.UnitPrivileges(p.after, name), TakeOver: func(desired.Need) string { return "" }}) != nil {
+			p.plan.Refused = append(p.plan.Refused, Refusal{
+				Unit: name, File: "trust.yaml", Reason: string(signing.ReasonTrust), Message: name + " needs privileges that are not in force yet; push the change to trust.yaml first",
+			})
+		}
+	}
+}
+
 // parseCluster parses the cluster's settings. Its problems name the file that the cluster uses.
 func (p *planner) parseCluster(data []byte) (*desired.Cluster, error) {
 	settings, err := desired.ParseClusterWith(data, desired.Options{Strict: p.verifyOptions().Rules >= signing.RulesChanges})

@@ -87,6 +87,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.checkUnchanged()
 	p.checkSecrets(ctx)
 	p.checkConflicts()
+	p.refuseEarlyPrivileges()
 	p.warnPolicyEffects()
 	p.warnLogins()
 	p.plan.Warnings = append(p.plan.Warnings, ambiguousNames(p.old, p.next, p.removed)...)

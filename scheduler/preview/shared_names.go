@@ -41,7 +41,7 @@ func ambiguousNames(old, next map[string]*desired.Deployment, removed func(strin
 				owners = slices.Compact(slices.Sorted(slices.Values(owners)))
 				changed := slices.ContainsFunc(append([]string{name}, owners...), func(name string) bool { return next[name] != nil })
 				if len(owners) > 1 && changed && d.Service(word) == nil {
-					warnings = append(warnings, fmt.Sprintf("%s/%s mentions %s, but that name does not resolve, because the deployments %s each have such a service "+
+					warnings = append(warnings, fmt.Sprintf("%s/%s mentions %s, but that name does not resolve, because the deployments %s each have a service of that name "+
 						"on its networks; write %[3]s.DEPLOYMENT", d.Reference(), d.Services[i].Name, word, strings.Join(owners, ", ")))
 				}
 			}

@@ -1,20 +1,23 @@
 package stackimport
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // cutover returns the commands that remove the old containers and networks, and keep all volumes. As with docker
 // compose down, a service stops before its dependencies. All stacks stop together, which shortens the downtime.
-func (f *fleet) cutover() (commands []string) {
+// The cleanup commands run once the new replicas are healthy.
+func (f *fleet) cutover() (commands, cleanup []string) {
 	layers := map[int][]string{}
-	var all, networks []string
+	var all []string
 	for _, d := range f.deployments {
 		switch {
 		case d.swarm != nil:
@@ -35,15 +38,24 @@ func (f *fleet) cutover() (commands []string) {
 		commands = append(commands, command("docker rm", all...))
 	}
 	for _, n := range f.shared {
-		if f.Host != nil && f.Host.Networks[n.name].Driver != "" {
-			networks = append(networks, n.name)
+		if f.Host == nil || f.Host.Networks[n.name].ID == "" {
+			continue
+		}
+		// JACO may create a network of the same name at once, so the old network is named by its ID.
+		old := f.Host.Networks[n.name]
+		remove := fmt.Sprintf("docker network rm %.12s", old.ID)
+		if old.Driver == "overlay" { // the tasks of a stack may still be stopping
+			remove = fmt.Sprintf("while docker network inspect %.12s >/dev/null 2>&1; do %s || sleep 1; done", old.ID, remove)
+		}
+		commands = append(commands, remove+" # "+n.name)
+	}
+	for _, d := range f.deployments {
+		if d.swarm == nil && len(d.services()) > 0 {
+			commands = append(commands, command("docker volume create", cluster.CutoverVolume(d.project)))
+			cleanup = append(cleanup, command("docker volume rm", cluster.CutoverVolume(d.project)))
 		}
 	}
-	for _, name := range networks { // the tasks of a stack may still be stopping
-		name = status.ShellQuote(name)
-		commands = append(commands, "while docker network inspect -f '{{.Labels}}' "+name+" 2>/dev/null | grep -qv sh.jaco.; do docker network rm "+name+" || sleep 1; done")
-	}
-	return commands
+	return commands, cleanup
 }
 
 func command(program string, arguments ...string) string {

@@ -91,8 +91,8 @@ func (d *deployment) convert(ctx context.Context) error {
 func (d *deployment) copyComposeFiles() {
 	const advice = "or pass --allow-plaintext"
 	for _, file := range slices.Sorted(maps.Keys(d.sources.compose)) {
-		if fields := d.sources.literals[file]; len(fields) > 0 && !d.options.AllowPlaintext && !d.git[file] {
-			d.failf("%s may have a secret in %s; move it to .env and write ${VAR}, %s", file, strings.Join(fields, ", "), advice)
+		if fields := d.sources.literals[file]; len(fields) > 0 && !d.options.AllowPlaintext && !d.git.has(file) {
+			d.failf("%s may have a secret in %s; pass it as ${VAR} in `environment` (in a shell command, write $$VAR), %s", file, strings.Join(fields, ", "), advice)
 		} else if len(fields) > 0 {
 			d.todof("%s may be a secret in plaintext; move it to an encrypted variable", strings.Join(fields, ", "))
 		}
@@ -111,7 +111,7 @@ func (d *deployment) copyComposeFiles() {
 		switch data, err := os.ReadFile(file); {
 		case err != nil:
 			d.failf("%v", err)
-		case !d.options.AllowPlaintext && !d.git[file]:
+		case !d.options.AllowPlaintext && !d.git.has(file):
 			d.failf("%s is not committed to git, so it may hold secrets; make it a secret, %s", file, advice)
 		default:
 			d.copyFile(file, data)
@@ -127,7 +127,7 @@ func (d *deployment) copyFile(file string, data []byte) {
 	case name == overrideFile || name == desired.OverlayFile:
 		d.failf("the stack has a file %s of its own; rename it", name)
 	default:
-		d.out[name] = File{Data: data}
+		d.out[name] = File{Data: data, Private: !d.git.has(file)}
 	}
 }
 
@@ -140,7 +140,7 @@ func (d *deployment) keepBehaviour(service *types.ServiceConfig) {
 	switch {
 	case c.Finished && service.Restart == "":
 		d.override.service(service.Name).Restart = types.RestartPolicyNo
-		d.todof("service %s has exited, so it gets restart: \"no\"; JACO runs it once more after the cutover", service.Name)
+		d.todof("service %s has exited, so it gets restart: \"no\"; JACO runs it again after the cutover, unless you set its replicas to 0 in %s", service.Name, desired.OverlayFile)
 	case len(d.containers) > 0 && d.swarm == nil && !c.Running && service.GetScale() > 0:
 		d.todof("service %s is not running, but JACO will start it; to prevent that, set its replicas to 0 in %s", service.Name, desired.OverlayFile)
 	}

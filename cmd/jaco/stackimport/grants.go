@@ -59,6 +59,26 @@ func (r *Result) addGrants(fleet fs.FS) error {
 	if len(r.Grants) == 0 {
 		return nil
 	}
+	data, err := fs.ReadFile(fleet, TrustFile)
+	if err != nil {
+		return err
+	}
+	var policy struct {
+		Allow []struct {
+			Deployment string
+			Privileges []string
+		}
+	}
+	if err := yaml.Unmarshal(data, &policy); err != nil {
+		return fmt.Errorf("read %s: %w", TrustFile, err)
+	}
+	held := map[string][]string{}
+	for _, entry := range policy.Allow {
+		held[entry.Deployment] = entry.Privileges
+	}
+	if r.Grants = slices.DeleteFunc(r.Grants, func(g Grant) bool { return slices.Contains(held[g.Deployment], g.Privilege) }); len(r.Grants) == 0 {
+		return nil
+	}
 	var names, entries []string
 	privileges := map[string][]string{}
 	for _, g := range r.Grants {
@@ -67,23 +87,21 @@ func (r *Result) addGrants(fleet fs.FS) error {
 		}
 		privileges[g.Deployment] = append(privileges[g.Deployment], yamlhint.Word(g.Privilege))
 	}
+	text := string(data)
 	for _, name := range names {
-		entries = append(entries, fmt.Sprintf("- {deployment: %s, privileges: [%s]}", yamlhint.Word(name), strings.Join(privileges[name], ", ")))
+		start, list := fmt.Sprintf("- {deployment: %s, privileges: [", yamlhint.Word(name)), strings.Join(privileges[name], ", ")
+		switch _, exists := held[name]; {
+		case !exists:
+			entries = append(entries, start+list+"]}")
+		case strings.Count(text, start) == 1: // the entry of an earlier import
+			text = strings.Replace(text, start, start+list+", ", 1)
+		default:
+			return fmt.Errorf("%s has an `allow` entry for %s already; add these privileges to it: %s", TrustFile, name, list)
+		}
 	}
-	data, err := fs.ReadFile(fleet, TrustFile)
-	if err != nil {
-		return err
-	}
-	var policy struct {
-		Allow []struct{ Deployment string }
-	}
-	text, err := insertEntries(string(data), "allow", entries)
-	if err = errors.Join(err, yaml.Unmarshal(data, &policy)); err != nil {
-		return fmt.Errorf("edit %s: %w", TrustFile, err)
-	}
-	for _, entry := range policy.Allow {
-		if privileges[entry.Deployment] != nil {
-			return fmt.Errorf("%s has an `allow` entry for %s already; remove it, or undo the earlier import with git restore", TrustFile, entry.Deployment)
+	if len(entries) > 0 {
+		if text, err = insertEntries(text, "allow", entries); err != nil {
+			return fmt.Errorf("edit %s: %w", TrustFile, err)
 		}
 	}
 	text = trustVersion.ReplaceAllStringFunc(text, func(line string) string {

@@ -26,6 +26,7 @@ const (
 	labelEnvFiles     = "com.docker.compose.project.environment_file"
 	labelStack        = "com.docker.stack.namespace"
 	labelSwarmService = "com.docker.swarm.service.name"
+	labelCluster      = "sh.jaco.cluster"
 	labelReplica      = "sh.jaco.replica"
 )
 
@@ -39,13 +40,14 @@ type Host struct {
 
 // Network is a network of the engine.
 type Network struct {
+	ID       string // "" for a network that JACO has created
 	Driver   string
 	Internal bool
 }
 
 // Container is a container of the engine.
 type Container struct {
-	Name             string
+	ID, Name         string
 	Project, Service string // "" unless Compose or Swarm created it
 	Image            string
 	Labels           map[string]string
@@ -105,7 +107,10 @@ func ReadHost(ctx context.Context) (*Host, error) {
 	}
 	networkNames := map[string]string{} // by ID
 	for _, n := range networks.Items {
-		h.Networks[n.Name], networkNames[n.ID] = Network{Driver: n.Driver, Internal: n.Internal}, n.Name
+		if networkNames[n.ID] = n.Name; n.Labels[labelCluster] != "" {
+			n.ID = ""
+		}
+		h.Networks[n.Name] = Network{ID: n.ID, Driver: n.Driver, Internal: n.Internal}
 	}
 	h.swarm = readSwarm(ctx, api, h, networkNames)
 	return h, nil
@@ -114,7 +119,7 @@ func ReadHost(ctx context.Context) (*Host, error) {
 func containerOf(in *container.InspectResponse) Container {
 	config, state := cmp.Or(in.Config, &container.Config{}), cmp.Or(in.State, &container.State{})
 	c := Container{
-		Name: strings.TrimPrefix(in.Name, "/"), Project: config.Labels[labelProject], Service: config.Labels[labelService],
+		ID: in.ID, Name: strings.TrimPrefix(in.Name, "/"), Project: config.Labels[labelProject], Service: config.Labels[labelService],
 		Image: config.Image, Labels: config.Labels, Environment: map[string]string{}, Mounts: map[string]Mount{}, Running: state.Running, PID: state.Pid,
 		Finished: state.Status == container.StateExited && state.ExitCode == 0 && in.HostConfig != nil && in.HostConfig.RestartPolicy.IsNone(),
 	}

@@ -45,6 +45,8 @@ type Options struct {
 type File struct {
 	Data       []byte
 	Executable bool
+	// Private is set if the file is not encrypted, and its content is in no git repository yet.
+	Private bool
 }
 
 // Result is the outcome of Import.
@@ -58,8 +60,12 @@ type Result struct {
 	Networks []string
 	// Todo lists the remaining manual work.
 	Todo []string
+	// Containers maps each running Compose project to the IDs of its containers. The files describe only these containers.
+	Containers map[string][]string
 	// Cutover holds the shell commands that remove the old containers and networks.
 	Cutover []string
+	// Cleanup holds the shell commands to run once the deployments are healthy.
+	Cleanup []string
 }
 
 // Stack is the outcome for one Compose project or Swarm stack.
@@ -70,6 +76,8 @@ type Stack struct {
 	Problems []string
 	// Replaced is set if the stack has only a proxy, whose work the ingress takes over.
 	Replaced bool
+	// Running is set if a container of the stack runs on this machine.
+	Running bool
 }
 
 // stack is a Compose project or a Swarm stack.
@@ -174,9 +182,15 @@ func (f *fleet) staying() []Container {
 }
 
 func (f *fleet) result(all []*stack) (*Result, error) {
-	r := &Result{Files: map[string]File{}, Todo: f.todo, Cutover: f.cutover()}
+	r := &Result{Files: map[string]File{}, Todo: f.todo, Containers: map[string][]string{}}
+	r.Cutover, r.Cleanup = f.cutover()
 	replaced := map[*stack]bool{}
 	for _, d := range f.deployments {
+		for _, c := range d.containers {
+			if d.swarm == nil {
+				r.Containers[d.project] = append(r.Containers[d.project], c.ID)
+			}
+		}
 		if replaced[d.stack] = len(d.services()) == 0; replaced[d.stack] {
 			continue
 		}
@@ -195,10 +209,11 @@ func (f *fleet) result(all []*stack) (*Result, error) {
 		if s.swarm != nil {
 			source = "Swarm stack " + s.project
 		}
-		r.Stacks = append(r.Stacks, Stack{Deployment: s.name, Source: source, Problems: s.problems, Replaced: replaced[s]})
+		running := slices.ContainsFunc(s.containers, func(c Container) bool { return c.Running })
+		r.Stacks = append(r.Stacks, Stack{Deployment: s.name, Source: source, Problems: s.problems, Replaced: replaced[s], Running: running})
 	}
 	sortGrants(r.Grants)
-	return r, errors.Join(r.addGrants(f.Fleet), r.addNetworks(f.Fleet, f.shared))
+	return r, errors.Join(r.addNetworks(f.Fleet, f.shared), r.addGrants(f.Fleet))
 }
 
 // nameDeployments derives a valid and distinct deployment name from each project's name.

@@ -72,25 +72,32 @@ func (d *deployment) keepVolume(name, engine string) {
 	d.override.Volumes[name] = replace[existing]{v}
 }
 
-// keepPath handles a bind mount with a relative source. Committed files are copied. Anything else stays in
+// keepPath handles a bind mount with a relative source. Committed files are copied if no service can write to them. Anything else stays in
 // place, and is mounted by its absolute path. The parameter actual is the source in the service's container, or "".
 func (d *deployment) keepPath(service string, v *types.ServiceVolumeConfig, actual string) {
 	source := cmp.Or(actual, v.Source)
-	info, err := os.Stat(source)
-	if errors.Is(err, fs.ErrNotExist) && actual == "" {
+	if _, err := os.Stat(source); errors.Is(err, fs.ErrNotExist) && actual == "" {
 		d.todof("%s does not exist on this machine, so service %s gets an empty volume in its place", source, service)
 		return
 	}
-	mayGetData := !v.ReadOnly && (err != nil || info.IsDir()) && len(d.containers) > 0
-	if !mayGetData && sameFile(source, v.Source) && d.copyCommitted(v.Source) {
+	if !d.isWritten(v.Source) && sameFile(source, v.Source) && d.copyCommitted(v.Source) {
 		return
 	}
 	options := &bindOptions{}
 	if v.Bind != nil { // Docker relabels only a path that it may create
 		options = &bindOptions{CreateHostPath: v.Bind.SELinux != "", Propagation: v.Bind.Propagation, SELinux: v.Bind.SELinux}
 	}
-	s := d.override.service(service)
-	s.Volumes = append(s.Volumes, mountOverride{Type: types.VolumeTypeBind, Source: filepath.ToSlash(source), Target: v.Target, ReadOnly: v.ReadOnly, Bind: options})
+	s, target := d.override.service(service), cmp.Or(d.sources.targets[[2]string{service, v.Target}], v.Target)
+	s.Volumes = append(s.Volumes, mountOverride{Type: types.VolumeTypeBind, Source: filepath.ToSlash(source), Target: target, ReadOnly: v.ReadOnly, Bind: options})
+}
+
+// isWritten reports whether a writable mount of the stack overlaps a path.
+func (d *deployment) isWritten(source string) bool {
+	return slices.ContainsFunc(d.services(), func(s types.ServiceConfig) bool {
+		return slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
+			return v.Type == types.VolumeTypeBind && !v.ReadOnly && desired.PathsOverlap(filepath.ToSlash(v.Source), filepath.ToSlash(source))
+		})
+	})
 }
 
 // maxCopiedBytes limits the files of one mount that are copied into the repository.
@@ -109,7 +116,7 @@ func (d *deployment) copyCommitted(root string) bool {
 			return err
 		}
 		_, rewritten := d.converted[file]
-		if size += info.Size(); !inside || root == d.dir || !d.git[file] || !info.Mode().IsRegular() || rewritten || d.isSecretFile(file) || size > maxCopiedBytes {
+		if size += info.Size(); !inside || root == d.dir || !d.git.has(file) || !info.Mode().IsRegular() || rewritten || d.isSecretFile(file) || size > maxCopiedBytes {
 			return fs.ErrInvalid
 		}
 		data, err := os.ReadFile(file)

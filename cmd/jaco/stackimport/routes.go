@@ -2,8 +2,12 @@ package stackimport
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -56,6 +60,9 @@ func (f *fleet) translateRoutes() {
 			f.todo = append(f.todo, fmt.Sprintf("%s%s will be unreachable after the cutover: %s; write its route in %s, or import with --keep-proxy",
 				strings.TrimPrefix(r.Stack+": ", ": "), r.Address, r.Obstacle, desired.OverlayFile))
 		}
+	}
+	if in.Traefik != nil && in.Traefik.HasCertificateFiles() {
+		f.todo = append(f.todo, "Traefik serves certificates from files, but the routes order their own; to keep a certificate, name it in `tls` (docs/network/certificates.md)")
 	}
 	if in.Traefik != nil && slices.ContainsFunc(slices.Collect(maps.Keys(in.Traefik.Static)), func(key string) bool { return strings.Contains(key, ".dnschallenge") }) {
 		f.todo = append(f.todo, "Traefik gets certificates with the DNS challenge; if the domains are not public, configure it in cluster.yaml (docs/network/certificates.md)")
@@ -125,7 +132,8 @@ func (d *deployment) describeProxy(proxy *types.ServiceConfig, in *proxyimport.D
 	if proxy.NetworkMode == "host" {
 		public = []string{"80", "443"}
 	}
-	if name, _ := proxyimport.IsProxy(proxy.Image); name == "traefik" {
+	name, _ := proxyimport.IsProxy(proxy.Image)
+	if name == "traefik" {
 		in.Traefik = readTraefik(containerFiles{d, proxy}, d.proxied(proxy))
 		in.Traefik.PublicPorts = public
 		return
@@ -139,6 +147,26 @@ func (d *deployment) describeProxy(proxy *types.ServiceConfig, in *proxyimport.D
 		proxy.Environment["CADDY_DOCKER_CADDYFILE_PATH"] != nil {
 		in.Obstacle = "the proxy's own Caddyfile"
 	}
+	if name == "nginx-proxy" && (containerFiles{d, proxy}).mayHoldAuthority(nginxCertificates) {
+		in.Obstacle = "the client certificates that a file *ca.crt in " + nginxCertificates + " may require"
+	}
+}
+
+// nginxCertificates is the folder in which nginx-proxy looks for ca.crt and DOMAIN.ca.crt.
+const nginxCertificates = "/etc/nginx/certs"
+
+// mayHoldAuthority reports whether a folder has a CA certificate, or cannot be read.
+func (c containerFiles) mayHoldAuthority(folder string) bool {
+	isAuthority := func(name string) bool { return strings.HasSuffix(name, "ca.crt") }
+	if slices.ContainsFunc(c.service.Volumes, func(v types.ServiceVolumeConfig) bool { return isAuthority(v.Target) && path.Dir(v.Target) == folder }) {
+		return true
+	}
+	var entries []fs.DirEntry
+	dir, err := c.locate(folder)
+	if err == nil {
+		entries, err = os.ReadDir(dir)
+	}
+	return err != nil && !errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return isAuthority(e.Name()) })
 }
 
 // replaceProxy leaves out the proxy, and the helper that gets certificates for nginx-proxy.

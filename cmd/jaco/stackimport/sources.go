@@ -1,20 +1,17 @@
 package stackimport
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/format"
 	"github.com/compose-spec/compose-go/v2/template"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // sources describes the compose files of a stack as they are written, before variables are replaced.
@@ -25,18 +22,21 @@ type sources struct {
 	uses      map[string]use    // by variable
 	// literals lists the fields that seem to have a secret in the file itself, by file.
 	literals map[string][]string
-	fields   int
+	// targets maps a service and a mount target to the target's spelling, by which Compose merges mounts.
+	targets map[[2]string]string
+	fields  int
 }
 
 // use describes where the compose files refer to a variable.
 type use struct {
 	structural bool // in a field such as an image, a mount or a port
 	text       bool // in free text that cannot hold an encrypted variable, such as a command
+	secret     bool // as the value of an option such as --password
 	required   bool // at least once without a default
 }
 
 func newSources(variables map[string]string) *sources {
-	return &sources{variables: variables, compose: map[string][]byte{}, uses: map[string]use{}, literals: map[string][]string{}}
+	return &sources{variables: variables, compose: map[string][]byte{}, uses: map[string]use{}, literals: map[string][]string{}, targets: map[[2]string]string{}}
 }
 
 // read adds a compose file, whose relative paths start at dir.
@@ -51,10 +51,7 @@ func (s *sources) read(file, dir string) error {
 	return s.add(file, dir, data)
 }
 
-var (
-	reference      = regexp.MustCompile(`\$\$|\$(?:\{(\w+)(:?[-+])?|([A-Za-z_]\w*))`)
-	passwordOption = regexp.MustCompile(`(?i)--?[\w.-]*(password|requirepass|token|secret)[= ]+["']?[^\s"'$/-]`)
-)
+var reference = regexp.MustCompile(`\$\$|\$(?:\{(\w+)(:?[-+])?|([A-Za-z_]\w*))`)
 
 // maxFields limits the work on a file whose aliases multiply its content.
 const maxFields = 1_000_000
@@ -65,9 +62,11 @@ func (s *sources) add(file, dir string, data []byte) error {
 	if err := yaml.Unmarshal(data, &document); err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
+	s.literals[file] = secretComments(data)
 	var failed error
 	s.walk(&document, nil, func(steps []string, value string) {
 		s.recordUses(steps, value)
+		s.recordTarget(steps, value)
 		if isLiteralSecret(steps, value) {
 			s.literals[file] = append(s.literals[file], strings.Join(steps, "."))
 		}
@@ -150,7 +149,7 @@ func (s *sources) recordUses(steps []string, value string) {
 			switch {
 			case field == "environment", steps[0] == "secrets" && steps[len(steps)-1] == "environment":
 			case slices.Contains(textFields, field), steps[0] == "configs":
-				u.text = true
+				u.text, u.secret = true, u.secret || isSecretArgument(value, name)
 			default:
 				u.structural = true
 			}
@@ -159,16 +158,17 @@ func (s *sources) recordUses(steps []string, value string) {
 	}
 }
 
-// isLiteralSecret reports whether a value seems to be a secret that is not taken from a variable.
-func isLiteralSecret(steps []string, value string) bool {
-	if len(steps) == 0 || strings.Contains(strings.ReplaceAll(value, "$$", ""), "$") {
-		return false
+func (s *sources) recordTarget(steps []string, value string) {
+	if serviceField(steps) != "volumes" {
+		return
 	}
-	key := ""
-	if len(steps) > 1 && slices.Contains([]string{"environment", "labels", "args"}, steps[len(steps)-2]) || strings.HasPrefix(steps[0], "x-") {
-		key = steps[len(steps)-1]
+	if len(steps) == 3 { // the short syntax
+		volume, _ := format.ParseVolume(value) // the loader reports errors
+		value = volume.Target
 	}
-	return desired.LooksSecret(key, value) || passwordOption.MatchString(value)
+	if len(steps) == 3 || steps[3] == "target" {
+		s.targets[[2]string{steps[1], path.Clean(value)}] = value
+	}
 }
 
 // follow reads the files that an include or extends field names.
@@ -200,26 +200,4 @@ func (s *sources) addEnvFile(dir string) {
 	if file := firstFile(dir, []string{".env"}); file != "" {
 		s.envFiles = append(s.envFiles, file)
 	}
-}
-
-// gitFiles holds the absolute paths of the files that git tracks and that have no uncommitted changes. Their
-// content is in a repository already, so it may be copied to another.
-type gitFiles map[string]bool
-
-// readGit lists the files below dir. The result is empty if dir is not in a repository.
-func readGit(ctx context.Context, dir string) gitFiles {
-	files := gitFiles{}
-	for _, query := range []struct {
-		args    []string
-		tracked bool
-	}{{[]string{"ls-tree", "-r", "-z", "--name-only", "HEAD"}, true}, {[]string{"diff", "-z", "--name-only", "--relative", "--no-ext-diff", "HEAD"}, false}} {
-		out, err := exec.CommandContext(ctx, "git", append([]string{"-C", dir}, query.args...)...).Output()
-		if err != nil {
-			return nil
-		}
-		for name := range bytes.SplitSeq(out, []byte{0}) {
-			files[filepath.Join(dir, string(name))] = query.tracked && len(name) > 0
-		}
-	}
-	return files
 }

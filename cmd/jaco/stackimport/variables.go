@@ -18,34 +18,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-var (
-	// randomText matches a value that could be a generated key, and passwordHash a line of htpasswd.
-	randomText   = regexp.MustCompile(`^[A-Za-z0-9+/=_!@#%^&*$-]{16,}$`)
-	passwordHash = regexp.MustCompile(`:(\$+(2[abxy]|apr1|[156])\$|\{SHA\})`)
-	// ordinaryName and ordinaryValue match the variables that are clearly not secret.
-	ordinaryName = regexp.MustCompile(`(?i)(^|_)(tz|timezone|p?[ug]id|umask|port|host|hostname|domain|dir|path|pwd|home|version|tag|level|env|lang|db|database|name|` +
-		`user|username)$`)
-	ordinaryValue = regexp.MustCompile(`(?i)^(|true|false|yes|no|on|off|[0-9]{1,3})$|\{\{`)
-)
-
-// looksSecret reports whether the name or the value of a variable suggests a secret.
-func looksSecret(name, value string) bool {
-	random := randomText.MatchString(value) && value[0] != '/' && strings.ContainsAny(value, "0123456789") && !ordinaryName.MatchString(name)
-	return desired.LooksSecret(name, value) || passwordHash.MatchString(value) || random
-}
-
 // mustEncrypt decides whether a variable is encrypted. A variable of a file that is not in git is encrypted unless it is clearly
 // ordinary, or the compose files need it in a field that must be readable.
 func (d *deployment) mustEncrypt(name, value string, inGit bool) bool {
 	switch u := d.sources.uses[name]; {
 	case strings.HasPrefix(name, "COMPOSE_"):
 		return false
+	case u.secret:
+		return true
 	case u.structural:
 		return desired.LooksSecret(name, value)
 	case u.text, inGit:
 		return looksSecret(name, value)
 	}
-	return looksSecret(name, value) || !ordinaryName.MatchString(name) && !ordinaryValue.MatchString(value)
+	return looksSecret(name, value) || strings.ContainsAny(value, "\r\n") || !ordinaryName.MatchString(name) && !ordinaryValue.MatchString(value)
 }
 
 func (d *deployment) lookup(name string) (string, bool) {
@@ -142,7 +128,7 @@ func (d *deployment) readEnv(file, format string, lookup func(string) (string, b
 }
 
 // convertEnv splits an env file into a plain and an encrypted file, and returns the names of those that it needs. The
-// plain file is written anew, because comments may hold old passwords.
+// plain file is regenerated, because comments may hold old passwords.
 func (d *deployment) convertEnv(file string, values map[string]string, needsPlain bool) []string {
 	if names, done := d.converted[file]; done {
 		return names
@@ -152,9 +138,9 @@ func (d *deployment) convertEnv(file string, values map[string]string, needsPlai
 		name = d.unusedName(strings.ReplaceAll(filepath.Base(filepath.Dir(file))+"-"+filepath.Base(file), ".sops.", "."))
 	}
 	var plain strings.Builder
-	secrets := map[string]string{}
+	secrets, inGit := map[string]string{}, d.git.has(file)
 	for _, variable := range slices.Sorted(maps.Keys(values)) {
-		if value := values[variable]; d.mustEncrypt(variable, value, d.git[file]) {
+		if value := values[variable]; d.mustEncrypt(variable, value, inGit) {
 			secrets[variable] = quoteSecret(value)
 		} else {
 			fmt.Fprintf(&plain, "%s=%s\n", variable, quotePlain(value))
@@ -162,7 +148,7 @@ func (d *deployment) convertEnv(file string, values map[string]string, needsPlai
 	}
 	var names []string
 	if plain.Len() > 0 || len(secrets) == 0 || needsPlain {
-		d.out[name], names = File{Data: []byte(plain.String())}, []string{name}
+		d.out[name], names = File{Data: []byte(plain.String()), Private: plain.Len() > 0 && !inGit}, []string{name}
 	}
 	if len(secrets) > 0 {
 		stem := strings.TrimSuffix(path.Base(name), ".env")

@@ -1,3 +1,3 @@
-// Package reference checks that JACO and Docker Compose send equivalent container creation requests
-// to the engine for the same compose file.
+// Package reference compares JACO with the real Docker Compose: the result of reading a project, the
+// requests that create its containers, and the behaviour of those containers.
 package reference

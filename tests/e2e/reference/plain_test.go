@@ -88,7 +88,11 @@ func storage(host map[string]any, beside string) {
 		if strings.HasPrefix(parts[0], beside) {
 			parts[0] = "beside"
 		}
-		all = append(all, map[string]any{"Source": parts[0], "Target": parts[1], "ReadOnly": strings.HasPrefix(parts[2], "ro")})
+		m := map[string]any{"Source": parts[0], "Target": parts[1], "ReadOnly": strings.HasPrefix(parts[2], "ro")}
+		if strings.HasPrefix(parts[0], project+"_") { // newer versions of Compose also list volumes here
+			m["Type"] = "volume"
+		}
+		all = append(all, m)
 	}
 	mounts, _ := host["Mounts"].([]any)
 	for _, item := range mounts {

@@ -68,13 +68,16 @@ func TestSameAsCompose(t *testing.T) {
 	}
 }
 
-func newBench(t *testing.T) *bench {
-	// JACO_TEST_COMPOSE overrides Debian's path of the Compose plugin.
-	compose := cmp.Or(os.Getenv("JACO_TEST_COMPOSE"), "/usr/libexec/docker/cli-plugins/docker-compose")
-	version, err := exec.CommandContext(t.Context(), compose, "version").Output()
-	if err != nil || !strings.Contains(string(version), "version 2") {
-		t.Skip("on purpose: docker compose 2 is not in the packages of this release")
+// composeProgram returns the path of Docker Compose, which JACO_TEST_COMPOSE overrides.
+func composeProgram(t *testing.T) string {
+	if path := os.Getenv("JACO_TEST_COMPOSE"); path != "" {
+		return path
 	}
+	return rig.Tool(t, "docker-compose")
+}
+
+func newBench(t *testing.T) *bench {
+	compose := composeProgram(t)
 	b := &bench{t: t, compose: compose, node: rig.Start(t, rig.Config{}).Nodes[0], images: map[string]bool{}}
 	b.asked = record(t, b.node.Engine.Docker)
 	b.engine = rig.Must[*docker.Engine](t)(docker.New("unix://"+b.asked.socket, "reference"))
