@@ -225,7 +225,7 @@ func parseImageLine(line string) (variable, tag string, err error) {
 
 // unquoteTag removes the quotes around a value that imageAssignment has matched.
 func unquoteTag(value string) string {
-	if value != "" && strings.Contains(`"'`, value[:1]) {
+	if strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'") {
 		return value[1 : len(value)-1]
 	}
 	return value

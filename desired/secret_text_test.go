@@ -114,7 +114,7 @@ func TestEncryptedVariablesAreRefusedElsewhere(t *testing.T) {
 		{fields: "    post_start: [{command: a, environment: [DB]}]\n", want: only},
 		{fields: "    configs: [c]\nconfigs: {c: {environment: DB}}\n", want: only},
 		{fields: "    configs: [c]\nconfigs: {c: {content: $DB}}\n", want: only},
-		{fields: "    environment: [$DB=1]\n", want: "must not be empty or contain = or NUL"},
+		{fields: "    environment: [$DB=1]\n", want: "contains an encrypted variable"},
 		{fields: "    environment: {A: \"\\0\"}\n", want: "cannot contain a NUL"},
 		{fields: "    environment: {A: $MISSING}\n", want: "variable MISSING is not set"},
 		{more: []string{".env", "DB=plain"}, want: "DB is also in deployments/shop/secrets.sops.env"},

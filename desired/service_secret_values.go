@@ -94,7 +94,9 @@ func (b *builder) separateSecretValues(service string, c *Container) {
 		delete(c.Environment, name)
 	}
 	for i := range c.Secrets {
-		used = append(used, c.Secrets[i].Value.variables()...)
+		if value := c.Secrets[i].Value; value != nil {
+			used = append(used, value.variables()...)
+		}
 	}
 	c.SecretSources = b.expander.secrets.filesOf(used)
 }

@@ -36,7 +36,7 @@ func (b *builder) secrets(svc types.ServiceConfig, mounts *[]Mount) []Secret {
 		data, source, ok := b.plaintextSecret(config.Source)
 		switch {
 		case ok && hasPlaceholder(data) && b.project.Secrets[config.Source].Environment != "":
-			secret.Value = b.secretText(data, "secrets", config.Source, "environment")
+			secret.Value = new(b.secretText(data, "secrets", config.Source, "environment"))
 		case ok:
 			file.Data = data
 			b.mountFile(mounts, source, target, file, steps)
@@ -177,7 +177,9 @@ func secretFieldsOf(s *Secret) (f encodedFields) {
 	f.number("gid", int64(s.GID))
 	f.number("mode", int64(s.Mode))
 	f.group("file", encryptedFields(&s.File))
-	f.groups("value", each(s.Value, secretPartFields))
+	if s.Value != nil {
+		f.groups("value", each(*s.Value, secretPartFields))
+	}
 	return f
 }
 

@@ -66,6 +66,11 @@ func TestSpecHashCoversEveryField(t *testing.T) {
 			}
 			return
 		case reflect.Pointer:
+			if v.IsNil() { // the sample does not set this field, so nil is its unchanged state
+				v.Set(reflect.New(v.Type().Elem()))
+				visit(v.Elem(), name)
+				return
+			}
 			visit(v.Elem(), name)
 			old := reflect.ValueOf(v.Interface())
 			v.SetZero()

@@ -293,8 +293,8 @@ type EncryptedFile struct {
 type Secret struct {
 	Name   string // its key under secrets in the compose file
 	File   EncryptedFile
-	Value  SecretText `json:",omitempty"` // set in place of File if the secret is an encrypted variable
-	Target string     // absolute
+	Value  *SecretText `json:",omitempty"` // set in place of File if the secret is an encrypted variable
+	Target string      // absolute
 	UID    uint32
 	GID    uint32
 	Mode   uint32 // default 0444

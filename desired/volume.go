@@ -38,7 +38,6 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		v := b.volume(name, b.project.Volumes[name])
 		if used[name] {
 			b.checkHome(d, v)
-			b.noteSeparateCopies(d, v)
 			out = append(out, v)
 		}
 	}
@@ -138,16 +137,6 @@ func (b *builder) checkHome(d *Deployment, v Volume) {
 		}
 		b.failf([]string{"volumes", v.Name, "x-jaco-home"},
 			"names one node, and service %s has %s; run one replica, or remove the line", quoted(s.Name), many)
-	}
-}
-
-// noteSeparateCopies adds a note for each service whose replicas would share a volume under Docker Compose.
-func (b *builder) noteSeparateCopies(d *Deployment, v Volume) {
-	for _, s := range d.Services {
-		writes := slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return m.Volume == v.Name && !m.ReadOnly })
-		if writes && !v.Shared && s.Mode != Global && s.Replicas > 1 && v.Driver == "" && len(v.Options) == 0 {
-			b.notef([]string{"volumes", v.Name}, "each replica of service %s gets its own copy, on its own node; to share one copy as in docker compose, set x-jaco-shared: true", quoted(s.Name))
-		}
 	}
 }
 

@@ -435,7 +435,7 @@ func (w *Witness) IsOutdated(record *cluster.Backup) bool {
 func (w *Witness) unknownBackups(deployment string, v *desired.Volume, record *cluster.Backup) string {
 	l := record.Listing
 	switch {
-	case w.Format < cluster.FormatRelease4 || v.Backup == nil || l.At.After(w.Cluster.Since) && !(w.IsOutdated(record) && w.IsLost(deployment, v)):
+	case w.Format < cluster.FormatRelease4 || v.Backup == nil || l.At.After(w.Cluster.Since) && (!w.IsOutdated(record) || !w.IsLost(deployment, v)):
 		return ""
 	case l.Problem == "":
 		return "JACO is reading the backup target"

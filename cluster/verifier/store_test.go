@@ -28,7 +28,7 @@ func sampleRecord() *Record {
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
 	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop",
 		Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
-		RequestedAt: noon, PathDates: verified.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
+		Rules: signing.RulesChanges, RequestedAt: noon, PathDates: verified.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
 		At: noon, Grounds: []signing.Ground{{
 			Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon,
 		}},

@@ -144,7 +144,8 @@ func containerOf(in *container.InspectResponse) Container {
 	for _, m := range in.Mounts {
 		if m.Type == mount.TypeVolume {
 			c.Mounts[m.Destination] = Mount{Volume: m.Name}
-		} else if m.Type == mount.TypeBind {
+		}
+		if m.Type == mount.TypeBind {
 			c.Mounts[m.Destination] = Mount{HostPath: m.Source}
 		}
 	}
