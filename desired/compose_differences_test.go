@@ -77,6 +77,14 @@ func TestCorrectedResults(t *testing.T) {
 			files: []string{"compose.yaml", service("    environment: [A]\n"), "a.env", "A=1", "b.env", "A=${A}2", OverlayFile, "environment: [a.env, b.env]"},
 			show:  environment, legacy: needsUpgrade, current: "map[A:12]",
 		},
+		"device with a trailing slash": {
+			files: []string{"compose.yaml", service("    devices: [/dev/dri/]\n")},
+			show:  func(d *Deployment) string { return fmt.Sprint(web(d).Isolation.Devices) }, legacy: "not an absolute device path", current: "{/dev/dri /dev/dri rwm}",
+		},
+		"secret without a value": {
+			files: []string{"compose.yaml", service("    environment: [DB_PASSWORD]\n"), "s.sops.env", encryptedEnv(t, "OTHER", "x"), OverlayFile, "environment: [s.sops.env]"},
+			show:  environment, legacy: needsUpgrade, current: "add the secret to the encrypted file",
+		},
 		"replaces": {
 			files: []string{"compose.yaml", service(""), OverlayFile, "replaces: old_shop"},
 			show:  func(d *Deployment) string { return d.Replaces }, legacy: needsUpgrade, current: "old_shop",

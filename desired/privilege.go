@@ -315,7 +315,10 @@ func (b *builder) devices(svc types.ServiceConfig) []Device {
 	var out []Device
 	for n, d := range svc.Devices {
 		at := []string{"services", svc.Name, "devices", strconv.Itoa(n)}
-		device := Device{Source: strings.TrimSuffix(d.Source, "/"), Target: strings.TrimSuffix(d.Target, "/"), Permissions: d.Permissions}
+		device := Device{Source: d.Source, Target: d.Target, Permissions: d.Permissions}
+		if !b.legacy { // older nodes refuse a path such as /dev/dri/
+			device.Source, device.Target = strings.TrimSuffix(d.Source, "/"), strings.TrimSuffix(d.Target, "/")
+		}
 		device.Target, device.Permissions = cmp.Or(device.Target, device.Source), cmp.Or(device.Permissions, "rwm")
 		switch {
 		case !cleanAbsolute(device.Source) || !cleanAbsolute(device.Target):
