@@ -290,6 +290,26 @@ func TestSharedVolumeUsesCopyWithData(t *testing.T) {
 	}
 }
 
+// TestSharingExistingCopies checks that x-jaco-shared leaves each replica on its copy, and that the
+// steps in the documentation bring the replicas together on the first replica's copy.
+func TestSharingExistingCopies(t *testing.T) {
+	m := newSim(t, "n1", "n2")
+	scale := func(replicas int, shared bool, want ...string) {
+		t.Helper()
+		m.accept("shop", svc("db", "v1", replicas, volume("data")))
+		m.options("shop", desired.Volume{Name: "data", Shared: shared})
+		m.settled(t)
+		if diff := cmp.Diff(want, m.places()); diff != "" {
+			t.Fatalf("%d replicas (-want +got), reason %q:\n%s", replicas, m.reasonOf("shop/db"), diff)
+		}
+	}
+	scale(2, false, "shop/db.1@n1", "shop/db.2@n2")
+	scale(2, true, "shop/db.1@n1", "shop/db.2@n2")
+	scale(1, true, "shop/db.1@n1")
+	m.giveUp("n2", "jaco_shop_data")
+	scale(2, true, "shop/db.1@n1", "shop/db.2@n1")
+}
+
 // TestVolumeThatTheNextSpecDrops checks that a copy is in use while a replica that mounts it runs,
 // even if the compose file no longer declares it.
 func TestVolumeThatTheNextSpecDrops(t *testing.T) {

@@ -282,7 +282,8 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 	state.Services = serviceStatuses(in, name, services, replicas)
 	if accepted != nil {
 		for i := range state.Services {
-			state.Services[i].Note = verified.SeparateData(accepted.Desired, services[state.Services[i].Name])
+			s := services[state.Services[i].Name]
+			state.Services[i].Note = cmp.Or(verified.SeparateData(accepted.Desired, s), verified.UnmergedData(accepted.Desired, s, replicas))
 		}
 	}
 	setSyncAxis(&state, accepted, pending)

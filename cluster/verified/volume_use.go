@@ -216,3 +216,32 @@ func SeparateData(d *desired.Deployment, s *desired.Service) string {
 	return fmt.Sprintf("each of the %d replicas has separate data (%s %s) on its own node; this suits a clustered database, but not a single-instance database",
 		s.Replicas, cluster.OneOrMany(len(names), "volume", "volumes"), strings.Join(names, ", "))
 }
+
+// UnmergedData returns a warning if a service sets x-jaco-shared on a volume although its replicas
+// run on several nodes, which happens if each had its own copy before. It returns "" otherwise.
+// replicas may include those of other services.
+func UnmergedData(d *desired.Deployment, s *desired.Service, replicas []cluster.Replica) string {
+	if d == nil || s == nil || s.Mode == desired.Global || s.Replicas < 2 {
+		return ""
+	}
+	var names, nodes []string
+	for _, u := range VolumesOf(d, s) {
+		if u.Shared && !u.ReadOnly {
+			names = append(names, u.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	for i := range replicas {
+		if r := &replicas[i]; r.Deployment == d.Name && r.Service == s.Name && !r.Phase.Final() && !r.Stop && !slices.Contains(nodes, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	if len(nodes) < 2 {
+		return ""
+	}
+	slices.Sort(nodes)
+	return fmt.Sprintf("the replicas on %s have separate data (%s %s), because x-jaco-shared does not merge existing copies; see docs/data/volumes.md#several-replicas",
+		strings.Join(nodes, ", "), cluster.OneOrMany(len(names), "volume", "volumes"), strings.Join(names, ", "))
+}

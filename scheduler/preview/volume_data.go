@@ -237,7 +237,7 @@ func joinCopies(sets []VolumeCopy) string {
 }
 
 // separateData warns about services whose replicas will each have their own data for the first
-// time.
+// time, or will keep it although the change sets x-jaco-shared.
 func (p *planner) separateData(name string, before, after *desired.Deployment) {
 	if after == nil {
 		return
@@ -248,6 +248,9 @@ func (p *planner) separateData(name string, before, after *desired.Deployment) {
 			was = before.Service(s.Name)
 		}
 		if text := verified.SeparateData(after, s); text != "" && verified.SeparateData(before, was) == "" {
+			p.warn(name + "/" + s.Name + ": " + text)
+		}
+		if text := verified.UnmergedData(after, s, p.State.Replicas); text != "" && verified.UnmergedData(before, was, p.State.Replicas) == "" {
 			p.warn(name + "/" + s.Name + ": " + text)
 		}
 	}

@@ -84,6 +84,10 @@ func TestPlanNamesData(t *testing.T) {
 			[]string{"shop/db: volume data will start empty on node node-3, although it has data on node-1 (~1.5 GiB, in use), node-2 (~1.5 GiB, in use)"},
 		},
 		"a second replica that shares the volume": {[]string{shop, database(1, "x-jaco-shared: true")}, []string{shop, database(2, "x-jaco-shared: true")}, nil, nil},
+		"two copies become shared": {
+			[]string{shop, database(2, "")}, []string{shop, database(2, "x-jaco-shared: true")}, nil,
+			[]string{"shop/db: the replicas on node-1, node-2 have separate data (volume data), because x-jaco-shared does not merge existing copies"},
+		},
 		"the deployment is removed": {
 			[]string{shop, database(1, "")}, nil,
 			[]string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)", "keep jaco_shop_db.1_x on node-1 (in use)"}, nil,

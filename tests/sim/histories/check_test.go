@@ -113,7 +113,7 @@ func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 			}
 		}
 	}
-	if len(data) > 0 && (v.target != "" || len(data) >= w.setsOf(replica, v.Name)) {
+	if len(data) > 0 && (v.target != "" || len(data) >= w.setsOf(replica, v)) {
 		slices.Sort(data)
 		w.fail("an empty start: %s starts on %s with an empty %s, although data exists in %s", c.Name, m.name, v.Name, strings.Join(data, ", "))
 	}
@@ -189,26 +189,29 @@ func (w *world) isLeft(r cluster.Replica, volume, data string) bool {
 }
 
 // setsOf returns how many separate data sets a replica's volume may have. That is the highest
-// replica count, since the replica was assigned, of any service that uses the volume unshared.
-func (w *world) setsOf(r cluster.Replica, volume string) int {
+// replica count of any service that uses the volume unshared, since the replica was assigned. If the
+// empty copy v was created for an earlier replica, the count at that time applies too.
+func (w *world) setsOf(r cluster.Replica, v *volume) int {
 	sets := 1
 	for _, view := range slices.Backward(w.cluster.views) {
 		a := view.Deployments[r.Deployment]
 		if a == nil || a.Desired == nil {
 			continue
 		}
-		if s := a.Desired.Service(r.Service); s == nil || s.SpecHash != r.SpecHash {
+		own := a.Desired.Service(r.Service)
+		earlier := v.decided != 0 && v.decided < r.CreateIndex && view.ClaimIndex <= v.decided
+		if !earlier && (own == nil || own.SpecHash != r.SpecHash) {
 			continue
 		}
 		for i := range a.Desired.Services {
 			s := &a.Desired.Services[i]
 			for _, u := range verified.VolumesOf(a.Desired, s) {
-				if u.DockerName == volume && !u.Shared {
+				if u.DockerName == v.Name && !u.Shared {
 					sets = max(sets, s.Replicas)
 				}
 			}
 		}
-		if view.ClaimIndex <= r.CreateIndex {
+		if earlier || view.ClaimIndex <= r.CreateIndex && (v.decided == 0 || v.decided >= r.CreateIndex) {
 			break
 		}
 	}
