@@ -250,6 +250,9 @@ func (p *planner) separateData(name string, before, after *desired.Deployment) {
 		if text := verified.SeparateData(after, s); text != "" && verified.SeparateData(before, was) == "" {
 			p.warn(name + "/" + s.Name + ": " + text)
 		}
+		if p.State == nil {
+			continue
+		}
 		if text := verified.UnmergedData(after, s, p.State.Replicas); text != "" && verified.UnmergedData(before, was, p.State.Replicas) == "" {
 			p.warn(name + "/" + s.Name + ": " + text)
 		}
