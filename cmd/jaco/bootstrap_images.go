@@ -34,6 +34,7 @@ type imagesFlags struct {
 	promote       []string
 	revision      string
 	printRevision bool
+	downgrade     bool
 }
 
 // imagesAction is the work of one run: polling, --set or --promote.
@@ -90,6 +91,7 @@ and the exit code is still 0.`,
 	cmd.Flags().Uint64Var(&flags.order, "order", 0, "with --set, a `number` that increases with each build")
 	cmd.Flags().StringArrayVar(&flags.promote, "promote", nil, "copy tags between environments, as `DEPLOYMENT/FROM:TO` (repeatable)")
 	cmd.Flags().StringVar(&flags.revision, "revision", "", "with --promote, copy the tags of this `commit` instead of the branch head")
+	cmd.Flags().BoolVar(&flags.downgrade, "allow-downgrade", false, "with --promote, also copy tags with a lower version")
 	cmd.Flags().BoolVar(&flags.printRevision, "print-revision", false, "with --set or --promote, print only the commit's hash to stdout")
 	flags.access.addTo(cmd)
 	return cmd
@@ -107,6 +109,8 @@ func (f *imagesFlags) check() error {
 		return usagef("--set cannot be combined with --promote")
 	case f.revision != "" && len(f.promote) == 0:
 		return usagef("--revision requires --promote")
+	case f.downgrade && len(f.promote) == 0:
+		return usagef("--allow-downgrade requires --promote")
 	case f.printRevision && f.polls():
 		return usagef("--print-revision requires --set or --promote")
 	case f.printRevision && f.dryRun:
@@ -180,7 +184,7 @@ const botLimitFactor = 20
 
 // run performs the action on a temporary mirror of the repository.
 func (f *imagesFlags) run(ctx context.Context, action imagesAction) (report *images.Report, err error) {
-	updater := images.Updater{Branch: f.branch, Now: time.Now, DryRun: f.dryRun, Environment: f.environment}
+	updater := images.Updater{Branch: f.branch, Now: time.Now, DryRun: f.dryRun, Environment: f.environment, AllowDowngrade: f.downgrade}
 	updater.Backoff.Min, updater.Backoff.Max = 200*time.Millisecond, 3*time.Second
 	author, err := mail.ParseAddress(f.author)
 	if err != nil || strings.ContainsAny(author.Name+author.Address, "<>\r\n\x00") || author.Name == "" {
@@ -235,6 +239,10 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 		}
 	}
 	for _, s := range report.Superseded {
+		if s.LowerVersion != "" {
+			fmt.Fprintf(out, "Superseded: %s/%s keeps %s, which is newer than %s. To go back, add --allow-downgrade.\n", s.Deployment, s.Variable, s.Tag, s.LowerVersion)
+			continue
+		}
 		fmt.Fprintf(out, "Superseded: %s/%s keeps %s from build %d, which is newer than build %d.\n", s.Deployment, s.Variable, s.Tag, s.NewerOrder, s.Order)
 	}
 	switch {

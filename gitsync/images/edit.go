@@ -39,7 +39,7 @@ func (e *edit) setTag(image desired.ImageUpdate, value string) {
 func (e *edit) setBuild(image desired.ImageUpdate, value string, order uint64) {
 	recorded, found := e.recorded[image.Variable]
 	if order < recorded {
-		e.superseded = append(e.superseded, Superseded{e.target.String(), image.Variable, tagOf(image.Value), order, recorded})
+		e.superseded = append(e.superseded, Superseded{Deployment: e.target.String(), Variable: image.Variable, Tag: tagOf(image.Value), Order: order, NewerOrder: recorded})
 		return
 	}
 	if !found || order > recorded {

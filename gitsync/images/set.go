@@ -36,6 +36,8 @@ type Superseded struct {
 	Deployment, Variable string
 	Tag                  string // the newer build's tag
 	Order, NewerOrder    uint64
+	// LowerVersion is the tag that was not promoted, if its version and not its order number was the reason.
+	LowerVersion string
 }
 
 // Set writes the tags of one build in one commit, and pushes it. The build's order number must
@@ -182,9 +184,12 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 			continue
 		}
 		copied[image.Variable] = true
-		if order, found := orders[image.Variable]; found {
+		switch order, ordered := orders[image.Variable]; {
+		case !u.AllowDowngrade && isDowngrade(tagOf(image.Value), tagOf(tag), ordered):
+			e.superseded = append(e.superseded, Superseded{Deployment: to.String(), Variable: image.Variable, Tag: tagOf(image.Value), LowerVersion: tagOf(tag)})
+		case ordered:
 			e.setBuild(image, tag, order)
-		} else {
+		default:
 			e.setTag(image, tag)
 		}
 	}

@@ -113,7 +113,7 @@ func TestSet(t *testing.T) {
 
 	// Build 9 has the same image as build 7, and must still keep build 8 out.
 	ninth := f.mustSet(9, "shop/WEB=a")
-	if late := f.mustSet(8, "shop/WEB=b"); len(late.Commits) > 0 || late.Revision != ninth.Revision || len(late.Superseded) != 1 || late.Superseded[0] != (Superseded{"shop", "WEB", "a", 8, 9}) {
+	if late := f.mustSet(8, "shop/WEB=b"); len(late.Commits) > 0 || late.Revision != ninth.Revision || len(late.Superseded) != 1 || late.Superseded[0] != (Superseded{"shop", "WEB", "a", 8, 9, ""}) {
 		t.Errorf("late build: %+v", late)
 	}
 	// Each variable has its own order.
@@ -248,6 +248,24 @@ environments: [staging, prod]
 	f.approve("approve/shop@staging/1", proposed)
 	rig.Must[*Report](t)(promote(signing.Hash{})())
 	f.wantFile(prod, "# order WEB 2", "WEB=proposed", "DB="+pinned("db", "1.1"))
+}
+
+// TestPromoteKeepsHigherVersion covers a hotfix that went to production first.
+func TestPromoteKeepsHigherVersion(t *testing.T) {
+	const staging, prod = "deployments/shop/env/staging/images.env", "deployments/shop/env/prod/images.env"
+	f := newFleet(t)
+	f.withBob(`  - {paths: ["deployments/*/env/*/images.env"], signers: [alice, bot]}
+environments: [staging, prod]
+`)
+	f.push(f.alice, map[string]string{shopCompose: twoServices, staging: "WEB=1.5.0-rc9\nAPI=2.1\n", prod: "WEB=1.5.0-rc10\nAPI=2.0\n"})
+	u, promotion := f.updater(nil), []Promotion{{"shop", "staging", "prod"}}
+	if report := rig.Must[*Report](t)(u.Promote(t.Context(), promotion, signing.Hash{})); len(report.Superseded) != 1 || report.Superseded[0].LowerVersion != "1.5.0-rc9" {
+		t.Errorf("got %+v", report)
+	}
+	f.wantFile(prod, "WEB=1.5.0-rc10", "API=2.1")
+	u.AllowDowngrade = true
+	rig.Must[*Report](t)(u.Promote(t.Context(), promotion, signing.Hash{}))
+	f.wantFile(prod, "WEB=1.5.0-rc9", "API=2.1")
 }
 
 // TestPromoteAfterForge checks that a person's edit does not make a forge's tag promotable.

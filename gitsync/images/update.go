@@ -6,7 +6,7 @@
 //   - It runs outside the cluster. Nodes do not have its key or write access to the repository, and
 //     they verify its commits like any others.
 //   - It writes only desired.ImagesFile in the folders of deployments.
-//   - It never downgrades an image, and never replaces a build with an older build.
+//   - It lowers a version only on request, and never replaces a build with an older build.
 //   - It promotes only tags that are approved in the source environment.
 //   - It updates a variable only if every image that uses the variable takes the same new value.
 package images
@@ -60,6 +60,8 @@ type Updater struct {
 	Now        func() time.Time
 	// DryRun reports the changes without committing or pushing them.
 	DryRun bool
+	// AllowDowngrade lets Promote replace a version with a lower version.
+	AllowDowngrade bool
 	// Environment restricts Run to one environment. If it is empty, Run updates everything.
 	Environment string
 	// Backoff gives the longest delay before each further attempt. The actual delay is random.
