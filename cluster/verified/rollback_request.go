@@ -39,7 +39,7 @@ func (v *View) RequestedRollback(s cluster.DeploymentStatus, volumes []cluster.V
 	case v.KeyRequests.Secret > target.ClaimIndex && !isSubset(mixed.Desired.EncryptedFiles(), a.Desired.EncryptedFiles()):
 		return s, fmt.Errorf("the secrets of revision %s were encrypted before the cluster secret was rotated", target.Revision.Short())
 	case len(mixed.Kept) > 0 && len(desired.Diff(a.Desired, mixed.Desired)) == 0:
-		return s, errors.New("every changed service has used its data with a new image or volume, which the old version may be unable to read")
+		return s, errors.New("every changed service has used its data with a new image, volume or name, which the old version may be unable to read")
 	}
 	return s, checkReturningVolumes(a.Desired, mixed.Desired, volumes)
 }
@@ -54,7 +54,8 @@ func (a *Accepted) previousRelease(s cluster.DeploymentStatus) (*Accepted, error
 		revision = s.ConvergedBefore
 	}
 	// An earlier version of JACO has not recorded ConvergedBefore. Skip the revision that is known to have failed.
-	for r := a.Previous; revision.IsZero() && r != nil; r = r.Previous {
+	// For a revision that this version has accepted, a zero ConvergedBefore means that no earlier revision has converged.
+	for r := a.Previous; revision.IsZero() && a.RequestedAt.IsZero() && r != nil; r = r.Previous {
 		if r.Revision != s.RolledBack && r.Revision != a.Revision {
 			revision = r.Revision
 		}

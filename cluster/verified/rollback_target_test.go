@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
@@ -148,5 +149,20 @@ func TestRollbackRecordsNeedFormat(t *testing.T) {
 	gotGate, _ := r.State.Read().Service("shop", "migrate")
 	if !slices.Equal(gotStatus.Kept, status.Kept) || !slices.Equal(gotGate.GateData, gate.GateData) || gotGate.RerunFrom != 7 {
 		t.Errorf("recorded %+v and %+v", gotStatus, gotGate)
+	}
+}
+
+// TestNoRollbackToRevisionThatNeverRan covers a deployment whose first revision failed.
+func TestNoRollbackToRevisionThatNeverRan(t *testing.T) {
+	first := &Accepted{Name: "shop", Revision: signing.Hash{1}, Desired: &desired.Deployment{Name: "shop"}}
+	second := &Accepted{Name: "shop", Revision: signing.Hash{2}, Desired: first.Desired, Previous: first, RequestedAt: time.Unix(1, 0)}
+	view := &View{Deployments: map[string]*Accepted{"shop": second}}
+	recorded := cluster.DeploymentStatus{Name: "shop", Converged: second.Revision}
+	if back, err := view.RequestedRollback(recorded, nil); err == nil {
+		t.Errorf("a rollback would return to revision %s", back.Converged.Short())
+	}
+	recorded.ConvergedBefore = first.Revision
+	if back, err := view.RequestedRollback(recorded, nil); err != nil || back.Converged != first.Revision {
+		t.Errorf("after the first revision has converged, a rollback returns to %s: %v", back.Converged.Short(), err)
 	}
 }
