@@ -39,10 +39,10 @@ var (
 // Problems.
 func ParseCluster(data []byte) (*Cluster, error) { return ParseClusterWith(data, Options{}) }
 
-// ParseClusterWith is like ParseCluster. Of the options, only Strict has an effect.
+// ParseClusterWith is like ParseCluster. Of the options, only Strict and Legacy have an effect.
 func ParseClusterWith(data []byte, options Options) (*Cluster, error) {
 	rep := newReport(ClusterFile)
-	rep.strict = options.Strict
+	rep.strict, rep.legacy = options.Strict, options.Legacy
 	cluster := &Cluster{}
 	var logins loginSections
 	if tree := parseDocument(data, rep); tree != nil {

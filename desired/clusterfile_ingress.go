@@ -21,6 +21,11 @@ type Ingress struct {
 	// TrustedProxies lists the proxies in front of the ingress that are trusted to report the
 	// client's address. It is sorted.
 	TrustedProxies []netip.Prefix `json:"trusted_proxies,omitempty"`
+	// ProxyProtocolFrom lists the load balancers that begin each TCP connection with a PROXY header. It
+	// is sorted.
+	ProxyProtocolFrom []netip.Prefix `json:"proxy_protocol_from,omitempty"`
+	// LoginCookies lists the cookies of auth services, which other services must not receive.
+	LoginCookies LoginCookies `json:"login_cookies,omitempty"`
 	// OIDC is nil if the cluster has no issuer for logins. In cluster.yaml it is a top-level section.
 	OIDC *OIDC `json:"oidc,omitempty"`
 	// Dashboard is nil if the ingress does not serve the dashboard. In cluster.yaml it is a
@@ -133,6 +138,14 @@ func readIngress(v *value, name string, rep *report) *Ingress {
 		},
 		"webhook_secret":  func(e entry, name string) { ingress.WebhookSecret = readSecret(e.value, name, rep) },
 		"trusted_proxies": func(e entry, name string) { ingress.TrustedProxies = readPrefixes(e.value, name, rep) },
+		"proxy_protocol_from": func(e entry, name string) {
+			rep.refuseIfLegacy(e.line, name)
+			ingress.ProxyProtocolFrom = readPrefixes(e.value, name, rep)
+		},
+		"login_cookies": func(e entry, name string) {
+			rep.refuseIfLegacy(e.line, name)
+			ingress.LoginCookies = readLoginCookies(e.value, name, rep)
+		},
 	})
 	return ingress
 }

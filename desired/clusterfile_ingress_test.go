@@ -80,6 +80,16 @@ cluster.yaml:3: ingress.webhook_domain: "https://example.com/hook" is a URL; wri
 			problems: "cluster.yaml:2: ingress.trusted_proxies[0]: \"10.0.0.1/8\" has host bits set; write 10.0.0.0/8\n" +
 				"cluster.yaml:2: ingress.trusted_proxies[1]: \"proxy.example.com\" is neither an address nor a prefix such as 10.0.0.0/8",
 		},
+		{
+			name: "load balancers and login cookies", text: "ingress: {proxy_protocol_from: [192.0.2.1], login_cookies: {'_proxy*': [proxy.sso--staging]}}",
+			want: &Cluster{Ingress: &Ingress{
+				ProxyProtocolFrom: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}, LoginCookies: LoginCookies{{"_proxy*", []string{"proxy.sso--staging"}}},
+			}},
+		},
+		{
+			name: "wrong login cookie", text: "ingress: {login_cookies: {session: [authelia]}}",
+			problems: `cluster.yaml:1: ingress.login_cookies.session[0]: "authelia" is not of the form SERVICE.DEPLOYMENT`,
+		},
 		{name: "no mapping", text: "ingress: true", problems: "cluster.yaml:1: ingress: must be a mapping"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -25,6 +25,7 @@ Ingress.ACME.EAB.KeyID Ingress.ACME.EAB.MACKey
 Ingress.ACME.DNS.Name Ingress.ACME.DNS.Provider Ingress.ACME.DNS.Token Ingress.ACME.DNS.Server
 Ingress.ACME.DNS.KeyName Ingress.ACME.DNS.KeyAlgorithm Ingress.ACME.DNS.Key
 Ingress.WebhookDomain Ingress.WebhookSecret Ingress.TrustedProxies
+Ingress.ProxyProtocolFrom Ingress.LoginCookies.Name Ingress.LoginCookies.Services
 Ingress.Dashboard.Domain Ingress.Dashboard.Allow Ingress.Dashboard.Login Ingress.Dashboard.TLS
 Networks.Name Networks.Internal NoRebalance NearLimits
 `

@@ -51,7 +51,8 @@ func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 // affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
 	c := newCompilation(fsys, name, prefix).in(options.Environment)
-	c.budget.enforced, c.rep.strict, c.legacy = options.Strict, options.Strict, options.Legacy
+	c.budget.enforced, c.rep.strict = options.Strict, options.Strict
+	c.legacy, c.rep.legacy = options.Legacy, options.Legacy
 	d, err := c.compile(options)
 	if c.budget.exceeded() {
 		return nil, c.budget.problem(prefix)

@@ -197,6 +197,9 @@ func readSchedule(item *value, at string, rep *report) (Schedule, bool) {
 		rep.addf(cron.line, at, "%s is not a valid schedule: %s", quoted(cron.text), err)
 		return s, false
 	}
+	if expandCron(s.Cron) != s.Cron {
+		rep.refuseIfLegacy(cron.line, at)
+	}
 	return s, true
 }
 

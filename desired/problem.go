@@ -75,8 +75,16 @@ type report struct {
 	plaintextSecrets bool               // expect plaintext secrets, because the file is not from a repository
 	budget           *budget            // nil if the work is not counted
 	strict           bool               // see Options.Strict
+	legacy           bool               // see Options.Legacy
 	// onExpect receives the arguments of expect. Only the generator of the JSON Schemas sets it.
 	onExpect func(name string, s yamlschema.Schema)
+}
+
+// refuseIfLegacy reports a setting that older nodes refuse, while the cluster may have such nodes.
+func (r *report) refuseIfLegacy(line int, name string) {
+	if r.legacy {
+		r.addf(line, name, "%s", needsUpgrade)
+	}
 }
 
 func newReport(file string) *report {
@@ -90,7 +98,7 @@ func newReport(file string) *report {
 func (r *report) forFile(file string) *report {
 	return &report{
 		file: file, problems: r.problems, notes: r.notes, nearLimits: r.nearLimits,
-		sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict,
+		sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict, legacy: r.legacy,
 	}
 }
 

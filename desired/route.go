@@ -128,6 +128,18 @@ type RouteAuth struct {
 	Basic   string       `json:"basic,omitempty"`
 	Forward *ForwardAuth `json:"forward,omitempty"`
 	OIDC    *OIDCRule    `json:"oidc,omitempty"`
+	// CORS is nil unless the route has cors_origins.
+	CORS *CORSRule `json:"cors,omitempty"`
+}
+
+// CORSRule selects the origins whose pages may call a route with a login. Their preflight requests need no login.
+type CORSRule struct {
+	Origins []string `json:"origins"` // sorted; each is "*" or an origin such as https://app.example.com
+}
+
+// Allows reports whether the rule, which may be nil, matches the value of an Origin header.
+func (r *CORSRule) Allows(origin string) bool {
+	return r != nil && origin != "" && (slices.Contains(r.Origins, origin) || slices.Contains(r.Origins, "*"))
 }
 
 // ForwardAuth describes a service that admits or refuses each request of a route.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/textproto"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -20,11 +21,30 @@ func readAuth(v *value, name string, rep *report) *RouteAuth {
 		"forward": func(e entry, name string) { auth.Forward = readForwardAuth(e.value, name, rep) },
 		"oidc":    func(e entry, name string) { auth.OIDC = readOIDCRule(e.value, name, rep) },
 	}
-	if rep.fields(v, name, methods) && len(v.entries) != 1 {
-		rep.addf(v.line, name, "must have exactly one of %s", strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
+	names, others := slices.Sorted(maps.Keys(methods)), 0
+	methods["cors_origins"] = func(e entry, name string) {
+		rep.refuseIfLegacy(e.line, name)
+		auth.CORS, others = &CORSRule{Origins: readOIDCList(e.value, name, rep, readOrigin)}, 1
+	}
+	if rep.fields(v, name, methods) && len(v.entries)-others != 1 {
+		rep.addf(v.line, name, "must have exactly one of %s", strings.Join(names, ", "))
+	}
+	if auth.OIDC != nil && auth.CORS.Allows("*") {
+		rep.addf(v.line, join(name, "cors_origins"), `"*" would let any page act as a logged-in user; list the origins`)
 	}
 	return auth
 }
+
+// readOrigin reads "*", or an origin in the form in which browsers send it.
+func readOrigin(v *value, name string, rep *report) string {
+	text := readOIDCText(v, name, rep)
+	if text != "*" && (!originText.MatchString(text) || strings.HasPrefix(text, "https:") && strings.HasSuffix(text, ":443")) {
+		rep.addf(v.line, name, `%s is neither "*" nor an origin such as https://app.example.com, in lower case and without a path or default port`, quoted(text))
+	}
+	return text
+}
+
+var originText = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://[a-z0-9._-]+(:\d{1,5})?$`)
 
 func readForwardAuth(v *value, name string, rep *report) *ForwardAuth {
 	f := &ForwardAuth{Path: "/"}

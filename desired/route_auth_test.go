@@ -38,9 +38,12 @@ func TestRouteAuth(t *testing.T) {
 func TestWrongRouteAuth(t *testing.T) {
 	forward := func(rest string) string { return "{forward: {service: db, port: 1, " + rest + "}}" }
 	for text, want := range map[string]string{
-		"":               "auth: must be a mapping",
-		"basic":          "auth: must be a mapping",
-		"{}":             "auth: must have exactly one of basic, forward",
+		"":                      "auth: must be a mapping",
+		"basic":                 "auth: must be a mapping",
+		"{}":                    "auth: must have exactly one of basic, forward",
+		"{cors_origins: ['*']}": "must have exactly one of basic, forward, oidc",
+		"{basic: token, cors_origins: ['https://b.example.com/']}": "nor an origin such as",
+		"{oidc: {groups: [a]}, cors_origins: ['*']}":               "would let any page act",
 		"{digest: a}":    "auth.digest: unknown field",
 		"{basic: }":      "auth.basic: must be a non-empty string",
 		"{basic: a:b}":   "auth.basic: the compose file declares no such secret",
@@ -103,5 +106,31 @@ func TestChangedPasswordFileChangesRoute(t *testing.T) {
 	changed.PasswordFiles[0].File.Data += "\n"
 	if got := routeChanges(old, &changed); len(got["web"]) != 1 {
 		t.Errorf("with another file: %v", got)
+	}
+}
+
+// Older nodes refuse these settings, so all nodes must refuse them until the upgrade has finished.
+func TestSettingsThatNeedTheUpgrade(t *testing.T) {
+	for _, legacy := range []bool{false, true} {
+		options := Options{Ungated: true, Legacy: legacy}
+		compile := func(pairs ...string) error {
+			_, err := CompileWith(files(pairs...), "shop", "deployments/shop", options)
+			return err
+		}
+		parse := func(text string) error {
+			_, err := ParseClusterWith([]byte(text), options)
+			return err
+		}
+		for name, err := range map[string]error{
+			"@daily":              compile("compose.yaml", service("")+"jobs: {a: {image: a, triggers: {schedule: ['@daily']}}}"),
+			"sat-sun":             compile("compose.yaml", service("")+"jobs: {a: {image: a, triggers: {schedule: ['0 0 * * sat-sun']}}}"),
+			"cors_origins":        compile("compose.yaml", service(""), OverlayFile, authRoute("{oidc: {groups: [ops]}, cors_origins: ['https://b.example.com']}")),
+			"login_cookies":       parse("ingress: {login_cookies: {session: [a.b]}}"),
+			"proxy_protocol_from": parse("ingress: {proxy_protocol_from: [192.0.2.1]}"),
+		} {
+			if (err != nil) != legacy || legacy && !strings.Contains(err.Error(), needsUpgrade) {
+				t.Errorf("%s, legacy %t: %v", name, legacy, err)
+			}
+		}
 	}
 }

@@ -1,8 +1,10 @@
 package desired
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -11,7 +13,7 @@ import (
 
 // Schedule is a cron schedule for a job or a backup.
 type Schedule struct {
-	Cron     string // the five fields of crontab(5)
+	Cron     string // the five fields of crontab(5), or a nickname such as @daily
 	Timezone string // an IANA time zone name
 	// Queue delays a run that is due while another run is in progress. If it is false, that run is
 	// skipped.
@@ -92,11 +94,35 @@ func zoneOf(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-// newTimetable parses a five-field cron expression.
+// cronNicknames holds the five fields of each nickname of crontab(5), except @reboot.
+var cronNicknames = map[string]string{
+	"@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
+	"@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
+}
+
+// rangeToSunday matches a range of weekdays such as sat-sun or 5-0, after names were replaced by numbers.
+var rangeToSunday = regexp.MustCompile(`\b([1-6])-0\b`)
+
+// expandCron returns an expression without nicknames, in which ranges end with Sunday as day 7.
+func expandCron(text string) string {
+	fields := strings.Fields(cmp.Or(cronNicknames[strings.ToLower(text)], text))
+	if len(fields) == 5 {
+		if days := weekdayNumbers(fields[4]); rangeToSunday.MatchString(days) {
+			fields[4] = rangeToSunday.ReplaceAllString(days, "$1-7")
+		}
+	}
+	return strings.Join(fields, " ")
+}
+
+func weekdayNumbers(field string) string {
+	return strings.NewReplacer("sun", "0", "mon", "1", "tue", "2", "wed", "3", "thu", "4", "fri", "5", "sat", "6").Replace(strings.ToLower(field))
+}
+
+// newTimetable parses a cron expression.
 func newTimetable(text string, zone *time.Location) (*timetable, error) {
-	fields := strings.Fields(text)
+	fields := strings.Fields(expandCron(text))
 	if len(fields) != 5 || strings.Contains(text, "=") {
-		return nil, errors.New("want five fields: minute, hour, day, month and day of the week")
+		return nil, errors.New("want five fields: minute, hour, day, month and day of the week; or @hourly, @daily, @weekly, @monthly or @yearly")
 	}
 	days, err := weekdays(fields[4])
 	if err != nil {
@@ -128,8 +154,7 @@ func parseFields(text string) (*cron.SpecSchedule, error) {
 // weekdays parses the day-of-week field into a bit set. Sunday can be written as 0 or 7. The cron
 // parser refuses 7 in a day-of-week field, so the text is parsed as an hour field instead.
 func weekdays(field string) (uint64, error) {
-	numbers := strings.NewReplacer("sun", "0", "mon", "1", "tue", "2", "wed", "3", "thu", "4", "fri", "5", "sat", "6")
-	read, err := parseFields("0 " + numbers.Replace(strings.ToLower(field)) + " * * *")
+	read, err := parseFields("0 " + weekdayNumbers(field) + " * * *")
 	if err != nil {
 		return 0, err
 	}

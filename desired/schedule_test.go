@@ -162,9 +162,28 @@ func TestScheduleByTheClock(t *testing.T) {
 	})
 }
 
+func TestCronForms(t *testing.T) {
+	thursday := time.Date(2026, time.January, 1, 0, 30, 0, 0, time.UTC)
+	for text, want := range map[string]string{
+		"@hourly": "Thu 1 Jan 1h, Thu 1 Jan 2h, Thu 1 Jan 3h", "@daily": "Fri 2 Jan 0h, Sat 3 Jan 0h, Sun 4 Jan 0h",
+		"@weekly": "Sun 4 Jan 0h, Sun 11 Jan 0h, Sun 18 Jan 0h", "@monthly": "Sun 1 Feb 0h, Sun 1 Mar 0h, Wed 1 Apr 0h",
+		"0 3 * * sat-sun": "Sat 3 Jan 3h, Sun 4 Jan 3h, Sat 10 Jan 3h", "0 3 * * MON,6-0": "Sat 3 Jan 3h, Sun 4 Jan 3h, Mon 5 Jan 3h",
+	} {
+		s, at := Schedule{Cron: text, Timezone: "UTC"}, thursday
+		var got []string
+		for range 3 {
+			at = s.Next(at)
+			got = append(got, at.Format("Mon 2 Jan ")+strconv.Itoa(at.Hour())+"h")
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%s is due at %q, want %s", text, got, want)
+		}
+	}
+}
+
 func TestInvalidSchedules(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "five fields", "@daily": "five fields", "* * * *": "five fields", "0 * * * * *": "five fields", "TZ=UTC * * * *": "five fields",
+		"": "five fields", "@reboot": "five fields", "* * * *": "five fields", "0 * * * * *": "five fields", "TZ=UTC * * * *": "five fields",
 		"60 * * * *": "above maximum", "* 24 * * *": "above maximum", "* * 0 * *": "below minimum", "* * * 13 *": "above maximum",
 		"* * * * 8": "not from 0 to 7", "* * * * 30": "above maximum", "* * * * monday": "failed to parse", "5-1 * * * *": "beyond end",
 		"*/0 * * * *": "step", "0 0 30 2 *": "never occurs", "0 0 31 4,6 *": "never occurs",

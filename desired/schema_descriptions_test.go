@@ -77,6 +77,8 @@ var clusterDescriptions = map[string]string{
 	"oidc.groups_claim":                    "The claim that lists a user's groups. The default is groups.",
 	"oidc.issuer":                          "The issuer's https URL, exactly as in its discovery document.",
 	"oidc.scopes":                          "The scopes to request in addition to openid. The default is email and profile, and groups if the issuer lists it.",
+	"ingress.login_cookies":                "The cookies of auth services, by name. Each lists the only services that receive it, as SERVICE.DEPLOYMENT.",
+	"ingress.proxy_protocol_from":          "The addresses and prefixes of TCP load balancers that send a PROXY header on every connection.",
 	"ingress.trusted_proxies":              "The addresses and prefixes of load balancers whose X-Forwarded-For is trusted.",
 	"ingress.webhook_domain":               "The domain that receives the git host's push webhook.",
 
@@ -159,6 +161,7 @@ var overlayDescriptions = map[string]string{
 	"routes[].allow":                "The addresses and prefixes of the clients that may use the route. The default is all clients.",
 	"routes[].auth":                 "The login that clients must pass. Set exactly one method.",
 	"routes[].auth.basic":           "The name of a secret that holds an encrypted htpasswd file with bcrypt hashes.",
+	"routes[].auth.cors_origins":    "The origins whose CORS preflight requests need no login, such as https://app.example.com.",
 	"routes[].auth.forward":         "A service that admits or refuses each request, such as Authelia or oauth2-proxy.",
 	"routes[].auth.forward.headers": "The headers to copy from the auth service's response to the admitted request, such as Remote-User.",
 	"routes[].auth.forward.path":    "The path of the request to the auth service, with an optional query. The default is /.",

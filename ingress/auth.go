@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/ingress/cookies"
 )
 
 // authenticator is one login method. The Server has one authenticator per method, for all routes.
@@ -82,6 +83,9 @@ func (h *handler) authenticate(w http.ResponseWriter, r *http.Request, serving *
 			h.redirect(w, r)
 			return nil, false
 		}
+		if isAllowedPreflight(r, to.config.Auth.CORS) {
+			continue
+		}
 		found, ok := h.server.authenticatorFor(to.config.Auth).authenticate(w, r, to)
 		if !ok {
 			return nil, false
@@ -94,4 +98,29 @@ func (h *handler) authenticate(w http.ResponseWriter, r *http.Request, serving *
 		h.server.authenticatorFor(to.config.Auth).removeCredentials(r.Header)
 	}
 	return identity, true
+}
+
+// methodOverrideHeaders make some frameworks treat a request as if it had another method.
+var methodOverrideHeaders = []string{"X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override"}
+
+// isAllowedPreflight reports whether r is a CORS preflight request that the rule allows. Any client can
+// claim an origin, so the request must be unable to do more than a preflight.
+func isAllowedPreflight(r *http.Request, rule *desired.CORSRule) bool {
+	if r.Method != http.MethodOptions || !rule.Allows(r.Header.Get("Origin")) || r.Header.Get("Access-Control-Request-Method") == "" ||
+		r.ContentLength != 0 || r.Header["Upgrade"] != nil || r.URL.Query().Has("_method") {
+		return false
+	}
+	for name := range r.Header {
+		if slices.ContainsFunc(methodOverrideHeaders, func(pattern string) bool { return isHeader(name, pattern) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// hideLoginCookies removes the login cookies that a service may not receive from a request to that service.
+func (s *Server) hideLoginCookies(header http.Header, deployment, service string) {
+	if list := s.table.Load().loginCookies; len(list) > 0 {
+		cookies.Remove(header, func(name, _ string) bool { return list.Hides(name, deployment, service) })
+	}
 }

@@ -41,7 +41,9 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.server.options.AuthTimeout)
 	defer cancel()
-	response, err := a.check(ctx, r, protected, authRequestHeader(r, protected))
+	header, service := authRequestHeader(r, protected), protected.config.Auth.Forward
+	a.server.hideLoginCookies(header, cmp.Or(service.Deployment, protected.config.Deployment), service.Service)
+	response, err := a.check(ctx, r, protected, header)
 	loginPage := false
 	if err == nil {
 		loginPage, err = a.isLoginPage(ctx, r, protected, response)
@@ -77,7 +79,8 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 	return identity, true
 }
 
-// removeCredentials removes nothing, because the ingress does not know the auth service's credentials.
+// removeCredentials removes nothing. The auth service's cookies reach open routes too, so
+// hideLoginCookies removes them from all requests.
 func (forwardAuth) removeCredentials(http.Header) {}
 
 // check sends the auth request for r to the replicas of the auth service, until a replica responds.

@@ -121,3 +121,47 @@ func TestAuthReplicaDrains(t *testing.T) {
 		t.Errorf("busy replicas: %v before the stop, %v after it", before, after)
 	}
 }
+
+func TestLoginCookieReachesOnlyItsService(t *testing.T) {
+	w := start(t, nil)
+	echo := replica(t, "echo", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["Cookie"]) }))
+	portal, imitation := plain("sso.example", "/", echo), withForwardAuth(plain("c.example", "/", echo), replica(t, "other", sessionService))
+	portal.Service, imitation.Deployment = "sso", "other"
+	w.set(Config{
+		Routes:       []Route{withForwardAuth(plain("a.example", "/", echo), replica(t, "sso", sessionService)), plain("b.example", "/", echo), portal, imitation},
+		LoginCookies: desired.LoginCookies{{Name: "session*", Services: []string{"sso.shop"}}},
+	})
+	const all = `session=ada; cart="a b"; session_1=x`
+	for host, want := range map[string]string{"a.example": `[cart="a b"]`, "b.example": `[cart="a b"]`, "sso.example": "[" + all + "]", "c.example": "log in"} {
+		if got := w.get(host, "/", sending("Cookie", all)); got.body != want {
+			t.Errorf("%s: got %q, want %q", host, got.body, want)
+		}
+	}
+}
+
+func TestPreflightPassesTheLogin(t *testing.T) {
+	w := start(t, nil)
+	web := replica(t, "web", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["Remote-User"]) }))
+	sso := replica(t, "sso", sessionService)
+	api, admin := withForwardAuth(plain("a.example", "/", web), sso), withForwardAuth(plain("a.example", "/admin", web), sso)
+	api.Auth.CORS = &desired.CORSRule{Origins: []string{"https://ui.example"}}
+	w.set(Config{Routes: []Route{api, admin}})
+	preflight := func(r *http.Request) {
+		r.Method, r.Header = http.MethodOptions, http.Header{"Origin": {"https://ui.example"}, "Access-Control-Request-Method": {"PUT"}, "Remote-User": {"ada"}}
+	}
+	if got := w.get("a.example", "/", preflight); got.status != 200 || got.body != "[]" {
+		t.Errorf("a preflight: %+v", got)
+	}
+	for name, change := range map[string]func(*http.Request){
+		"another origin":  func(r *http.Request) { r.Header.Set("Origin", "https://other.example") },
+		"another method":  func(r *http.Request) { r.Method = http.MethodGet },
+		"no preflight":    func(r *http.Request) { r.Header.Del("Access-Control-Request-Method") },
+		"a body":          func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("x")) },
+		"method override": sending("X_HTTP_Method_Override", "DELETE"),
+		"another route":   func(r *http.Request) { r.URL.Path = "/Admin" },
+	} {
+		if got := w.get("a.example", "/", preflight, change); got.status != 302 {
+			t.Errorf("%s: status %d", name, got.status)
+		}
+	}
+}

@@ -48,7 +48,7 @@ func (l oidcLogin) authenticate(w http.ResponseWriter, r *http.Request, protecte
 		serveLoginError(w, http.StatusForbidden, "the login requires HTTPS")
 		return nil, false
 	}
-	u, ok := l.Authenticate(w, request, protected.config.Auth.OIDC)
+	u, ok := l.Authenticate(w, request, protected.config.Auth)
 	return user{id: u.Subject, email: u.Email, name: u.Name, groups: u.Groups}.identity(), ok
 }
 

@@ -46,8 +46,8 @@ func TestCompress(t *testing.T) {
 		{"already compressed", "/?Content-Encoding=br", []string{"Accept-Encoding", "gzip"}, 200, "br", longText},
 		{"no-transform", "/?Cache-Control=no-transform", []string{"Accept-Encoding", "gzip"}, 200, "", longText},
 		{"a range", "/", []string{"Accept-Encoding", "gzip", "Range", "bytes=2-"}, 206, "", longText[2:]},
-		{"revalidation", "/", []string{"Accept-Encoding", "gzip", "If-None-Match", `"v1-gzip"`}, 304, "", ""},
-		{"a precondition", "/", []string{"Accept-Encoding", "gzip", "If-Match", `"v1-zstd"`}, 200, "gzip", "\x1f\x8b"},
+		{"revalidation", "/", []string{"Accept-Encoding", "gzip", "If-None-Match", `"v1-jaco-gzip"`}, 304, "", ""},
+		{"a precondition", "/", []string{"Accept-Encoding", "gzip", "If-Match", `"v1-jaco-zstd"`}, 200, "gzip", "\x1f\x8b"},
 	} {
 		got := w.get("a.example", test.path, sending(test.headers...))
 		if got.status != test.status || got.header.Get("Content-Encoding") != test.encoding || !strings.HasPrefix(got.body, test.prefix) {
@@ -57,8 +57,38 @@ func TestCompress(t *testing.T) {
 			t.Errorf("%s: Vary is %q", test.name, got.header["Vary"])
 		}
 	}
-	if got := w.get("a.example", "/"); got.body != longText || got.header.Get("Etag") != `"v1-gzip"` { // net/http decompresses the body
+	if got := w.get("a.example", "/"); got.body != longText || got.header.Get("Etag") != `"v1-jaco-gzip"` { // net/http decompresses the body
 		t.Errorf("got %v and %.20q", got.header, got.body)
+	}
+}
+
+func TestCompressKeepsConditionalRequests(t *testing.T) {
+	w := start(t, nil)
+	w.set(compressConfig(replica(t, "web", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for name, values := range r.URL.Query() {
+			w.Header()[name] = values
+		}
+		http.ServeContent(w, r, "file.txt", time.Time{}, strings.NewReader(longText))
+	}))))
+	for _, path := range []string{`/?Etag="v1"`, `/?Etag="v1-gzip"&Content-Encoding=gzip`, `/?Etag="v1-gzip"`, `/?Etag="v1"&Content-Type=image/png`} {
+		get := func(headers ...string) result {
+			return w.get("a.example", path, sending("Accept-Encoding", "gzip"), sending(headers...))
+		}
+		tag := get().header.Get("Etag")
+		if got := get("If-None-Match", `"old", `+tag); got.status != 304 || got.header.Get("Etag") != tag {
+			t.Errorf("%s: revalidating %s gives %d with %v", path, tag, got.status, got.header)
+		}
+		if got := get("If-Match", tag); got.status != 200 {
+			t.Errorf("%s: If-Match: %s gives %d", path, tag, got.status)
+		}
+	}
+	for name, headers := range map[string][]string{
+		"a client without gzip": {"Accept-Encoding", "identity", "If-None-Match", `"v1-jaco-gzip"`},
+		"a resumed download":    {"Accept-Encoding", "gzip", "If-Range", `"v1-jaco-gzip"`, "Range", "bytes=9-"},
+	} {
+		if got := w.get("a.example", `/?Etag="v1"`, sending(headers...)); got.status != 200 {
+			t.Errorf("%s: status %d", name, got.status)
+		}
 	}
 }
 
@@ -147,7 +177,11 @@ func TestCompressLimitsEncoders(t *testing.T) {
 		t.Errorf("while the only encoder is in use, the encoding is %q", got)
 	}
 	lines <- ""
-	if body, err := io.ReadAll(stream.Body); len(body) != 0 || err != nil {
+	decoded, err := gzip.NewReader(stream.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if body, err := io.ReadAll(decoded); len(body) != 0 || err != nil {
 		t.Errorf("an empty stream has the body %q, %v", body, err)
 	}
 	eventually(t, "a free encoder", func() bool { return encoding() == "gzip" })

@@ -28,6 +28,10 @@ type Config struct {
 	// TrustedProxies are the client addresses whose forwardingHeaders are trusted. The ingress
 	// removes these headers from the requests of all other clients.
 	TrustedProxies []netip.Prefix
+	// ProxyProtocolFrom are the load balancers whose TCP connections must begin with a PROXY header.
+	ProxyProtocolFrom []netip.Prefix
+	// LoginCookies are removed from the requests to all services but those that they name.
+	LoginCookies desired.LoginCookies
 	// Cluster is the cluster ID. Addresses are the addresses that the ingress nodes advertise to
 	// other nodes.
 	Cluster   string
@@ -125,7 +129,7 @@ func Build(state *edgestate.State) Config {
 			config.ACME.KeyID, config.ACME.MACKey = eab.KeyID, eab.MACKey
 		}
 		config.WebhookDomain, config.TrustedProxies, config.Dashboard = in.WebhookDomain, in.TrustedProxies, in.Dashboard
-		config.OIDC = in.OIDC
+		config.OIDC, config.ProxyProtocolFrom, config.LoginCookies = in.OIDC, in.ProxyProtocolFrom, in.LoginCookies
 	}
 	config.PasswordFiles = state.PasswordFiles
 	authBackends := authBackendsOf(state)

@@ -34,9 +34,8 @@ const (
 // handler handles Caddy's single catch-all route. It looks up the request in the routing table and
 // passes it to Caddy's reverse proxy.
 type handler struct {
-	server     *Server
-	proxy      *reverseproxy.Handler
-	compressor *compressor
+	server *Server
+	proxy  *reverseproxy.Handler
 }
 
 // CaddyModule implements caddy.Module.
@@ -56,10 +55,6 @@ func (h *handler) Provision(ctx caddy.Context) error {
 		return fmt.Errorf("create the reverse proxy: %w", err)
 	}
 	h.proxy.LoadBalancing.RetryMatch = caddyhttp.MatcherSets{{repeatable{}}}
-	var err error
-	if h.compressor, err = newCompressor(ctx, h.server.encoderSlots); err != nil {
-		return err
-	}
 	return h.server.recordApps(ctx)
 }
 
@@ -144,6 +139,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 	}
 	removeSpoofedHeaders(r.Header, fromTrustedProxy(r))
 	removeSpoofedTrailers(r, found)
+	h.server.hideLoginCookies(r.Header, config.Deployment, config.Service)
 	if found.identityHeaders != nil {
 		removeHeaders(r.Header, found.identityHeaders)
 	}

@@ -108,8 +108,12 @@ func newLimits(s *Server) *limits {
 // countedConn is a connection that counts against the limits until it is closed.
 type countedConn struct {
 	*net.TCPConn
+	client  net.Addr
 	release func()
 }
+
+// RemoteAddr implements net.Conn. It returns the address from the PROXY header, if there was one.
+func (p *countedConn) RemoteAddr() net.Addr { return p.client }
 
 // Close implements net.Conn.
 func (p *countedConn) Close() error {
@@ -119,12 +123,15 @@ func (p *countedConn) Close() error {
 
 // admit counts conn until it is closed. If there are too many connections even to send an error
 // response, it closes conn and returns nil.
-func (l *limits) admit(conn net.Conn) net.Conn {
+func (l *limits) admit(conn net.Conn) net.Conn { return l.admitFrom(conn, conn.RemoteAddr()) }
+
+// admitFrom is like admit for a connection of the given client.
+func (l *limits) admitFrom(conn net.Conn, from net.Addr) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		return conn
 	}
-	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
+	remote := addrPortOf(from)
 	client := clientKey(remote.Addr(), l.server.table.Load().proxies)
 	status := l.connections.enter(client)
 	if status != 0 {
@@ -140,7 +147,7 @@ func (l *limits) admit(conn net.Conn) net.Conn {
 	if status != 0 {
 		l.excess[remote] = status
 	}
-	return &countedConn{tcp, sync.OnceFunc(func() {
+	return &countedConn{tcp, from, sync.OnceFunc(func() {
 		l.connections.leave(client)
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -186,16 +193,22 @@ func (l *limits) begin(w http.ResponseWriter, r *http.Request) (end func(), ok b
 	return end, false
 }
 
-// logRefusal logs a warning, at most once per limitLogInterval.
 func (l *limits) logRefusal(status int, client netip.Addr) {
+	if l.mayLog() {
+		l.server.options.Log.Warn("refusing clients: too many connections or requests; see ingress_limits in jacod.yaml", "status", status,
+			"client", client.String(), "connections", l.connections.count(), "requests",
+			l.requests.count(), "limit", l.connections.maxTotal, "limit_per_client", l.connections.maxPerClient)
+	}
+}
+
+// mayLog limits the warnings about refused clients. It returns true at most once per limitLogInterval.
+func (l *limits) mayLog() bool {
 	now := l.server.options.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.Sub(l.lastLogged) < limitLogInterval {
-		return
+		return false
 	}
 	l.lastLogged = now
-	l.server.options.Log.Warn("refusing clients: too many connections or requests; see ingress_limits in jacod.yaml", "status", status,
-		"client", client.String(), "connections", l.connections.count(), "requests",
-		l.requests.count(), "limit", l.connections.maxTotal, "limit_per_client", l.connections.maxPerClient)
+	return true
 }

@@ -28,6 +28,9 @@ type sockets struct {
 	host string
 	// admit, if not nil, applies the connection limits. It returns nil if it closed the connection.
 	admit func(net.Conn) net.Conn
+	// If isProxied is not nil and returns true, admitProxied replaces admit. It may wait for data.
+	isProxied    func(net.Conn) bool
+	admitProxied func(net.Conn) net.Conn
 	// inherited holds the sockets from the previous process. Only Run's goroutine uses it.
 	inherited map[uint16]*os.File
 	mu        sync.Mutex // guards the map open, and the fields of each socket that are marked so
@@ -119,14 +122,15 @@ const acceptRetryDelay = 50 * time.Millisecond
 // accept accepts connections until the port is released.
 func (s *socket) accept() {
 	defer close(s.ended)
+	var proxied sync.WaitGroup
+	defer proxied.Wait()
 	for {
 		conn, err := s.listener.Accept()
 		if err == nil {
-			if s.all.admit != nil {
-				conn = s.all.admit(conn)
-			}
-			if conn != nil {
-				s.deliver(conn)
+			if s.all.isProxied != nil && s.all.isProxied(conn) {
+				proxied.Go(func() { s.admit(conn, s.all.admitProxied) })
+			} else {
+				s.admit(conn, s.all.admit)
 			}
 			continue
 		}
@@ -138,6 +142,16 @@ func (s *socket) accept() {
 			return
 		case <-time.After(acceptRetryDelay):
 		}
+	}
+}
+
+// admit delivers a connection unless check, which may be nil, closes it.
+func (s *socket) admit(conn net.Conn, check func(net.Conn) net.Conn) {
+	if check != nil {
+		conn = check(conn)
+	}
+	if conn != nil {
+		s.deliver(conn)
 	}
 }
 

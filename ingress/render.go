@@ -202,6 +202,8 @@ func renderHTTP(o Options, p Plan) object {
 			// Use the rightmost forwarded address that is not a trusted proxy. The client can forge
 			// every address further left.
 			"trusted_proxies_strict": 1,
+			// A client may pause a download for any time. TCP detects a client that is gone.
+			"write_idle_timeout": -1,
 		}
 		if o.ReadHeaderTimeout > 0 {
 			s["read_header_timeout"] = o.ReadHeaderTimeout.Nanoseconds()

@@ -39,7 +39,7 @@ func (h *handler) redirectOrLimit(w http.ResponseWriter, r *http.Request, m *mat
 func (h *handler) proxyWithOptions(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler, x *exchange) error {
 	options := x.route.config.Options
 	if options == nil {
-		return h.proxy.ServeHTTP(w, r, next)
+		return h.forward(w, r, next, x)
 	}
 	if options.Sticky {
 		x.sticky = newStickySession(r, x.route)
@@ -49,11 +49,11 @@ func (h *handler) proxyWithOptions(w http.ResponseWriter, r *http.Request, next 
 		if len(options.Headers) > 0 {
 			w = &headerEditor{ResponseWriter: w, edit: func(header http.Header) { editServiceResponse(header, options.Headers) }}
 		}
-		return h.proxy.ServeHTTP(w, r, next)
+		return h.forward(w, r, next, x)
 	})
 	var err error
 	if options.Compress {
-		err = h.compressor.serve(w, r, proxy)
+		err = h.server.compressor.serve(w, r, proxy)
 	} else {
 		err = proxy(w, r)
 	}

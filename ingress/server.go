@@ -34,7 +34,7 @@ type Server struct {
 	sockets          *sockets
 	limits           *limits
 	rateLimiter      rateLimiter
-	encoderSlots     chan struct{} // see compressor.slots; shared by all Caddy configurations
+	compressor       *compressor
 	oidc             oidcLogin
 	caddyStorage     *caddyStorage
 	retries          *retries
@@ -70,8 +70,11 @@ func New(options Options) (*Server, error) {
 		backends: map[backendKey]*backend{},
 	}
 	s.limits, s.basic = newLimits(s), newBasicAuth(s)
-	s.rateLimiter.now, s.encoderSlots = options.Now, make(chan struct{}, max(options.Connections/encoderDivisor, 1))
-	s.sockets = &sockets{host: options.Host, admit: s.limits.admit, inherited: options.Inherited, open: map[uint16]*socket{}}
+	s.rateLimiter.now, s.compressor = options.Now, newCompressor(max(options.Connections/encoderDivisor, 1))
+	s.sockets = &sockets{
+		host: options.Host, admit: s.limits.admit, isProxied: s.sendsProxyHeader, admitProxied: s.admitProxied,
+		inherited: options.Inherited, open: map[uint16]*socket{},
+	}
 	s.observes = options.AccessLog || options.Metrics != nil
 	if s.options.Metrics == nil {
 		s.options.Metrics = discard{}

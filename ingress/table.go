@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // table is an immutable routing table for HTTP requests and TCP connections.
@@ -24,6 +26,9 @@ type table struct {
 	cluster   string
 	addresses []netip.Addr   // addresses of the ingress nodes
 	proxies   []netip.Prefix // trusted proxies
+	balancers []netip.Prefix // senders of the PROXY protocol
+
+	loginCookies desired.LoginCookies
 }
 
 // node is one path segment in a host's routing trie.
@@ -65,6 +70,7 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 		wildcards: map[string]*node{},
 		streams:   make(map[uint16]*stream, len(config.Streams)),
 		cluster:   config.Cluster, addresses: config.Addresses, proxies: config.TrustedProxies,
+		balancers: config.ProxyProtocolFrom, loginCookies: config.LoginCookies,
 		generation: before.generation + 1, routes: make([]*route, 0, len(config.Routes)), oidcDomains: oidcDomainsOf(config.Routes),
 	}
 	nodes := make([]node, len(config.Routes)) // one allocation for all hosts

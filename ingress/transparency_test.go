@@ -114,23 +114,30 @@ var permittedDifferences = []struct {
 	}},
 }
 
-// The table in docs/network/ingress.md has exactly the rows of permittedDifferences.
+// The tables in docs/network/ingress.md have exactly the rows of permittedDifferences and
+// permittedResponseDifferences.
 func TestPermittedDifferencesAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/network/ingress.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "| Header | Difference |\n|---|---|\n")
-	table, _, _ = strings.Cut(table, "\n\n")
-	var documented, permitted []string
-	for row := range strings.Lines(table) {
-		documented = append(documented, strings.TrimSpace(strings.Split(row, "|")[1]))
-	}
+	rows := map[string][]string{}
 	for _, d := range permittedDifferences {
-		permitted = append(permitted, "`"+strings.Join(d.headers, "`, `")+"`")
+		rows["Header"] = append(rows["Header"], "`"+strings.Join(d.headers, "`, `")+"`")
 	}
-	if !slices.Equal(documented, permitted) {
-		t.Errorf("docs/network/ingress.md has the rows:\n%s\nwant:\n%s", strings.Join(documented, "\n"), strings.Join(permitted, "\n"))
+	for _, d := range permittedResponseDifferences {
+		rows["Response header"] = append(rows["Response header"], "`"+strings.Join(d.headers, "`, `")+"`")
+	}
+	for title, permitted := range rows {
+		_, table, _ := strings.Cut(string(page), "| "+title+" | Difference |\n|---|---|\n")
+		table, _, _ = strings.Cut(table, "\n\n")
+		var documented []string
+		for row := range strings.Lines(table) {
+			documented = append(documented, strings.TrimSpace(strings.Split(row, "|")[1]))
+		}
+		if !slices.Equal(documented, permitted) {
+			t.Errorf("docs/network/ingress.md has the rows:\n%s\nwant:\n%s", strings.Join(documented, "\n"), strings.Join(permitted, "\n"))
+		}
 	}
 }
 

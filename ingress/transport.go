@@ -28,6 +28,7 @@ type exchange struct {
 	// identity holds the headers that describe the logged-in user to the service.
 	identity http.Header
 	sticky   *stickySession // nil unless the route has `sticky`
+	response *http.Response // from the service
 
 	tooLarge       atomic.Bool // the request body exceeded the route's limit
 	uploading      atomic.Bool // the request has a body that has not been read to its end
@@ -205,6 +206,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	b.succeeded()
+	x.response = response
 	if x.sticky != nil {
 		x.sticky.setCookie(response.Header, b.replica)
 	}

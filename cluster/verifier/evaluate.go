@@ -263,6 +263,7 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 	name, tree := key.unit, key.tree
 	watched := &errorRecordingSource{Source: src}
 	result := &compiled{}
+	gate.Legacy = key.legacy
 	if name == signing.ClusterUnit {
 		data, err := signing.ReadObject(watched, tree, signing.BlobObject)
 		if errors.Is(err, signing.ErrOversized) {
@@ -277,7 +278,7 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 		}
 		return result, nil
 	}
-	gate.Environment, gate.Legacy = key.environment, key.legacy
+	gate.Environment = key.environment
 	result.deployment, result.invalid = desired.CompileWith(signing.NewTreeFS(watched, tree), name, "deployments/"+cmp.Or(key.folder, name), gate)
 	if watched.err != nil {
 		return nil, fmt.Errorf("compile %s: %w", name, watched.err)

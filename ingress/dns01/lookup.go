@@ -54,7 +54,7 @@ func (s *Solver) lookupCNAME(ctx context.Context, name string) string {
 // configured primary nameserver, which has no cache, to the resolvers.
 func (s *Solver) lookup(ctx context.Context, name string, kind uint16) []dns.RR {
 	if settings := s.settingsFor(name); settings.Provider == desired.DNSRFC2136 {
-		if response, err := query(ctx, "tcp", settings.Server, name, kind); err == nil && response.Authoritative {
+		if response, err := s.queryPrimary(ctx, settings, name, kind); err == nil && response.Authoritative {
 			return response.Answer
 		}
 	}
@@ -65,6 +65,17 @@ func (s *Solver) lookup(ctx context.Context, name string, kind uint16) []dns.RR 
 		}
 	}
 	return nil
+}
+
+// queryPrimary sends a question to the server of an RFC 2136 zone. It signs the question if the key is
+// usable. If it is not, openZone reports why.
+func (s *Solver) queryPrimary(ctx context.Context, settings *desired.DNSZone, name string, kind uint16) (*dns.Msg, error) {
+	if key, err := s.order.Secret(ctx, settings.Secret()); err == nil {
+		if primary, err := newRFC2136(settings, strings.TrimSpace(string(key))); err == nil {
+			return primary.query(ctx, name, kind)
+		}
+	}
+	return query(ctx, "tcp", settings.Server, name, kind)
 }
 
 // query sends one question to a server. It repeats a truncated UDP query over TCP.

@@ -33,7 +33,7 @@ func (p *rfc2136Provider) findApex(ctx context.Context, name string) (string, er
 	var last error
 	// If a wildcard CNAME record matches a name, the response has no SOA record, so try the parents.
 	for _, offset := range dns.Split(name) {
-		response, err := query(ctx, "tcp", p.Server, name[offset:], dns.TypeSOA)
+		response, err := p.query(ctx, name[offset:], dns.TypeSOA)
 		if err != nil {
 			return "", err
 		}
@@ -52,6 +52,21 @@ func (p *rfc2136Provider) findApex(ctx context.Context, name string) (string, er
 		return p.settings.Name, nil
 	}
 	return "", last
+}
+
+// query signs a question with the key, because a server with views may select the view by the key. If the
+// server does not accept the signed question, query repeats it without a signature.
+func (p *rfc2136Provider) query(ctx context.Context, name string, kind uint16) (*dns.Msg, error) {
+	const clockTolerance = 300 // seconds; the value that RFC 8945 recommends
+	keyName := dns.CanonicalName(p.KeyName)
+	question := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind).SetTsig(keyName, dns.CanonicalName(p.KeyAlg), clockTolerance, time.Now().Unix())
+	signing, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	client := dns.Client{Net: "tcp", Timeout: queryTimeout, TsigSecret: map[string]string{keyName: p.Key}}
+	if response, _, err := client.ExchangeContext(signing, question, p.Server); err == nil && response.Authoritative {
+		return response, nil
+	}
+	return query(ctx, "tcp", p.Server, name, kind)
 }
 
 func (p *rfc2136Provider) ttl() time.Duration { return time.Second }

@@ -54,9 +54,11 @@ func (s *Solver) openZone(ctx context.Context, name string) (*zone, error) {
 	if err != nil {
 		return nil, errorf("%s: %v", z.field, err)
 	}
-	if z.apex, err = z.provider.findApex(ctx, name); err != nil {
+	apex, err := z.provider.findApex(ctx, name)
+	if err != nil {
 		return nil, z.failure("find the zone of", name, err)
 	}
+	z.apex = apex
 	return z, nil
 }
 
@@ -94,5 +96,8 @@ const maxCause = 160
 // quote in its response.
 func (z *zone) failure(action, name string, err error) error {
 	cause := display.Shorten(strings.ReplaceAll(err.Error(), z.credential, "[redacted]"), maxCause)
+	if z.apex != "" {
+		cause += " (zone " + z.apex + ")"
+	}
 	return errorf("cannot %s %s: %s; in %s, check that %s", action, name, cause, z.field, z.provider.advice())
 }

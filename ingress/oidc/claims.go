@@ -27,6 +27,23 @@ type User struct {
 type claims struct {
 	User
 	hasGroups bool // the response has the groups claim, even if the list is empty
+	gap       gap
+	problem   error // explains the gap to the operator
+}
+
+// gap is a known reason why a user's claims are incomplete. Sessions store it.
+type gap string
+
+const (
+	gapUserInfo gap = "userinfo" // the userinfo endpoint failed
+	gapGroups   gap = "groups"   // the issuer left out the groups, because the user has too many
+)
+
+// refersElsewhere reports whether the issuer has replaced a claim with a reference (OpenID Connect Core,
+// section 5.6.2). Entra does so with the groups of a user who has more than 200.
+func (f claimFields) refersElsewhere(claim string) bool {
+	var sources map[string]string
+	return json.Unmarshal(f["_claim_names"], &sources) == nil && sources[claim] != ""
 }
 
 // claimFields is an ID token's payload or a userinfo response.

@@ -109,6 +109,13 @@ func (c *Client) update(settings *desired.OIDC, change func(*state)) {
 	}
 }
 
+// setLoginProblem records the result of a login that began in state s. The problem may be nil.
+func (c *Client) setLoginProblem(s *state, problem error) {
+	if problem != nil || s.loginProblem != nil {
+		c.update(s.settings, func(s *state) { s.loginProblem = problem })
+	}
+}
+
 // Run loads the credentials and the issuer's discovery document, until ctx is done. It does so after
 // the settings change, after a failure, and when users log in. It does not poll.
 func (c *Client) Run(ctx context.Context) {

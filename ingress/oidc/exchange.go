@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"sync"
 	"time"
@@ -78,16 +79,23 @@ func (c *Client) exchange(ctx context.Context, s *state, config *oauth2.Config, 
 		return claims{}, fmt.Errorf("read the ID token: %w", err)
 	}
 	user := fields.claims(id.Subject, s.settings.GroupsClaim)
-	if user.complete() || s.provider.UserInfoEndpoint() == "" {
-		return user, nil
+	if !user.complete() && s.provider.UserInfoEndpoint() != "" {
+		// Some issuers put only the subject in the ID token. Missing claims never admit a user, so the
+		// login can continue without them.
+		info, err := s.userInfo(ctx, token, id.Subject)
+		if user = user.merge(info); err != nil {
+			c.options.Log.Warn("cannot read the OIDC userinfo endpoint; using only the ID token", "error", shorten(err.Error()))
+			user.gap = gapUserInfo
+			user.problem = &setupError{"the last OIDC login has only the claims of the ID token, because the issuer's userinfo endpoint failed; " +
+				"check that this node can reach it: " + shorten(err.Error())}
+		}
 	}
-	// Some issuers put only the subject in the ID token. Missing claims never admit a user, so the
-	// login can continue without them.
-	info, err := s.userInfo(ctx, token, id.Subject)
-	if err != nil {
-		c.options.Log.Warn("cannot read the OIDC userinfo endpoint; using only the ID token", "error", shorten(err.Error()))
+	if !user.hasGroups && fields.refersElsewhere(s.settings.GroupsClaim) {
+		user.gap = gapGroups
+		user.problem = &setupError{"the issuer sent no groups for the last OIDC login, because the user has too many; " +
+			"configure the issuer to send only the groups that are assigned to the application"}
 	}
-	return user.merge(info), nil
+	return user, nil
 }
 
 // redeem sends a code to the token endpoint. Issuers differ in where they accept the client secret,
@@ -109,7 +117,12 @@ func redeem(ctx context.Context, config *oauth2.Config, code, verifier string) (
 		return nil, &setupError{"the last OIDC login failed because the issuer refused the client (" + refusal.ErrorCode +
 			"); check oidc.client_id and client_secret"}
 	}
-	return nil, fmt.Errorf("%w: %w", errInvalidCode, refusal)
+	// Any client can send a wrong code, so that is not a problem to report. Issuers answer it with status 400,
+	// or with another status and invalid_grant.
+	if refusal.ErrorCode == "invalid_grant" || refusal.Response.StatusCode == http.StatusBadRequest {
+		return nil, fmt.Errorf("%w: %w", errInvalidCode, refusal)
+	}
+	return nil, refusal
 }
 
 func refusesClient(refusal *oauth2.RetrieveError) bool {

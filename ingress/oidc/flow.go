@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
-	"strings"
 	"time"
 
 	gooidc "github.com/coreos/go-oidc/v3/oidc"
@@ -24,8 +23,6 @@ const (
 const (
 	// flowLifetime is how long a user may take at the issuer.
 	flowLifetime = 15 * time.Minute
-	// maxTarget limits the size of flow.Target in bytes, because issuers limit the state parameter.
-	maxTarget = 1024
 	// browserIDSize is the length of the result of rand.Text.
 	browserIDSize = 26
 )
@@ -38,7 +35,13 @@ type flow struct {
 	Verifier string `json:"v"` // for PKCE
 	Target   string `json:"t"` // the path and query to return to; starts with "/"
 	Expires  int64  `json:"x"` // Unix time
+	// LongTarget is the digest of a target that is too long for Target.
+	LongTarget string `json:"l,omitempty"`
+	// NoGroupsScope is set if the issuer has refused the scope groups, which the settings do not name.
+	NoGroupsScope bool `json:"g,omitempty"`
 }
+
+func newFlow() *flow { return &flow{Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier()} }
 
 func (flow) purpose() string { return "flow" }
 
@@ -54,26 +57,22 @@ func (c *Client) startLogin(w http.ResponseWriter, r *Request, s *state) {
 		serveUnavailable(w)
 		return
 	}
-	f := flow{
-		Browser: r.browser, Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(),
-		Target: r.target(), Expires: c.options.Now().Add(flowLifetime).Unix(),
-	}
+	f := newFlow()
+	f.Browser, f.Expires = r.browser, c.options.Now().Add(flowLifetime).Unix()
+	f.saveTarget(w, r.http.URL.RequestURI())
 	if len(f.Browser) != browserIDSize {
 		f.Browser = rand.Text()
 	}
 	setCookie(w, browserCookie, f.Browser, int(flowLifetime/time.Second))
-	redirect(w, s.oauthConfig(r).AuthCodeURL(seal(s.credentials, r.domain.Name, f), gooidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier)))
+	s.redirectToIssuer(w, r, f)
 }
 
-// target returns the path and query to return to after a login. It drops the query, and then the
-// path, if they are too long.
-func (r *Request) target() string {
-	for _, target := range []string{r.http.URL.RequestURI(), r.http.URL.EscapedPath()} {
-		if len(target) <= maxTarget && strings.HasPrefix(target, "/") {
-			return target
-		}
-	}
-	return "/"
+func (s *state) redirectToIssuer(w http.ResponseWriter, r *Request, f *flow) {
+	redirect(w, authorizationURL(s.oauthConfig(r, f), seal(s.credentials, r.domain.Name, *f), f))
+}
+
+func authorizationURL(config *oauth2.Config, state string, f *flow) string {
+	return config.AuthCodeURL(state, gooidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier))
 }
 
 // IsReserved reports whether ServeReserved handles a path.
@@ -106,26 +105,43 @@ func (c *Client) finishLogin(w http.ResponseWriter, r *Request, client netip.Add
 		c.requestRefresh() // another node may have newer credentials
 		f.Target = "/"
 	}
-	back := r.origin() + f.Target // with the origin, a target such as //example.org stays on this host
+	target, whole := f.loadTarget(r.http)
+	back := r.origin() + target // with the origin, a target such as //example.org stays on this host
 	failed := func(status int, text string) {
 		servePage(w, status, page{Title: "Login failed", Text: text, Login: back})
+	}
+	succeeded := func() {
+		if !whole {
+			servePage(w, http.StatusOK, page{Title: "Logged in", Text: "The link that you opened was too long to keep during the login. Open it again."})
+			return
+		}
+		if f.LongTarget != "" {
+			setTargetCookies(w, "")
+		}
+		redirect(w, back)
 	}
 	_, loggedIn := s.credentials.sessionOf(r, now)
 	switch current := valid && now.Unix() < f.Expires && subtle.ConstantTimeCompare([]byte(f.Browser), []byte(r.browser)) == 1; {
 	case !current && valid && loggedIn: // another tab has logged in
-		redirect(w, back)
+		succeeded()
 	case !current:
 		failed(http.StatusBadRequest, "The login has expired, or was started in another browser. This site needs cookies.")
-	case query.Get("code") == "":
-		failed(http.StatusForbidden, "The login provider refused the login: "+shorten(query.Get("error")+" "+query.Get("error_description")))
 	case !c.limiter.allow(client, now):
 		failed(http.StatusTooManyRequests, "There are too many logins. Try again in a minute.")
+	case query.Get("error") == "invalid_scope" && s.provider.addsGroupsScope && !f.NoGroupsScope:
+		// Keycloak lists the scopes of all clients, and refuses those that this client does not have.
+		c.options.Log.Info("the OIDC issuer refused a scope; repeating the login without the scope groups", "domain", r.domain.Name)
+		f.NoGroupsScope = true
+		s.redirectToIssuer(w, r, &f)
+	case query.Get("code") == "":
+		c.reportRefusal(r, &s, &f)
+		failed(http.StatusForbidden, "The login provider refused the login: "+shorten(query.Get("error")+" "+query.Get("error_description")))
 	default:
 		if status, text := c.createSession(w, r, &s, &f); status != 0 {
 			failed(status, text)
 			return
 		}
-		redirect(w, back)
+		succeeded()
 	}
 }
 
@@ -133,23 +149,23 @@ func (c *Client) finishLogin(w http.ResponseWriter, r *Request, client netip.Add
 // the status and the text for the user.
 func (c *Client) createSession(w http.ResponseWriter, r *Request, s *state, f *flow) (status int, text string) {
 	ctx := r.http.Context()
-	user, err := c.exchange(ctx, s, s.oauthConfig(r), r.http.URL.Query().Get("code"), f)
+	user, err := c.exchange(ctx, s, s.oauthConfig(r, f), r.http.URL.Query().Get("code"), f)
 	if errors.Is(err, errInvalidCode) || ctx.Err() != nil {
 		c.options.Log.Debug("OIDC login failed", "domain", r.domain.Name, "error", err)
 		return http.StatusBadRequest, "The login provider did not confirm the login. It may have expired."
 	}
 	if err != nil {
 		c.options.Log.Warn("OIDC login failed", "domain", r.domain.Name, "error", shorten(err.Error()))
-		if problem, ok := errors.AsType[*setupError](err); ok {
-			c.update(s.settings, func(s *state) { s.loginProblem = problem })
+		if _, explained := errors.AsType[*setupError](err); !explained {
+			err = &setupError{"the last OIDC login failed at the issuer's token endpoint; check that the issuer is up, and that no proxy or " +
+				"rate limit blocks this node: " + shorten(err.Error())}
 		}
+		c.setLoginProblem(s, err)
 		c.requestRefresh() // reports an issuer that is down
 		return http.StatusBadGateway, "The login provider is unavailable, or this site's login is not set up correctly."
 	}
-	if s.loginProblem != nil {
-		c.update(s.settings, func(s *state) { s.loginProblem = nil })
-	}
-	value, fits := s.credentials.newSession(user.User, r.domain, c.options.Now())
+	c.setLoginProblem(s, user.problem)
+	value, fits := s.credentials.newSession(user, r.domain, c.options.Now())
 	if !fits {
 		return http.StatusForbidden, "Your account is in too many of the groups that this site admits. The site's routes must name fewer groups."
 	}

@@ -29,13 +29,15 @@ const site = "https://app.example"
 
 // cluster is what the nodes of a test share.
 type cluster struct {
-	t        *testing.T
-	issuer   *issuer.Mock
-	storage  Storage
-	settings *desired.OIDC
-	rule     desired.OIDCRule
-	now      time.Time // the nodes' clock; only the test's goroutine changes it
-	clock    sync.Mutex
+	t         *testing.T
+	issuer    *issuer.Mock
+	transport http.RoundTripper // to the issuer
+	storage   Storage
+	settings  *desired.OIDC
+	rule      desired.OIDCRule
+	origins   []string
+	now       time.Time // the nodes' clock; only the test's goroutine changes it
+	clock     sync.Mutex
 	// jacodDown makes secrets unavailable.
 	jacodDown atomic.Bool
 }
@@ -43,7 +45,7 @@ type cluster struct {
 func newCluster(t *testing.T) *cluster {
 	m := issuer.StartMock(t, nil)
 	return &cluster{
-		t: t, issuer: m, storage: &certmagic.FileStorage{Path: t.TempDir()}, rule: desired.OIDCRule{Groups: []string{"ops"}}, now: time.Now(),
+		t: t, issuer: m, transport: m.Transport, storage: &certmagic.FileStorage{Path: t.TempDir()}, rule: desired.OIDCRule{Groups: []string{"ops"}}, now: time.Now(),
 		settings: &desired.OIDC{Issuer: m.Issuer(), ClientID: m.ClientID, ClientSecret: m.ClientSecret, GroupsClaim: "groups"},
 	}
 }
@@ -79,7 +81,7 @@ type node struct {
 func (c *cluster) newNode(cache Cache) *node {
 	n := &node{cluster: c}
 	n.Client = New(Options{
-		Storage: c.storage, Cache: cache, Transport: c.issuer.Transport, Changed: func() {}, Now: c.time, Log: slog.New(slog.DiscardHandler),
+		Storage: c.storage, Cache: cache, Transport: c.transport, Changed: func() {}, Now: c.time, Log: slog.New(slog.DiscardHandler),
 		Secret: func(_ context.Context, secret string) ([]byte, error) {
 			if c.jacodDown.Load() {
 				return nil, errors.New("jacod is down")
@@ -104,14 +106,14 @@ func (c *cluster) readyNode() *node {
 // RoundTrip implements http.RoundTripper.
 func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !strings.HasSuffix(r.URL.Hostname(), ".example") {
-		return n.cluster.issuer.Transport.RoundTrip(r)
+		return n.cluster.transport.RoundTrip(r)
 	}
 	w, served := httptest.NewRecorder(), r.Clone(r.Context())
 	served.Host = r.URL.Host
 	request := NewRequest(served, Domain{Name: r.URL.Hostname(), Groups: n.cluster.rule.Groups})
 	if IsReserved(r.URL.Path) {
 		n.ServeReserved(w, request, netip.MustParseAddr("192.0.2.1"))
-	} else if user, ok := n.Authenticate(w, request, &n.cluster.rule); ok {
+	} else if user, ok := n.Authenticate(w, request, &desired.RouteAuth{OIDC: &n.cluster.rule, CORS: &desired.CORSRule{Origins: n.cluster.origins}}); ok {
 		fmt.Fprintf(w, "%s {%s %s %s %v}", r.URL, user.Subject, user.Email, user.Name, user.Groups)
 	}
 	return w.Result(), nil

@@ -31,12 +31,18 @@ type provider struct {
 	*gooidc.Provider
 	verifier *gooidc.IDTokenVerifier
 	scopes   []string
+	// addsGroupsScope is true if logins also request the scope groups. Some issuers refuse that scope, and
+	// others require it, so by default it is requested only if the issuer lists it.
+	addsGroupsScope bool
 }
 
 // discover reads the issuer's discovery document.
 func (c *Client) discover(ctx context.Context, settings *desired.OIDC) (*provider, error) {
 	found, err := gooidc.NewProvider(gooidc.ClientContext(ctx, c.http), settings.Issuer)
 	if mismatch, ok := errors.AsType[*gooidc.IssuerMismatchError](err); ok {
+		if strings.Contains(mismatch.Discovered, "{tenantid}") {
+			return nil, fmt.Errorf("the OIDC issuer serves many tenants; set oidc.issuer to %q, with your tenant's ID in place of {tenantid}", shorten(mismatch.Discovered))
+		}
 		return nil, fmt.Errorf("the OIDC issuer calls itself %q; set oidc.issuer to exactly that URL", shorten(mismatch.Discovered))
 	}
 	if err == nil && (!strings.HasPrefix(found.Endpoint().AuthURL, "https://") || !strings.HasPrefix(found.Endpoint().TokenURL, "https://")) {
@@ -47,32 +53,35 @@ func (c *Client) discover(ctx context.Context, settings *desired.OIDC) (*provide
 			settings.Issuer, shorten(err.Error()))
 	}
 	return &provider{
-		Provider: found, scopes: scopesFor(settings, found),
+		Provider: found, scopes: scopesFor(settings), addsGroupsScope: len(settings.Scopes) == 0 && listsGroupsScope(found),
 		verifier: found.Verifier(&gooidc.Config{ClientID: settings.ClientID, Now: c.options.Now}),
 	}, nil
 }
 
-// scopesFor returns the scopes to request. Some issuers refuse the scope groups, and others require
-// it, so by default it is requested only if the issuer lists it.
-func scopesFor(settings *desired.OIDC, p *gooidc.Provider) []string {
+// scopesFor returns the scopes that every login requests.
+func scopesFor(settings *desired.OIDC) []string {
 	if len(settings.Scopes) > 0 {
 		others := slices.DeleteFunc(slices.Clone(settings.Scopes), func(scope string) bool { return scope == gooidc.ScopeOpenID })
 		return append([]string{gooidc.ScopeOpenID}, others...)
 	}
-	scopes := []string{gooidc.ScopeOpenID, gooidc.ScopeEmail, gooidc.ScopeProfile}
+	return []string{gooidc.ScopeOpenID, gooidc.ScopeEmail, gooidc.ScopeProfile}
+}
+
+func listsGroupsScope(p *gooidc.Provider) bool {
 	var document struct {
 		Scopes []string `json:"scopes_supported"`
 	}
-	if p.Claims(&document) == nil && slices.Contains(document.Scopes, scopeGroups) {
-		scopes = append(scopes, scopeGroups)
-	}
-	return scopes
+	return p.Claims(&document) == nil && slices.Contains(document.Scopes, scopeGroups)
 }
 
 // oauthConfig returns the OAuth settings for a login on the request's domain.
-func (s *state) oauthConfig(r *Request) *oauth2.Config {
+func (s *state) oauthConfig(r *Request, f *flow) *oauth2.Config {
+	scopes := s.provider.scopes
+	if s.provider.addsGroupsScope && !f.NoGroupsScope {
+		scopes = append(slices.Clip(scopes), scopeGroups)
+	}
 	return &oauth2.Config{
-		ClientID: s.settings.ClientID, ClientSecret: s.credentials.secret, Scopes: s.provider.scopes,
+		ClientID: s.settings.ClientID, ClientSecret: s.credentials.secret, Scopes: scopes,
 		Endpoint: s.provider.Endpoint(), RedirectURL: r.origin() + CallbackPath,
 	}
 }

@@ -3,6 +3,8 @@ package oidc
 import (
 	"net/http"
 	"strings"
+
+	"github.com/jaco-sh/jaco/ingress/cookies"
 )
 
 // Browsers accept a cookie with the prefix __Host- only over HTTPS and for a single host.
@@ -32,26 +34,17 @@ type Request struct {
 // receives them.
 func NewRequest(r *http.Request, domain Domain) *Request {
 	request := &Request{http: r, domain: domain}
-	var lines []string
-	for _, line := range r.Header["Cookie"] {
-		var others []string
-		for pair := range strings.SplitSeq(line, ";") {
-			switch name, value, _ := strings.Cut(strings.TrimSpace(pair), "="); strings.TrimSpace(name) {
-			case SessionCookie:
-				request.session = value
-			case browserCookie:
-				request.browser = value
-			default:
-				others = append(others, pair)
-			}
+	cookies.Remove(r.Header, func(name, value string) bool {
+		switch name {
+		case SessionCookie:
+			request.session = value
+		case browserCookie:
+			request.browser = value
+		default:
+			return false
 		}
-		if len(others) > 0 {
-			lines = append(lines, strings.TrimLeft(strings.Join(others, ";"), " "))
-		}
-	}
-	if r.Header["Cookie"] = lines; lines == nil {
-		delete(r.Header, "Cookie")
-	}
+		return true
+	})
 	return request
 }
 

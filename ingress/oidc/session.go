@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -17,6 +18,10 @@ const (
 	// maxCookie limits the size of the session cookie's value, in bytes. Browsers accept 4,096 bytes,
 	// and some proxies allow only as much for all headers of a response.
 	maxCookie = 3072
+	// justLoggedIn is how long after a login another redirect to the issuer could be part of a loop.
+	justLoggedIn = time.Minute
+	// maxShownGroups limits the groups that a refusal shows.
+	maxShownGroups = 20
 )
 
 // session is the content of SessionCookie. Fields may be added but never renamed.
@@ -28,6 +33,7 @@ type session struct {
 	Filter string `json:"f,omitempty"`
 	// KnowsHostedDomain is false in cookies from versions that did not keep User.HostedDomain.
 	KnowsHostedDomain bool `json:"k,omitempty"`
+	Gap               gap  `json:"m,omitempty"`
 }
 
 func (session) purpose() string { return "session" }
@@ -39,8 +45,8 @@ func (d Domain) groupsDigest() string {
 
 // newSession returns the value of a user's session cookie. It returns false if the value is too
 // large even without the groups that no rule of the domain names.
-func (c *credentials) newSession(user User, domain Domain, now time.Time) (string, bool) {
-	s := session{User: user, Expires: now.Add(sessionLifetime).Unix(), KnowsHostedDomain: true}
+func (c *credentials) newSession(user claims, domain Domain, now time.Time) (string, bool) {
+	s := session{User: user.User, Gap: user.gap, Expires: now.Add(sessionLifetime).Unix(), KnowsHostedDomain: true}
 	value := seal(c, domain.Name, s)
 	if len(value) > maxCookie {
 		s.Filter = domain.groupsDigest()
@@ -59,10 +65,10 @@ func (c *credentials) sessionOf(r *Request, now time.Time) (session, bool) {
 	return s, ok && now.Unix() < s.Expires
 }
 
-// Authenticate returns the request's user if the rule admits that user. Otherwise it sends a response
+// Authenticate returns the request's user if auth.OIDC admits that user. Otherwise it sends a response
 // and returns false. It contacts neither the issuer nor jacod.
-func (c *Client) Authenticate(w http.ResponseWriter, r *Request, rule *desired.OIDCRule) (User, bool) {
-	s := c.current()
+func (c *Client) Authenticate(w http.ResponseWriter, r *Request, auth *desired.RouteAuth) (User, bool) {
+	s, rule := c.current(), auth.OIDC
 	if s.credentials == nil {
 		serveUnavailable(w)
 		return User{}, false
@@ -76,26 +82,38 @@ func (c *Client) Authenticate(w http.ResponseWriter, r *Request, rule *desired.O
 	case personal:
 		servePage(w, http.StatusForbidden, page{Title: "Access denied", Logout: true, Text: "You are logged in as " + found.Email +
 			", which is a personal Google account. Log out, and use an account that your organization manages."})
-	case admitted && (r.isReadOnly() || !r.isCrossOrigin()):
+	case admitted && (r.isReadOnly() || !r.isCrossOrigin() || auth.CORS.Allows(r.http.Header.Get("Origin"))):
 		return found.User, true
 	case admitted:
 		servePage(w, http.StatusForbidden, page{Title: "Request refused", Text: "The request came from a page on another domain."})
 	case !loggedIn, found.Filter != "" && found.Filter != r.domain.groupsDigest(): // the rule may now name an omitted group
 		c.startLogin(w, r, &s)
+	case found.Gap == gapUserInfo && time.Unix(found.Expires, 0).Sub(c.options.Now()) < sessionLifetime-justLoggedIn:
+		c.startLogin(w, r, &s)
+	case found.Gap == gapUserInfo: // the missing claims might admit the user
+		setCookie(w, SessionCookie, "", -1)
+		servePage(w, http.StatusBadGateway, page{Title: "Login failed", Text: "The login provider did not send your details.", Login: r.origin() + r.http.URL.RequestURI()})
 	default:
-		serveRefusal(w, found.User)
+		serveRefusal(w, &found)
 	}
 	return User{}, false
 }
 
 // serveRefusal responds to a user that the rule does not admit.
-func serveRefusal(w http.ResponseWriter, user User) {
+func serveRefusal(w http.ResponseWriter, user *session) {
 	text := "You are logged in as " + cmp.Or(user.Email, user.Name, user.Subject) + ". This account may not open this page."
 	if user.Email == "" {
 		text += " The login provider sent no verified email address."
 	}
-	if len(user.Groups) == 0 {
+	switch n := len(user.Groups); {
+	case user.Gap == gapGroups:
+		text += " The login provider sent no groups, because your account has too many."
+	case n == 0:
 		text += " The login provider sent no matching groups."
+	case n > maxShownGroups:
+		text += fmt.Sprintf(" Your groups are %s and %d more.", strings.Join(user.Groups[:maxShownGroups], ", "), n-maxShownGroups)
+	default:
+		text += " Your groups are " + strings.Join(user.Groups, ", ") + "."
 	}
 	servePage(w, http.StatusForbidden, page{Title: "Access denied", Text: text + " If your access has just changed, log out and in again.", Logout: true})
 }

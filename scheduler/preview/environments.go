@@ -89,7 +89,8 @@ func (p *planner) refuseEarlyPrivileges() {
 
 // parseCluster parses the cluster's settings. Its problems name the file that the cluster uses.
 func (p *planner) parseCluster(data []byte) (*desired.Cluster, error) {
-	settings, err := desired.ParseClusterWith(data, desired.Options{Strict: p.verifyOptions().Rules >= signing.RulesChanges})
+	legacy := p.verifyOptions().Rules < signing.RulesChanges
+	settings, err := desired.ParseClusterWith(data, desired.Options{Strict: !legacy, Legacy: legacy})
 	var problems desired.Problems
 	if !errors.As(err, &problems) {
 		return settings, err

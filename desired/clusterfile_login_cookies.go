@@ -1,0 +1,69 @@
+package desired
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
+)
+
+// LoginCookie is a cookie that only some services may receive. Its JSON encoding is part of
+// edgestate.State, so fields may be added but never renamed.
+type LoginCookie struct {
+	// Name is the cookie's name. A final * matches any suffix.
+	Name string `json:"name"`
+	// Services lists the services that receive the cookie, as SERVICE.DEPLOYMENT.
+	Services []string `json:"services"`
+}
+
+// maxLoginCookies limits the cookies, and the services of one cookie.
+const maxLoginCookies = 64
+
+var loginCookieName = regexp.MustCompile(`^[\w.-]{1,200}\*?$`)
+
+// LoginCookies is the section ingress.login_cookies.
+type LoginCookies []LoginCookie
+
+// Hides reports whether a cookie must be removed from a request to a service.
+func (list LoginCookies) Hides(name, deployment, service string) (hidden bool) {
+	for _, c := range list {
+		if prefix, anySuffix := strings.CutSuffix(c.Name, "*"); name == prefix || anySuffix && strings.HasPrefix(name, prefix) {
+			if slices.Contains(c.Services, service+"."+deployment) {
+				return false
+			}
+			hidden = true
+		}
+	}
+	return hidden
+}
+
+func readLoginCookies(v *value, name string, rep *report) (list LoginCookies) {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
+	if v.shape != mapping || len(v.entries) > maxLoginCookies {
+		rep.addf(v.line, name, "must map at most %d cookie names to their auth services, as in {authelia_session: [authelia.sso]}", maxLoginCookies)
+		return nil
+	}
+	for _, e := range sortedEntries(v) {
+		here, cookie := join(name, e.key), LoginCookie{Name: e.key}
+		if !loginCookieName.MatchString(e.key) {
+			rep.addf(e.line, here, "not a cookie name of letters, digits, _, . and -, with an optional * at the end")
+		}
+		if !rep.texts(e.value, here) {
+			continue
+		}
+		if n := len(e.value.items); n == 0 || n > maxLoginCookies {
+			rep.addf(e.line, here, "must list 1 to %d services", maxLoginCookies)
+		}
+		for i, item := range e.value.items {
+			dot := strings.LastIndexByte(item.text, '.')
+			if dot < 0 || !objectName.MatchString(item.text[:dot]) || !objectName.MatchString(item.text[dot+1:]) {
+				rep.addf(item.line, fmt.Sprintf("%s[%d]", here, i), "%s is not of the form SERVICE.DEPLOYMENT", quoted(item.text))
+			}
+			cookie.Services = append(cookie.Services, item.text)
+		}
+		list = append(list, cookie)
+	}
+	return list
+}
