@@ -175,6 +175,8 @@ type Deps struct {
 	// HelperAccount, if set, returns the credentials that this machine's credential helpers have for
 	// an image, or nil. They take precedence over the credentials in cluster.yaml.
 	HelperAccount func(ctx context.Context, reference string) (*engine.Account, error)
+	// HelperHint, if set, explains a failed pull without credentials; see credhelper.Helpers.Hint.
+	HelperHint func(reference string) string
 	// ReportPrefetch receives the status of image prefetches, to pass on to the leader. It must not
 	// block. If it is nil, no images are prefetched.
 	ReportPrefetch func(*liveness.PrefetchStatus)
@@ -296,6 +298,7 @@ type Agent struct {
 	clean    atomic.Uint64            // the index that CleanIndex returns
 	stopped  atomic.Pointer[[]string] // the result of NotResumed
 	volumes  volumeLocks
+	foreign  foreignWriters
 	commands commandHistory
 	lister   *backupLister // nil if backups cannot be read
 	checker  *copyChecker  // nil if backups cannot be read
@@ -331,7 +334,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	rep := newReporter(a.Reporter, a.cfg, a.Log)
 	rep.backoff.Random = a.Jitter
 	insp := newInspector(a.Engine, in, a.checkEngine)
-	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg, check: a.checkEngine}
+	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg, check: a.checkEngine, foreign: &a.foreign}
+	a.foreign.engine, a.foreign.cfg, a.foreign.wake = a.Engine, a.cfg, make(chan struct{}, 1)
+	g.Go(func() error { return a.foreign.run(ctx) })
 	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put), ports: newPortWatcher(a, in.put)}
 	l.reset()
 	if l.exec.fence = newFence(a, in.put); l.exec.fence != nil {

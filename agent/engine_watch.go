@@ -22,10 +22,11 @@ const (
 // watcher keeps the engine's event stream open and forwards its events to the loop. Each time the
 // stream opens, it lists all containers and volumes once.
 type watcher struct {
-	engine engine.Engine
-	in     *inbox
-	cfg    Config
-	check  <-chan struct{} // Agent.checkEngine
+	engine  engine.Engine
+	in      *inbox
+	cfg     Config
+	check   <-chan struct{} // Agent.checkEngine
+	foreign *foreignWriters
 }
 
 func (w *watcher) run(ctx context.Context) error {
@@ -76,12 +77,15 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("list volumes: %w", err)
 	}
 	w.in.put(engineListed{at: at, info: info, containers: containers, volumes: volumes})
+	w.foreign.onListed(containers)
 	created := make(chan struct{}, 1)
 	relisting.Go(func() { w.relist(ctx, created) })
 	for {
 		select {
 		case e := <-events:
-			w.in.put(engineEvent{e})
+			if w.foreign.onEvent(e); e.Action != engine.ActionForeignStart && e.Action != engine.ActionForeignExit {
+				w.in.put(engineEvent{e})
+			}
 			if e.Volume != "" && (e.Action == engine.ActionCreate || e.Action == engine.ActionUnmount) {
 				wait.Wake(created)
 			}

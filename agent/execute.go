@@ -91,6 +91,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		reportVolumes: func(ctx context.Context, r *cluster.ReportVolumes) error { return a.Reporter.Volumes(ctx, r) },
 		measuring:     make(chan struct{}, 1),
 	}
+	x.prep.hint, x.prep.digests = a.HelperHint, a.Digests
 	x.history = newImageHistory(a, x.prep)
 	if a.Archive != nil && a.Data != nil {
 		x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, names: map[string]bool{}}

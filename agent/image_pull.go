@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -69,6 +70,8 @@ type preparer struct {
 	// account returns the registry credentials for an image.
 	account func(ctx context.Context, reference string) (*engine.Account, error)
 	pull    func(ctx context.Context, reference string, account *engine.Account) error // nil means Engine.Pull
+	hint    func(reference string) string                                              // Deps.HelperHint
+	digests engine.Digests                                                             // may be nil
 	cfg     Config
 	wg      sync.WaitGroup // pulls in progress
 
@@ -194,6 +197,9 @@ func (p *preparer) fetch(ctx context.Context, key imageKey) (engine.Image, error
 		if errors.Is(err, engine.ErrNotFound) {
 			err = &unknownImageError{err}
 		}
+		if account == nil && p.hint != nil && p.hint(key.reference) != "" {
+			err = fmt.Errorf("%s: %w", p.hint(key.reference), err) // first, because a long reason is cut
+		}
 		return engine.Image{}, &pullError{key.reference, err}
 	}
 	return p.lookup(ctx, key.reference)
@@ -214,9 +220,27 @@ func (p *preparer) fetchPinned(ctx context.Context, key imageKey) (engine.Image,
 	}
 	img, err := p.fetch(ctx, imageKey{reference: pinned.digest, policy: desired.PullMissing})
 	if _, gone := errors.AsType[*unknownImageError](err); gone {
+		if p.wasBuiltLocally(ctx, key) {
+			return p.fetch(ctx, imageKey{reference: key.reference, policy: key.policy})
+		}
 		err = fmt.Errorf("cannot get the image of %s that this revision ran; push that image again, or commit an image that works: %w", key.reference, err)
 	}
 	return img, err
+}
+
+// wasBuiltLocally reports whether a pinned image, which its registry does not have, was never pulled. The
+// containerd image store gives every image its ID as a digest, so the digest proves nothing. The
+// image is treated as a local build if the registry does not have its tag either.
+func (p *preparer) wasBuiltLocally(ctx context.Context, key imageKey) bool {
+	if p.digests == nil || !strings.HasSuffix(key.pinned.digest, "@"+key.pinned.id) {
+		return false
+	}
+	account, err := p.account(ctx, key.reference)
+	if err != nil {
+		return false
+	}
+	_, err = call(ctx, p.cfg.CallTimeout, func(ctx context.Context) (string, error) { return p.digests.RemoteDigest(ctx, key.reference, account) })
+	return err != nil && ctx.Err() == nil && !errors.Is(err, engine.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded)
 }
 
 // containerImage returns the name with which to create a container from the image of a key. That is

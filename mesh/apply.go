@@ -334,7 +334,7 @@ func (m *Mesh) setBridges(ctx context.Context, config bridge.Config) (bool, erro
 	}
 	m.update(func(s *status) {
 		s.bridgesErr = reason(err)
-		s.bridges = result.Ready
+		s.bridges, s.upgradeAdvice = result.Ready, result.UpgradeAdvice()
 		s.subnets = subnets
 	})
 	m.journal.recordDrift(cluster.EventMeshRepaired, result.Repaired, err == nil)

@@ -28,7 +28,8 @@ type status struct {
 	mtu        int // MTU of the WireGuard interface
 	generation uint64
 
-	slices []slice // this node's subnets (network slices) in the latest plan
+	slices        []slice // this node's subnets (network slices) in the latest plan
+	upgradeAdvice string  // see bridge.Result.UpgradeAdvice
 	// The field bridges is the latest bridge.Result.Ready, by Docker network. The field subnets
 	// holds the subnet that each of those networks had at the time.
 	bridges map[string]string
@@ -80,7 +81,7 @@ func (m *Mesh) buildReport(listeners map[netip.Addr]string, events []edgestate.E
 			Mode: string(s.mode), Peers: s.peers, PeersAt: s.peersAt,
 			Firewall: edgestate.FirewallStatus{
 				Reason: cmp.Or(s.waiting, s.firewallErr), Generation: s.generation,
-				Blocked: s.blocked, NoForwarding: s.blocked == noForwardingMessage,
+				Blocked: cmp.Or(s.blocked, s.upgradeAdvice), NoForwarding: s.blocked == noForwardingMessage,
 			},
 		},
 	}

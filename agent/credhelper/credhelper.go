@@ -77,6 +77,16 @@ func (h Helpers) Account(ctx context.Context, image string) (*engine.Account, er
 	return account, nil
 }
 
+// Hint returns the likely cause if a registry refuses a pull for which Account has returned nil. It returns
+// "" if the image's registry has no helper. Some helpers report every failure as missing credentials.
+func (h Helpers) Hint(image string) string {
+	named, err := reference.ParseNormalizedNamed(image)
+	if err != nil || h.Names[reference.Domain(named)] == "" {
+		return ""
+	}
+	return fmt.Sprintf("credential helper %s%s returned no credentials; look for its log in %s", programPrefix, h.Names[reference.Domain(named)], h.Home)
+}
+
 // get runs a helper's get command.
 func (h Helpers) get(ctx context.Context, program, server string) (*engine.Account, error) {
 	if err := os.MkdirAll(h.Home, 0o700); err != nil {

@@ -74,3 +74,13 @@ func TestHelperThatHangs(t *testing.T) {
 		t.Errorf("error %v, want a timeout", err)
 	}
 }
+
+func TestHint(t *testing.T) {
+	h := install(t, "exit 1")
+	if hint := h.Hint("registry.test:5000/web"); !strings.Contains(hint, "docker-credential-test returned no credentials") || !strings.HasSuffix(hint, h.Home) {
+		t.Errorf("the hint is %q", hint)
+	}
+	if hint := h.Hint("other.test/web"); hint != "" {
+		t.Errorf("a registry without a helper has the hint %q", hint)
+	}
+}

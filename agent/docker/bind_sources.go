@@ -48,7 +48,7 @@ func (s *Sources) CheckSources(ctx context.Context, spec engine.ContainerSpec) e
 		case m.Kind == desired.VolumeMount && m.Volume != "":
 			// Inspect the existing volume, because its options apply and may differ from the
 			// compose file's.
-			res, err := s.engine.api.VolumeInspect(ctx, spec.Volumes[m.Volume], client.VolumeInspectOptions{})
+			res, err := s.engine.api().VolumeInspect(ctx, spec.Volumes[m.Volume], client.VolumeInspectOptions{})
 			if err != nil {
 				return fmt.Errorf("inspect volume %s: %w", spec.Volumes[m.Volume], translate(err))
 			}
@@ -93,7 +93,7 @@ func (s *Sources) CheckSources(ctx context.Context, spec engine.ContainerSpec) e
 // that exposes the allowed host directory; see hostroot.go). If the host's mounts are not shared, a
 // root volume that is already mounted does not show disks that were mounted later.
 func (s *Sources) checkRootVolume(ctx context.Context, source, root string) error {
-	res, err := s.engine.api.VolumeInspect(ctx, rootVolume(root), client.VolumeInspectOptions{})
+	res, err := s.engine.api().VolumeInspect(ctx, rootVolume(root), client.VolumeInspectOptions{})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (s *Sources) RememberRunning(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	volumes, err := s.engine.api.VolumeList(ctx, client.VolumeListOptions{})
+	volumes, err := s.engine.api().VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return translate(err)
 	}
@@ -169,7 +169,7 @@ func (s *Sources) RememberRunning(ctx context.Context) error {
 // subpathAt returns the subpath of the volume that a container mounts at the given target path, or
 // "" if the mount has no subpath.
 func (e *Engine) subpathAt(ctx context.Context, id, target string) (string, error) {
-	res, err := e.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+	res, err := e.api().ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil || res.Container.HostConfig == nil {
 		return "", translate(err)
 	}

@@ -43,7 +43,7 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 	}
 	// An older engine ignores the subpath and would mount the whole volume.
 	if slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Subpath != "" }) && e.apiMinorVersion() < subpathMinorVersion {
-		return "", fmt.Errorf("a volume's subpath needs Docker 26, but this engine has API version %s", e.api.ClientVersion())
+		return "", fmt.Errorf("a volume's subpath needs Docker 26, but this engine has API version %s", e.api().ClientVersion())
 	}
 	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // if resolv.conf is unreadable, the engine cannot copy its options either
 		options.HostConfig.DNSOptions = append(resolverOptions(string(node)), spec.Container.DNSOptions...)
@@ -62,7 +62,7 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 	if err := e.prepareRoots(ctx, spec); err != nil {
 		return "", err
 	}
-	res, err := e.api.ContainerCreate(ctx, options)
+	res, err := e.api().ContainerCreate(ctx, options)
 	if err != nil {
 		return "", translate(err)
 	}
@@ -79,7 +79,7 @@ const subpathMinorVersion = 45
 
 // apiMinorVersion returns the minor part of the negotiated API version.
 func (e *Engine) apiMinorVersion() int {
-	_, text, _ := strings.Cut(e.api.ClientVersion(), ".")
+	_, text, _ := strings.Cut(e.api().ClientVersion(), ".")
 	n, _ := strconv.Atoi(text)
 	return n
 }
@@ -242,7 +242,7 @@ const (
 // codes, times and health. An engine can hang forever on a single container, so List falls back to
 // the list entry if an inspection times out.
 func (e *Engine) List(ctx context.Context) ([]engine.Container, error) {
-	res, err := e.api.ContainerList(ctx, client.ContainerListOptions{
+	res, err := e.api().ContainerList(ctx, client.ContainerListOptions{
 		All:     true,
 		Filters: client.Filters{}.Add("label", engine.LabelCluster+"="+e.cluster),
 	})
@@ -313,7 +313,7 @@ func networkAddresses(endpoints map[string]*network.EndpointSettings) map[string
 
 // Inspect implements engine.Engine.
 func (e *Engine) Inspect(ctx context.Context, idOrName string) (engine.Container, error) {
-	res, err := e.api.ContainerInspect(ctx, idOrName, client.ContainerInspectOptions{})
+	res, err := e.api().ContainerInspect(ctx, idOrName, client.ContainerInspectOptions{})
 	if err != nil {
 		return engine.Container{}, translate(err)
 	}

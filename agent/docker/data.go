@@ -26,7 +26,7 @@ var _ engine.DataEngine = (*Engine)(nil)
 
 // VolumePath implements engine.DataEngine.
 func (e *Engine) VolumePath(ctx context.Context, name string) (string, error) {
-	res, err := e.api.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil {
 		return "", translate(err)
 	}
@@ -79,7 +79,7 @@ func readMark(v volume.Volume) (engine.CopyMark, error) {
 // VolumeMark implements engine.DataEngine. Unlike ListVolumes, it returns an error for an
 // unreadable mark. Reporting the volume as incomplete would allow a move to overwrite it.
 func (e *Engine) VolumeMark(ctx context.Context, name string) (engine.CopyMark, error) {
-	res, err := e.api.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil {
 		return engine.CopyMark{}, translate(err)
 	}
@@ -107,13 +107,13 @@ func isMounted(path string) bool {
 
 // Pause implements engine.DataEngine.
 func (e *Engine) Pause(ctx context.Context, id string) error {
-	_, err := e.api.ContainerPause(ctx, id, client.ContainerPauseOptions{})
+	_, err := e.api().ContainerPause(ctx, id, client.ContainerPauseOptions{})
 	return translate(err)
 }
 
 // Unpause implements engine.DataEngine.
 func (e *Engine) Unpause(ctx context.Context, id string) error {
-	_, err := e.api.ContainerUnpause(ctx, id, client.ContainerUnpauseOptions{})
+	_, err := e.api().ContainerUnpause(ctx, id, client.ContainerUnpauseOptions{})
 	if cerrdefs.IsConflict(err) || cerrdefs.IsInternal(err) && strings.Contains(err.Error(), "is not paused") {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 		return 0, "", err
 	}
 	started := time.Now()
-	attached, err := e.api.ExecAttach(ctx, execID, client.ExecAttachOptions{})
+	attached, err := e.api().ExecAttach(ctx, execID, client.ExecAttachOptions{})
 	if err != nil {
 		return 0, "", translate(err)
 	}
@@ -150,7 +150,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 		out = io.Discard
 	} else {
 		buffered := newReadAhead(ctx, stream, started, func(ctx context.Context) bool {
-			res, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
+			res, err := e.api().ExecInspect(ctx, execID, client.ExecInspectOptions{})
 			return err == nil && res.Running
 		})
 		defer buffered.close()
@@ -160,7 +160,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 	if _, err := stdcopy.StdCopy(out, kept, stream); err != nil || ctx.Err() != nil {
 		return 0, string(kept.data), cmp.Or(ctx.Err(), translate(err))
 	}
-	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
+	ran, err := e.api().ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	switch {
 	case err != nil:
 		return 0, string(kept.data), translate(err)

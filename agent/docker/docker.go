@@ -6,8 +6,7 @@
 //
 // The API version is negotiated on the first call, because no single version suits all engines:
 // Engine 20.10 supports up to 1.41, and Engine 29.0 requires at least 1.44. Apart from optional
-// features such as volume subpaths, the package needs only 1.41. If the engine is upgraded from
-// below 25 to 29 or later while jacod runs, jacod must be restarted.
+// features such as volume subpaths, the package needs only 1.41.
 package docker
 
 import (
@@ -37,7 +36,7 @@ const unpauseTimeout = 10 * time.Second
 
 // Engine is a client for a Docker Engine. It selects containers by the label of one cluster.
 type Engine struct {
-	api     *client.Client
+	client  atomic.Pointer[client.Client] // see newClient
 	cluster string
 	// legacyRootsGone is set once the engine is known to have no jaco-host-* volume from an earlier
 	// JACO version. See legacyroot.go.
@@ -53,16 +52,18 @@ var _ engine.Engine = (*Engine)(nil)
 // New returns a client for the engine at host ("unix:///path" or "tcp://address:port"). It does not
 // connect, so the engine may start later.
 func New(host, clusterID string) (*Engine, error) {
-	api, err := client.New(client.WithHost(host))
+	e := &Engine{cluster: clusterID}
+	api, err := e.newClient(host)
 	if err != nil {
-		return nil, fmt.Errorf("docker client for %s: %w", host, err)
+		return nil, err
 	}
-	return &Engine{api: api, cluster: clusterID}, nil
+	e.client.Store(api)
+	return e, nil
 }
 
 // Close closes idle connections.
 func (e *Engine) Close() error {
-	if err := e.api.Close(); err != nil {
+	if err := e.api().Close(); err != nil {
 		return fmt.Errorf("close docker client: %w", err)
 	}
 	return nil
@@ -70,7 +71,7 @@ func (e *Engine) Close() error {
 
 // Info implements engine.Engine.
 func (e *Engine) Info(ctx context.Context) (engine.Info, error) {
-	res, err := e.api.Info(ctx, client.InfoOptions{})
+	res, err := e.api().Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return engine.Info{}, translate(err)
 	}
@@ -86,7 +87,7 @@ func (e *Engine) Info(ctx context.Context) (engine.Info, error) {
 
 // Image implements engine.Engine.
 func (e *Engine) Image(ctx context.Context, reference string) (engine.Image, error) {
-	res, err := e.api.ImageInspect(ctx, reference)
+	res, err := e.api().ImageInspect(ctx, reference)
 	if err != nil {
 		return engine.Image{}, translate(err)
 	}
@@ -134,7 +135,7 @@ func (e *Engine) Pull(ctx context.Context, reference string, account *engine.Acc
 	if err != nil {
 		return err
 	}
-	res, err := e.api.ImagePull(ctx, reference, client.ImagePullOptions{RegistryAuth: auth})
+	res, err := e.api().ImagePull(ctx, reference, client.ImagePullOptions{RegistryAuth: auth})
 	if err != nil {
 		return translate(err)
 	}
@@ -147,7 +148,7 @@ func (e *Engine) RemoteDigest(ctx context.Context, reference string, account *en
 	if err != nil {
 		return "", err
 	}
-	res, err := e.api.DistributionInspect(ctx, reference, client.DistributionInspectOptions{EncodedRegistryAuth: auth})
+	res, err := e.api().DistributionInspect(ctx, reference, client.DistributionInspectOptions{EncodedRegistryAuth: auth})
 	if err != nil {
 		return "", translate(err)
 	}
@@ -176,7 +177,7 @@ func encodeAccount(account *engine.Account) (string, error) {
 
 // Start implements engine.Engine.
 func (e *Engine) Start(ctx context.Context, id string) error {
-	_, err := e.api.ContainerStart(ctx, id, client.ContainerStartOptions{})
+	_, err := e.api().ContainerStart(ctx, id, client.ContainerStartOptions{})
 	return translate(err)
 }
 
@@ -184,21 +185,21 @@ func (e *Engine) Start(ctx context.Context, id string) error {
 // created with, because API 1.41 accepts no signal here.
 func (e *Engine) Stop(ctx context.Context, id string) error {
 	e.beforeUnmount(ctx)
-	_, err := e.api.ContainerStop(ctx, id, client.ContainerStopOptions{})
+	_, err := e.api().ContainerStop(ctx, id, client.ContainerStopOptions{})
 	return translate(err)
 }
 
 // Recheck implements engine.Engine. It pauses and unpauses the container, which makes the engine
 // resume its healthchecks. The container is frozen for a few tens of milliseconds.
 func (e *Engine) Recheck(ctx context.Context, id string) error {
-	if _, err := e.api.ContainerPause(ctx, id, client.ContainerPauseOptions{}); err != nil && ctx.Err() != nil {
+	if _, err := e.api().ContainerPause(ctx, id, client.ContainerPauseOptions{}); err != nil && ctx.Err() != nil {
 		return translate(err)
 	}
 	// The container must not stay frozen, so unpause it even if ctx is done or the pause failed.
 	// The container may have been paused already, or the response to the pause may have been lost.
 	thaw, cancel := context.WithTimeout(context.WithoutCancel(ctx), unpauseTimeout)
 	defer cancel()
-	_, err := e.api.ContainerUnpause(thaw, id, client.ContainerUnpauseOptions{})
+	_, err := e.api().ContainerUnpause(thaw, id, client.ContainerUnpauseOptions{})
 	return translate(err)
 }
 
@@ -231,7 +232,7 @@ func (e *Engine) Destroy(ctx context.Context, id string) error {
 }
 
 func (e *Engine) remove(ctx context.Context, id string, kill bool) error {
-	_, err := e.api.ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: kill})
+	_, err := e.api().ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: kill})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}

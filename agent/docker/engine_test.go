@@ -199,6 +199,8 @@ func TestEventMapping(t *testing.T) {
 		"1 kill container=c1 replica=r1 network= signal=15 exit=0",
 		"2 die container=c1 replica=r1 network= signal=0 exit=143",
 		"3 health_status container=c1 replica=r1 network= signal=0 exit=0",
+		"4 foreign exit container= replica= network= signal=0 exit=0",
+		"5 foreign exit container= replica= network= signal=0 exit=0",
 		"6 disconnect container=c1 replica= network=jaco_shop_a signal=0 exit=0",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

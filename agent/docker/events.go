@@ -30,7 +30,7 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 			string(events.ActionUpdate), string(events.ActionHealthStatus), string(events.ActionDestroy),
 			string(events.ActionConnect), string(events.ActionDisconnect), string(events.ActionUnmount))
 	ctx, cancel := context.WithCancelCause(ctx)
-	res := e.api.Events(ctx, client.EventsListOptions{Filters: filters})
+	res := e.api().Events(ctx, client.EventsListOptions{Filters: filters})
 	out := make(chan engine.Event)
 	failed := make(chan error, 1)
 	// If the engine rejected the request, the error is already available. Report it before
@@ -70,8 +70,8 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 	return out, failed
 }
 
-// convertEvent converts an engine event and reports whether the agent needs it. Container events of
-// other clusters are dropped.
+// convertEvent converts an engine event and reports whether the agent needs it. Of other
+// containers than the cluster's, only the start and the exit are reported.
 func (e *Engine) convertEvent(m events.Message) (engine.Event, bool) {
 	attr := m.Actor.Attributes
 	out := engine.Event{Action: engine.EventAction(m.Action), Time: time.Unix(0, m.TimeNano)}
@@ -85,7 +85,8 @@ func (e *Engine) convertEvent(m events.Message) (engine.Event, bool) {
 	}
 	labels := engine.TrustedLabels(attr["name"], "", attr)
 	if labels[engine.LabelCluster] != e.cluster {
-		return out, false
+		out.Action = map[events.Action]engine.EventAction{events.ActionStart: engine.ActionForeignStart, events.ActionDie: engine.ActionForeignExit}[m.Action]
+		return out, out.Action != ""
 	}
 	if strings.HasPrefix(string(m.Action), string(events.ActionHealthStatus)) {
 		out.Action = engine.ActionHealth
@@ -136,7 +137,7 @@ func Stopping(ctx context.Context, api *client.Client) error {
 
 // cancelOnShutdown calls cancel when the engine shuts down.
 func (e *Engine) cancelOnShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
-	if err := Stopping(ctx, e.api); err == nil {
+	if err := Stopping(ctx, e.api()); err == nil {
 		cancel(errEngineStopping)
 	}
 }

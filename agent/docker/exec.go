@@ -16,7 +16,7 @@ import (
 // Check implements engine.Engine. It runs the healthcheck command as the engine would, with the
 // container's user and environment. A CMD-SHELL check runs in the container's configured shell.
 func (e *Engine) Check(ctx context.Context, id string) (bool, error) {
-	in, err := e.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+	in, err := e.api().ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {
 		return false, translate(err)
 	}
@@ -64,7 +64,7 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 	if err != nil {
 		return 0, err
 	}
-	attached, err := e.api.ExecAttach(ctx, execID, client.ExecAttachOptions{TTY: options.TTY})
+	attached, err := e.api().ExecAttach(ctx, execID, client.ExecAttachOptions{TTY: options.TTY})
 	if err != nil {
 		return 0, translate(err)
 	}
@@ -74,7 +74,7 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 	if _, err := io.Copy(output, attached.Reader); err != nil || ctx.Err() != nil {
 		return 0, cmp.Or(ctx.Err(), translate(err))
 	}
-	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
+	ran, err := e.api().ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	if err != nil {
 		return 0, translate(err)
 	}

@@ -118,7 +118,7 @@ func (w *execWatch) follow(ctx context.Context) {
 	defer cancel(nil)
 	helpers.Go(func() { w.cancelOnShutdown(ctx, cancel) })
 	w.probes = map[string]*probeSchedule{}
-	stream := w.api.Events(ctx, client.EventsListOptions{
+	stream := w.api().Events(ctx, client.EventsListOptions{
 		Since: w.since.Format(time.RFC3339Nano),
 		Filters: client.Filters{}.Add("type", string(events.ContainerEventType)).
 			Add("event", string(events.ActionExecStart), string(events.ActionStart), string(events.ActionDestroy)),
@@ -174,7 +174,7 @@ var programName = regexp.MustCompile(`^[\w./+-]{1,100}`)
 func (w *execWatch) inspectProbe(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeInspectTimeout)
 	defer cancel()
-	in, err := w.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+	in, err := w.api().ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {
 		return cmp.Or(ctx.Err(), translate(err))
 	}

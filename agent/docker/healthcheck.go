@@ -28,7 +28,7 @@ func (e *Engine) tuneHealthcheck(ctx context.Context, config *container.Config) 
 	if check == nil || len(check.Test) > 0 && check.Test[0] == "NONE" {
 		return nil
 	}
-	res, err := e.api.ImageInspect(ctx, config.Image)
+	res, err := e.api().ImageInspect(ctx, config.Image)
 	if err != nil {
 		return translate(err)
 	}

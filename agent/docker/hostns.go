@@ -20,7 +20,7 @@ var errNamespace = errors.New("cannot enter the engine's mount namespace")
 // unknown.
 func (e *Engine) enginePID(ctx context.Context) (int, error) {
 	const initPID = 1
-	path, local := strings.CutPrefix(e.api.DaemonHost(), "unix://")
+	path, local := strings.CutPrefix(e.api().DaemonHost(), "unix://")
 	if !local {
 		return initPID, nil
 	}

@@ -89,9 +89,9 @@ func (e *Engine) prepareRoots(ctx context.Context, spec engine.ContainerSpec) er
 		if e.apiMinorVersion() < subpathMinorVersion {
 			return fmt.Errorf("mounting %s through the pattern for %s needs Docker 26, but this engine has API version %s: "+
 				"upgrade Docker, or add bind:%s to `allow` in trust.yaml",
-				m.Source, root, e.api.ClientVersion(), m.Source)
+				m.Source, root, e.api().ClientVersion(), m.Source)
 		}
-		_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{
+		_, err := e.api().VolumeCreate(ctx, client.VolumeCreateOptions{
 			Name: rootVolume(root), DriverOpts: map[string]string{"type": "none", "o": rootOptions, "device": root},
 		})
 		if err != nil {

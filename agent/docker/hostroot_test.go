@@ -135,7 +135,7 @@ func TestLiveHostRootKeepsMounts(t *testing.T) {
 	stop := func(id string) {
 		t.Helper()
 		// Through the API, as docker stop does, so that Engine.Stop cannot help.
-		if _, err := e.api.ContainerStop(t.Context(), id, client.ContainerStopOptions{}); err != nil {
+		if _, err := e.api().ContainerStop(t.Context(), id, client.ContainerStopOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := e.Remove(t.Context(), id); err != nil || !isMounted(disk) {
@@ -149,7 +149,7 @@ func TestLiveHostRootKeepsMounts(t *testing.T) {
 	stop(e.run(t, spec).ID)
 
 	legacy := legacyRootPrefix + pathHash(root)
-	_, err := e.api.VolumeCreate(t.Context(), client.VolumeCreateOptions{
+	_, err := e.api().VolumeCreate(t.Context(), client.VolumeCreateOptions{
 		Name: legacy, DriverOpts: map[string]string{"type": "none", "o": "rbind", "device": root},
 	})
 	if err != nil {

@@ -31,11 +31,11 @@ var (
 func (e *Engine) Images(ctx context.Context) ([]engine.StoredImage, error) {
 	// List the containers second, so that a container created between the two calls still marks its
 	// image as used.
-	images, err := e.api.ImageList(ctx, client.ImageListOptions{})
+	images, err := e.api().ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
 		return nil, translate(err)
 	}
-	containers, err := e.api.ContainerList(ctx, client.ContainerListOptions{All: true})
+	containers, err := e.api().ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return nil, translate(err)
 	}
@@ -60,7 +60,7 @@ func (e *Engine) Images(ctx context.Context) ([]engine.StoredImage, error) {
 // RemoveImage implements engine.Images. It does not force the removal, so the engine keeps an image
 // that a container uses.
 func (e *Engine) RemoveImage(ctx context.Context, nameOrID string) error {
-	_, err := e.api.ImageRemove(ctx, nameOrID, client.ImageRemoveOptions{PruneChildren: true})
+	_, err := e.api().ImageRemove(ctx, nameOrID, client.ImageRemoveOptions{PruneChildren: true})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -69,10 +69,10 @@ func (e *Engine) RemoveImage(ctx context.Context, nameOrID string) error {
 
 // Disk implements engine.Images.
 func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
-	if !strings.HasPrefix(e.api.DaemonHost(), "unix:") {
-		return engine.Disk{}, fmt.Errorf("the disk of %s: %w", e.api.DaemonHost(), engine.ErrNotFound)
+	if !strings.HasPrefix(e.api().DaemonHost(), "unix:") {
+		return engine.Disk{}, fmt.Errorf("the disk of %s: %w", e.api().DaemonHost(), engine.ErrNotFound)
 	}
-	res, err := e.api.Info(ctx, client.InfoOptions{})
+	res, err := e.api().Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return engine.Disk{}, translate(err)
 	}

@@ -30,11 +30,11 @@ func (*Engine) DiskSpace(directory string) (free, total int64, err error) {
 
 // LayerWrites implements engine.Inspector.
 func (e *Engine) LayerWrites(ctx context.Context, id string) (size int64, added []string, err error) {
-	res, err := e.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{Size: true})
+	res, err := e.api().ContainerInspect(ctx, id, client.ContainerInspectOptions{Size: true})
 	if err != nil || res.Container.SizeRw == nil || *res.Container.SizeRw == 0 {
 		return 0, nil, translate(err)
 	}
-	diff, err := e.api.ContainerDiff(ctx, id, client.ContainerDiffOptions{})
+	diff, err := e.api().ContainerDiff(ctx, id, client.ContainerDiffOptions{})
 	if err != nil {
 		return 0, nil, translate(err)
 	}

@@ -59,7 +59,7 @@ func TestLiveSysctls(t *testing.T) {
 	spec := e.spec("web", e.network(t, "a"))
 	spec.Container.Sysctls = map[string]string{"net.ipv4.tcp_keepalive_intvl": "7"}
 	c := e.run(t, spec)
-	seen, err := e.api.ContainerInspect(t.Context(), c.ID, client.ContainerInspectOptions{})
+	seen, err := e.api().ContainerInspect(t.Context(), c.ID, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

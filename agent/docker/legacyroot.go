@@ -65,7 +65,7 @@ func (e *Engine) watchLegacyRoots(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream := e.api.Events(ctx, client.EventsListOptions{
+	stream := e.api().Events(ctx, client.EventsListOptions{
 		Filters: client.Filters{}.Add("event", string(events.ActionMount), string(events.ActionDestroy)),
 	})
 	for {
@@ -85,7 +85,7 @@ func (e *Engine) watchLegacyRoots(ctx context.Context) error {
 // retireLegacyRoots turns off mount propagation to the host for the mounted jaco-host-* volumes,
 // and removes the unused volumes. It returns the number of volumes that remain.
 func (e *Engine) retireLegacyRoots(ctx context.Context) (left int, err error) {
-	res, err := e.api.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("name", legacyRootPrefix)})
+	res, err := e.api().VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("name", legacyRootPrefix)})
 	if err != nil {
 		return 0, translate(err)
 	}

@@ -292,7 +292,7 @@ func TestLiveAgent(t *testing.T) {
 func TestLiveDrift(t *testing.T) {
 	e := live(t)
 	s := newLiveState(t, e)
-	api := e.api
+	api := e.api()
 	byHand := map[string]struct {
 		do     func(ctx context.Context, id string) error
 		reason string
@@ -356,7 +356,7 @@ func TestLiveDrift(t *testing.T) {
 	}
 	// A signal that does not stop the container is not drift.
 	r := s.await(t, "signal", cluster.Running)
-	if _, err := e.api.ContainerKill(t.Context(), r.ContainerID, client.ContainerKillOptions{Signal: "WINCH"}); err != nil {
+	if _, err := e.api().ContainerKill(t.Context(), r.ContainerID, client.ContainerKillOptions{Signal: "WINCH"}); err != nil {
 		t.Fatal(err)
 	}
 	s.update(func() { r := s.replicas["signal"]; r.Stop = true; s.replicas["signal"] = r })

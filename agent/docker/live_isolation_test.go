@@ -35,7 +35,7 @@ func TestLiveIsolation(t *testing.T) {
 	if _, ok := c.Networks[string(desired.HostNetwork)]; !ok {
 		t.Errorf("the node's network is shown as %v", c.Networks)
 	}
-	seen, err := e.api.ContainerInspect(t.Context(), c.ID, client.ContainerInspectOptions{})
+	seen, err := e.api().ContainerInspect(t.Context(), c.ID, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestLiveIsolation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if seen, err = e.api.ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err != nil || !seen.Container.HostConfig.Privileged {
+	if seen, err = e.api().ContainerInspect(t.Context(), id, client.ContainerInspectOptions{}); err != nil || !seen.Container.HostConfig.Privileged {
 		t.Errorf("privileged: %v, %+v", err, seen.Container.HostConfig)
 	}
 

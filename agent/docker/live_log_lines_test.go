@@ -31,7 +31,7 @@ func TestLiveLogLines(t *testing.T) {
 			}
 			spec.Container.Isolation.Network, spec.Container.TTY, spec.Container.Logging = "none", tty, desired.Logging{Driver: driver}
 			id := e.run(t, spec).ID
-			wait := e.api.ContainerWait(ctx, id, client.ContainerWaitOptions{})
+			wait := e.api().ContainerWait(ctx, id, client.ContainerWaitOptions{})
 			select {
 			case <-wait.Result:
 			case err := <-wait.Error:

@@ -72,7 +72,7 @@ func live(t *testing.T) *Engine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := e.api.ImageImport(t.Context(), client.ImageImportSource{Source: bytes.NewReader(archive), SourceName: "-"},
+	res, err := e.api().ImageImport(t.Context(), client.ImageImportSource{Source: bytes.NewReader(archive), SourceName: "-"},
 		testImage, client.ImageImportOptions{Changes: []string{`CMD ["/helper", "serve"]`}})
 	if err != nil {
 		t.Fatal(err)
@@ -99,23 +99,23 @@ func (e *Engine) cleanUp(ctx context.Context, t *testing.T) {
 			t.Error(err)
 		}
 	}
-	networks, err := e.api.NetworkList(ctx, client.NetworkListOptions{
+	networks, err := e.api().NetworkList(ctx, client.NetworkListOptions{
 		Filters: client.Filters{}.Add("label", engine.LabelCluster+"="+e.cluster)})
 	if err != nil {
 		t.Error(err)
 	}
 	for _, n := range networks.Items {
-		if _, err := e.api.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{}); err != nil {
+		if _, err := e.api().NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{}); err != nil {
 			t.Error(err)
 		}
 	}
-	volumes, err := e.api.VolumeList(ctx, client.VolumeListOptions{
+	volumes, err := e.api().VolumeList(ctx, client.VolumeListOptions{
 		Filters: client.Filters{}.Add("label", engine.LabelCluster+"="+e.cluster)})
 	if err != nil {
 		t.Error(err)
 	}
 	for _, v := range volumes.Items {
-		if _, err := e.api.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{}); err != nil {
+		if _, err := e.api().VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -128,7 +128,7 @@ func (e *Engine) name(s string) string { return "jaco_" + e.cluster + "_" + s }
 // network creates a network, which is normally the mesh's job.
 func (e *Engine) network(t *testing.T, s string) string {
 	t.Helper()
-	_, err := e.api.NetworkCreate(t.Context(), e.name(s), client.NetworkCreateOptions{
+	_, err := e.api().NetworkCreate(t.Context(), e.name(s), client.NetworkCreateOptions{
 		Driver: "bridge", Labels: map[string]string{engine.LabelCluster: e.cluster}})
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 
 // Logs implements engine.Engine.
 func (e *Engine) Logs(ctx context.Context, idOrName string, o engine.LogOptions, line func(engine.LogLine) error) error {
-	info, err := e.api.ContainerInspect(ctx, idOrName, client.ContainerInspectOptions{})
+	info, err := e.api().ContainerInspect(ctx, idOrName, client.ContainerInspectOptions{})
 	if err != nil {
 		return translate(err)
 	}
@@ -41,7 +41,7 @@ func (e *Engine) readLog(ctx context.Context, idOrName string, tty bool, o engin
 	if o.Tail > 0 {
 		options.Tail = strconv.Itoa(o.Tail)
 	}
-	res, err := e.api.ContainerLogs(ctx, idOrName, options)
+	res, err := e.api().ContainerLogs(ctx, idOrName, options)
 	if cerrdefs.IsConflict(err) { // the container is being removed
 		return engineError{engine.ErrNotFound, err}
 	}

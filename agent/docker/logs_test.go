@@ -23,7 +23,7 @@ func TestLiveLogOutlivesContainer(t *testing.T) {
 			spec.Container.Isolation.Network = "none"
 			spec.Container.Logging = desired.Logging{Driver: driver, Options: map[string]string{"max-size": "1m", "max-file": "9"}}
 			id := e.run(t, spec).ID
-			wait := e.api.ContainerWait(ctx, id, client.ContainerWaitOptions{})
+			wait := e.api().ContainerWait(ctx, id, client.ContainerWaitOptions{})
 			select {
 			case <-wait.Result:
 			case err := <-wait.Error:

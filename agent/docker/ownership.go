@@ -43,7 +43,7 @@ func (e *Engine) prepareMount(ctx context.Context, spec *engine.ContainerSpec, m
 	case !isFolder:
 		return nil
 	}
-	res, err := e.api.VolumeInspect(ctx, spec.Volumes[m.Volume], client.VolumeInspectOptions{})
+	res, err := e.api().VolumeInspect(ctx, spec.Volumes[m.Volume], client.VolumeInspectOptions{})
 	if err != nil {
 		return translate(err)
 	}

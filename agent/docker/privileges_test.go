@@ -65,7 +65,8 @@ func TestExactPrivilegeOnOldEngine(t *testing.T) {
 func TestEventOfTemporaryContainerIsIgnored(t *testing.T) {
 	e := &Engine{cluster: "c0ffee"}
 	attributes := map[string]string{"name": "jaco-scratch_shop_data", engine.LabelCluster: "c0ffee", engine.LabelReplica: "victim"}
-	if event, ours := e.convertEvent(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours {
+	if event, ours := e.convertEvent(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours &&
+		(event.Action != engine.ActionForeignExit || event.Replica != "") {
 		t.Errorf("delivered %+v", event)
 	}
 }
@@ -76,7 +77,7 @@ func TestLiveImageLabels(t *testing.T) {
 	e, ctx := live(t), t.Context()
 	const image, hook = "jaco-agent-test:labels", "hook"
 	archive, _ := buildImage()
-	progress, err := e.api.ImageImport(ctx, client.ImageImportSource{Source: bytes.NewReader(archive), SourceName: "-"}, image, client.ImageImportOptions{Changes: []string{
+	progress, err := e.api().ImageImport(ctx, client.ImageImportSource{Source: bytes.NewReader(archive), SourceName: "-"}, image, client.ImageImportOptions{Changes: []string{
 		`CMD ["/helper", "serve"]`,
 		fmt.Sprintf("LABEL %s=%s %s=node-1 %s=other %s=bank", engine.LabelPreStop, hook, engine.LabelScratch, engine.LabelJoins, engine.LabelDeployment),
 	}})

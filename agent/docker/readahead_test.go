@@ -99,7 +99,7 @@ func TestLivePipeKeepsTail(t *testing.T) {
 	id := e.run(t, e.spec("dump", e.network(t, "a"))).ID
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	ended := e.api.Events(ctx, client.EventsListOptions{Filters: client.Filters{}.Add("container", id).Add("event", "exec_die")})
+	ended := e.api().Events(ctx, client.EventsListOptions{Filters: client.Filters{}.Add("container", id).Add("event", "exec_die")})
 	for lines := 10_000; lines <= 17_000; lines += 500 {
 		got := 0
 		status, _, err := e.Pipe(ctx, id, []string{"/helper", "count", fmt.Sprint(lines)}, nil, writerFunc(func(p []byte) (int, error) {

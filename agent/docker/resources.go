@@ -65,7 +65,7 @@ func resources(c desired.Container) container.Resources {
 // usage in bytes, excluding inactive page cache. The engine reads both from the container's cgroup
 // and responds immediately.
 func (e *Engine) Usage(ctx context.Context, id string) (cpu time.Duration, memory int64, err error) {
-	res, err := e.api.ContainerStats(ctx, id, client.ContainerStatsOptions{})
+	res, err := e.api().ContainerStats(ctx, id, client.ContainerStatsOptions{})
 	if err != nil {
 		return 0, 0, translate(err)
 	}

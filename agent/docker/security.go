@@ -102,7 +102,7 @@ func (e *Engine) connect(ctx context.Context, grant *guard.Grant, id, name strin
 	if err := grant.CheckConnect(name, options); err != nil {
 		return err
 	}
-	_, err := e.api.NetworkConnect(ctx, name, options)
+	_, err := e.api().NetworkConnect(ctx, name, options)
 	return translate(err)
 }
 
@@ -112,7 +112,7 @@ func (e *Engine) createExec(ctx context.Context, id string, options client.ExecC
 	if err := (&guard.Grant{Privileges: privileges}).CheckExec(options); err != nil {
 		return "", err
 	}
-	made, err := e.api.ExecCreate(ctx, id, options)
+	made, err := e.api().ExecCreate(ctx, id, options)
 	if err != nil {
 		return "", translate(err)
 	}

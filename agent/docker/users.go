@@ -25,7 +25,7 @@ type owner struct{ uid, gid int }
 // means the image's USER. Names are looked up in the image.
 func (e *Engine) lookupUser(ctx context.Context, image, user string) (owner, error) {
 	if user == "" {
-		res, err := e.api.ImageInspect(ctx, image)
+		res, err := e.api().ImageInspect(ctx, image)
 		if err != nil || res.Config == nil {
 			return owner{}, translate(err)
 		}
@@ -103,7 +103,7 @@ func (e *Engine) readAccounts(ctx context.Context, image string) (passwd, group 
 		HostConfig: &container.HostConfig{NetworkMode: "none"},
 	}
 	remove := func() error {
-		_, err := e.api.ContainerRemove(ctx, options.Name, client.ContainerRemoveOptions{RemoveVolumes: true})
+		_, err := e.api().ContainerRemove(ctx, options.Name, client.ContainerRemoveOptions{RemoveVolumes: true})
 		if cerrdefs.IsNotFound(err) {
 			return nil
 		}
@@ -112,7 +112,7 @@ func (e *Engine) readAccounts(ctx context.Context, image string) (passwd, group 
 	if err := errors.Join((&guard.Grant{}).CheckCreate(options), remove()); err != nil {
 		return "", "", err
 	}
-	created, err := e.api.ContainerCreate(ctx, options)
+	created, err := e.api().ContainerCreate(ctx, options)
 	if err != nil {
 		return "", "", translate(err)
 	}
@@ -127,10 +127,10 @@ const maxAccountsBytes = 4 << 20
 
 // readContainerFile returns the content of a container's file, or "" if the file does not exist.
 func (e *Engine) readContainerFile(ctx context.Context, id, path string) (string, error) {
-	res, err := e.api.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: path})
+	res, err := e.api().CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: path})
 	if target := res.Stat.LinkTarget; err == nil && target != "" { // the engine has resolved all links in the target
 		_ = res.Content.Close() // nothing was read
-		res, err = e.api.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: target})
+		res, err = e.api().CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: target})
 	}
 	if cerrdefs.IsNotFound(err) {
 		return "", nil

@@ -24,7 +24,7 @@ import (
 
 // FindVolume implements engine.Engine.
 func (e *Engine) FindVolume(ctx context.Context, name string) error {
-	_, err := e.api.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	_, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	return translate(err)
 }
 
@@ -37,7 +37,7 @@ func (e *Engine) EnsureVolume(ctx context.Context, v engine.Volume) error {
 	if err := (&guard.Grant{Privileges: v.Privileges}).CheckVolume(options); err != nil {
 		return err
 	}
-	_, err := e.api.VolumeCreate(ctx, options)
+	_, err := e.api().VolumeCreate(ctx, options)
 	return translate(err)
 }
 
@@ -59,7 +59,7 @@ func driverOptions(v engine.Volume) map[string]string {
 
 // ListVolumes implements engine.Engine.
 func (e *Engine) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
-	res, err := e.api.VolumeList(ctx, client.VolumeListOptions{})
+	res, err := e.api().VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return nil, translate(err)
 	}
@@ -91,7 +91,7 @@ func isEmpty(v volume.Volume) bool {
 
 // RemoveVolume implements engine.Engine.
 func (e *Engine) RemoveVolume(ctx context.Context, name string) error {
-	_, err := e.api.VolumeRemove(ctx, name, client.VolumeRemoveOptions{})
+	_, err := e.api().VolumeRemove(ctx, name, client.VolumeRemoveOptions{})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -104,7 +104,7 @@ const blockSize = 512
 // VolumeSize implements engine.Engine. It walks the directory of a local volume, because the
 // engine's API can only measure all volumes at once.
 func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
-	res, err := e.api.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil {
 		return 0, translate(err)
 	}
@@ -134,7 +134,7 @@ func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
 
 // ListAll implements engine.Engine.
 func (e *Engine) ListAll(ctx context.Context) ([]engine.Container, error) {
-	res, err := e.api.ContainerList(ctx, client.ContainerListOptions{All: true})
+	res, err := e.api().ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return nil, translate(err)
 	}

@@ -75,6 +75,9 @@ func clusterWarnings(in Input, nodes []Node) []string {
 		if f := nodes[i].Firewall; f != nil && f.Blocked != "" && !isUnresponsive(in, nodes[i].Name) {
 			out = append(out, fmt.Sprintf("node %s: %s", nodes[i].Name, f.Blocked))
 		}
+		if last, _ := lastHeartbeat(in, nodes[i].Name); last.ForeignWriter != "" && !isUnresponsive(in, nodes[i].Name) {
+			out = append(out, fmt.Sprintf("node %s: %s", nodes[i].Name, last.ForeignWriter))
+		}
 	}
 	return append(out, meshWarnings(in, nodes)...)
 }

@@ -56,7 +56,11 @@ func cutoverScript(global *globalFlags, result *stackimport.Result) string {
 	for _, project := range slices.Sorted(maps.Keys(result.Containers)) {
 		lines = append(lines, fmt.Sprintf("unchanged %s '%s'", status.ShellQuote(project), strings.Join(result.Containers[project], " ")))
 	}
-	return strings.Join(slices.Concat(lines, result.Cutover, []string{jaco + " status --wait || exit"}, result.Cleanup), "\n") + "\n"
+	lines = append(lines, result.Cutover...)
+	for _, name := range deployments { // other deployments may be unhealthy
+		lines = append(lines, jaco+" status "+status.ShellQuote(name)+" --wait || exit")
+	}
+	return strings.Join(append(lines, result.Cleanup...), "\n") + "\n"
 }
 
 // checkCutover returns an error unless the named deployments wait only for the cutover, or run already.

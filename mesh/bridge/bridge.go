@@ -27,6 +27,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -130,10 +131,23 @@ func (n *Network) address() netip.Prefix { return netip.PrefixFrom(n.Gateway, n.
 type Result struct {
 	// Ready has an entry for each network in the Config, by name. The value is "" if the network is
 	// ready, and otherwise the reason why it is not.
-	Ready   map[string]string
-	Changed bool // something was created, repaired or removed
+	Ready map[string]string
+	// Outdated lists the networks that an older engine created, and that containers keep from being recreated.
+	Outdated []string
+	Changed  bool // something was created, repaired or removed
 	// Repaired has one line for each external change since the previous Set.
 	Repaired []string
+}
+
+// UpgradeAdvice tells the operator how to replace the Outdated networks. It returns "" if there are none.
+func (r *Result) UpgradeAdvice() string {
+	if len(r.Outdated) == 0 {
+		return ""
+	}
+	const few = 5 // the advice is sent in heartbeats
+	return fmt.Sprintf("Docker was upgraded while containers ran, and now drops traffic from other nodes to %d of this node's networks. "+
+		"JACO recreates a network and restarts its replicas once you have stopped them; on that node, run "+
+		"`docker ps -q --filter network=%s | xargs -r docker stop`", len(r.Outdated), strings.Join(r.Outdated[:min(few, len(r.Outdated))], " --filter network="))
 }
 
 // Options configures Bridges.

@@ -231,6 +231,9 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 		case err != nil:
 			return nil, fmt.Sprintf("the Docker network has %s and cannot be removed: %v", strings.Join(hard, ", "), engineMessage(err)), nil
 		default:
+			if hardOptions(p.next.version, n)[optionGatewayMode] != "" && other.Options[optionGatewayMode] == "" {
+				p.result.Outdated = append(p.result.Outdated, n.Name)
+			}
 			return nil, fmt.Sprintf("the Docker network has %s and is in use by %s; it will be recreated once it is unused", strings.Join(hard, ", "), users), nil
 		}
 	}

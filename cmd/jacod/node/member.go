@@ -260,7 +260,7 @@ func (m *member) openAgent() (err error) {
 		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir},
 		ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
 		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir},
-		HelperAccount: m.credentialHelpers().Account,
+		HelperAccount: m.credentialHelpers().Account, HelperHint: m.credentialHelpers().Hint,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)
 			m.triggerHeartbeat()

@@ -78,6 +78,21 @@ func TestCutoverKeepsTheOldContainers(t *testing.T) {
 	if rows, state := h.SQL("db", "SELECT count(*) FROM rows"), h.sh("docker cp "+db+":/state - | tar xO"); rows != "1" || !strings.Contains(state, "written") {
 		t.Errorf("the database has %s rows, and the mounted file has %q", rows, state)
 	}
+
+	// Status reports a container that someone starts on the adopted volume, and its remedy ends the warning.
+	h.sh("docker run -di --name forgotten --network none --volumes-from " + db + " --entrypoint /bin/sh postgres:test")
+	var remedy string
+	rig.Eventually(t, settleTime, "a warning about the second writer", func(context.Context) (found bool, out string) {
+		out = h.node.Jaco("status", "-o", "json")
+		_, remedy, found = strings.Cut(out, "Unless that is intended, run `")
+		return found, out
+	})
+	remedy, _, _ = strings.Cut(remedy, "`")
+	h.sh(remedy)
+	rig.Eventually(t, settleTime, "the warning to end", func(context.Context) (bool, string) {
+		out := h.node.Jaco("status", "-o", "json")
+		return !strings.Contains(out, "forgotten"), out
+	})
 }
 
 // TestAdoptedVolume moves, backs up and restores the volume of a project whose name was given with a flag.
