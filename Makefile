@@ -5,7 +5,7 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 # "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
 # and MORE in full. Tests that -short skips call stage.Full.
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
-MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos adoption reference
+MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos adoption reference forge
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER. That release has a newer engine and Docker Compose 2.
 ENGINE   := engine push mesh isolation dns drift reference
@@ -52,7 +52,7 @@ test-recovery: ## Run the short form of the suites for upgrades, disasters, deli
 test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	build/deps.sh test-all
 	$(MAKE) unit
-	$(GO) run ./tests/harness/rig/cmd/unit -short -race $(PLAIN)
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -short -race $(PLAIN)
 	JACO_HISTORIES=100000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 3h ./tests/sim/histories
 	JACO_HISTORIES=20000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 1h ./tests/sim/approvals
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'

@@ -5,7 +5,7 @@
 #   build/deps.sh test      for "make test"
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap
 #                           and systemd-nspawn, and with micromamba also oauth2-proxy, Docker Compose,
-#                           Traefik and sops
+#                           Traefik, sops and Gitea
 #   build/deps.sh bench     for "make bench"; adds the Docker CLI and restic to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
@@ -112,7 +112,7 @@ need_etcd() {
 # tests are skipped.
 install_tools() {
   local prefix=/usr/local/lib/jaco-tools program complete=yes
-  for program in oauth2-proxy docker-compose traefik sops; do
+  for program in oauth2-proxy docker-compose traefik sops gitea; do
     [ -x "$prefix/bin/$program" ] || complete=
   done
   [ -z "$complete" ] || return 0
@@ -120,7 +120,7 @@ install_tools() {
     say "not installing programs from conda-forge, which needs micromamba and root"
     return
   fi
-  local packages=(oauth2-proxy docker-compose traefik go-sops)
+  local packages=(oauth2-proxy docker-compose traefik go-sops gitea)
   say "installing from conda-forge: ${packages[*]}"
   if micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "${packages[@]}"; then
     ln -sf "$prefix/bin/oauth2-proxy" /usr/local/bin/oauth2-proxy

@@ -18,7 +18,7 @@ root=$store/$release
 
 # The packages that the suites need; compare build/deps.sh.
 packages=(docker.io docker-cli docker-compose containerd runc iptables nftables iproute2 git openssh-server openssh-client gnupg
-  docker-registry curl ca-certificates procps util-linux bind9-dnsutils postgresql firewalld dbus-daemon)
+  docker-registry curl ca-certificates procps util-linux bind9-dnsutils postgresql firewalld dbus-daemon busybox-static)
 
 build/root.sh "$release" "$root" "${packages[@]}"
 

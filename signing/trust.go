@@ -190,7 +190,8 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 	}
 	if errors.Is(err, ErrUnsigned) && len(t.Proposers()) > 0 && bytes.HasPrefix(payload, []byte("tree ")) {
 		return Approval{}, refuse(ReasonUnsigned, "no signature found. If this is an edit in the forge's web interface, configure the forge to sign edits "+
-			"(Forgejo and Gitea: set CRUD_ACTIONS = always under [repository.signing] in app.ini)")
+			"(Forgejo and Gitea: set CRUD_ACTIONS = always under [repository.signing] in app.ini). If GitLab kept a merge request's "+
+			"commit, require squashing, with a squash commit template that differs from the commit's message")
 	}
 	if err != nil {
 		return Approval{}, signatureRefusal(err)

@@ -53,7 +53,7 @@ func TestExamplePipelines(t *testing.T) {
 		"dir=" + dir, "FLEET=" + dir, "FLEET_TOKEN=" + reader, "CI_KEY=" + reader, "rev=" + commitA, "REVISION=" + commitA,
 		"STAGING=https://127.0.0.1:1", "PROD=https://127.0.0.1:1", "STAGING_READ_TOKEN=" + reader, "PROD_READ_TOKEN=" + reader,
 		"GITHUB_SHA=" + commitB, "GITHUB_RUN_NUMBER=1", "DIGEST=sha256:" + strings.Repeat("0", 64), "CI_COMMIT_SHORT_SHA=b2b2b2b2", "CI_PIPELINE_IID=1",
-		"GITHUB_BASE_REF=main", "CI_MERGE_REQUEST_DIFF_BASE_SHA=" + commitA,
+		"BASE=" + commitA, "CI_MERGE_REQUEST_DIFF_BASE_SHA=" + commitA,
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel() // no command gets as far as a connection

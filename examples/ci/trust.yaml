@@ -1,6 +1,7 @@
 # The trust policy that the pipelines and renovate.json expect.
 version: 1
 root: {signers: [alice]}
+unsigned_commits: wait # the rebase button and Renovate can create unsigned commits
 environments: [staging, prod]
 clusters: # `jaco status keys` on the staging cluster prints this entry
   test: {id: fedcba9876543210, environments: [staging], ca: ["sha256:0000000000000000000000000000000000000000000000000000000000000000"]}

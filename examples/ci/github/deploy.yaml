@@ -87,7 +87,7 @@ jobs:
             sleep 30
           done
           receipt=$(jaco --server "$STAGING" --token-file "$STAGING_READ_TOKEN" status shop@staging --receipt)
-          if ! printf '%s\n' "$receipt" | grep -qxF "ran web $digest"; then
+          if ! printf '%s\n' "$receipt" | grep -xF "ran web $digest" > /dev/null; then
             echo "Staging runs a newer build. Promote that build instead." >&2
             exit 1
           fi

@@ -1,7 +1,7 @@
 # .github/workflows/plan.yaml in the fleet repository.
 # Shows what a pull request would change, and fails if the cluster would refuse it.
 name: plan
-on: pull_request
+on: [pull_request, merge_group] # a merge queue waits for this check too
 permissions: {contents: read}
 jobs:
   plan:
@@ -11,17 +11,18 @@ jobs:
       - uses: actions/checkout@v4
         with:
           # GitHub's test merge is not one of the commits that will reach the branch.
-          ref: ${{ github.event.pull_request.head.sha }}
+          ref: ${{ github.event.pull_request.head.sha || github.event.merge_group.head_sha }}
           fetch-depth: 0
           persist-credentials: false
       - name: Plan
         env:
           JACO_SERVER: https://status.staging.example.com
           JACO_TOKEN: ${{ secrets.STAGING_READ_TOKEN }}
+          BASE: ${{ github.event.pull_request.base.sha || github.event.merge_group.base_sha }}
         run: |
           git config --global --add safe.directory "$PWD"
           if [ -n "$JACO_TOKEN" ]; then
             jaco status plan
           else # a pull request from a fork gets no secrets
-            jaco status plan --offline --base "refs/remotes/origin/$GITHUB_BASE_REF"
+            jaco status plan --offline --base "$BASE"
           fi

@@ -9,6 +9,8 @@ plan:
   script:
     - |
       git config --global --add safe.directory "$PWD"
+      # A merged results pipeline checks out a temporary merge, which will not reach the branch.
+      git checkout -q --detach "${CI_MERGE_REQUEST_SOURCE_BRANCH_SHA:-HEAD}"
       if [ -n "$STAGING_READ_TOKEN" ]; then
         jaco --server https://status.staging.example.com --token-file "$STAGING_READ_TOKEN" status plan
       else # a pipeline in a fork gets no variables
