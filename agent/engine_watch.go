@@ -83,9 +83,11 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 	for {
 		select {
 		case e := <-events:
-			if w.foreign.onEvent(e); e.Action != engine.ActionForeignStart && e.Action != engine.ActionForeignExit {
-				w.in.put(engineEvent{e})
+			if e.Action == engine.ActionForeignStart {
+				wait.Wake(w.foreign.wake)
+				continue
 			}
+			w.in.put(engineEvent{e})
 			if e.Volume != "" && (e.Action == engine.ActionCreate || e.Action == engine.ActionUnmount) {
 				wait.Wake(created)
 			}

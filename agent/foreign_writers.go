@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -32,38 +33,33 @@ func (f *foreignWriters) current() string {
 	return ""
 }
 
-// onEvent requests a check if an event may have changed the result.
-func (f *foreignWriters) onEvent(e engine.Event) {
-	if e.Action == engine.ActionForeignStart || f.current() != "" && (e.Action == engine.ActionForeignExit || e.Action == engine.ActionDie) {
-		wait.Wake(f.wake)
-	}
-}
-
 // onListed requests a check after the engine's events may have been missed, unless no replica has data.
 func (f *foreignWriters) onListed(own []engine.Container) {
 	hasData := func(c engine.Container) bool {
 		return c.Status == engine.StatusRunning && slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Writable })
 	}
-	if f.current() != "" || slices.ContainsFunc(own, hasData) {
+	if slices.ContainsFunc(own, hasData) {
 		wait.Wake(f.wake)
 	}
 }
 
-// run lists all containers on each request, until ctx is done.
+// run lists all containers on each request, until ctx is done. While there is a foreign writer it also polls,
+// because the engine reports an exit before its list shows the exit.
 func (f *foreignWriters) run(ctx context.Context) error {
+	var again <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-f.wake:
+		case <-again:
 		}
-		all, err := call(ctx, f.cfg.CallTimeout, f.engine.ListAll)
-		if err != nil {
-			continue // the watcher requests a check when it has reconnected
+		if all, err := call(ctx, f.cfg.CallTimeout, f.engine.ListAll); err == nil { // after an error, the watcher reconnects and requests a check
+			warning := findForeignWriter(f.cfg.Cluster, all)
+			f.warning.Store(&warning)
 		}
-		warning := findForeignWriter(f.cfg.Cluster, all)
-		if old := f.warning.Swap(&warning); warning != "" && (old == nil || *old != warning) {
-			wait.Wake(f.wake) // the container may have exited while onEvent still ignored exits
+		if again = nil; f.current() != "" {
+			again = time.After(writerRetryDelay)
 		}
 	}
 }

@@ -166,7 +166,7 @@ func TestEventMapping(t *testing.T) {
 		`{"Type":"container","Action":"die","Actor":{"ID":"c1","Attributes":{` + cluster + `,"exitCode":"143"}},"timeNano":2}`,
 		`{"Type":"container","Action":"health_status: healthy","Actor":{"ID":"c1","Attributes":{` + cluster + `}},"timeNano":3}`,
 		`{"Type":"container","Action":"die","Actor":{"ID":"other","Attributes":{"exitCode":"1"}},"timeNano":4}`,
-		`{"Type":"container","Action":"die","Actor":{"ID":"else","Attributes":{"sh.jaco.cluster":"beef"}},"timeNano":5}`,
+		`{"Type":"container","Action":"start","Actor":{"ID":"else","Attributes":{"sh.jaco.cluster":"beef"}},"timeNano":5}`,
 		`{"Type":"network","Action":"disconnect","Actor":{"ID":"n","Attributes":{"name":"jaco_shop_a","container":"c1"}},"timeNano":6}`,
 		`{"Type":"network","Action":"create","Actor":{"ID":"n","Attributes":{"name":"jaco_shop_a"}},"timeNano":7}`,
 		`{"Type":"network","Action":"destroy","Actor":{"ID":"n","Attributes":{"name":"jaco_shop_a"}},"timeNano":8}`,
@@ -199,8 +199,7 @@ func TestEventMapping(t *testing.T) {
 		"1 kill container=c1 replica=r1 network= signal=15 exit=0",
 		"2 die container=c1 replica=r1 network= signal=0 exit=143",
 		"3 health_status container=c1 replica=r1 network= signal=0 exit=0",
-		"4 foreign exit container= replica= network= signal=0 exit=0",
-		"5 foreign exit container= replica= network= signal=0 exit=0",
+		"5 foreign start container= replica= network= signal=0 exit=0",
 		"6 disconnect container=c1 replica= network=jaco_shop_a signal=0 exit=0",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

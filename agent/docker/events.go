@@ -71,7 +71,7 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 }
 
 // convertEvent converts an engine event and reports whether the agent needs it. Of other
-// containers than the cluster's, only the start and the exit are reported.
+// containers than the cluster's, only the start is reported.
 func (e *Engine) convertEvent(m events.Message) (engine.Event, bool) {
 	attr := m.Actor.Attributes
 	out := engine.Event{Action: engine.EventAction(m.Action), Time: time.Unix(0, m.TimeNano)}
@@ -85,8 +85,8 @@ func (e *Engine) convertEvent(m events.Message) (engine.Event, bool) {
 	}
 	labels := engine.TrustedLabels(attr["name"], "", attr)
 	if labels[engine.LabelCluster] != e.cluster {
-		out.Action = map[events.Action]engine.EventAction{events.ActionStart: engine.ActionForeignStart, events.ActionDie: engine.ActionForeignExit}[m.Action]
-		return out, out.Action != ""
+		out.Action = engine.ActionForeignStart
+		return out, m.Action == events.ActionStart
 	}
 	if strings.HasPrefix(string(m.Action), string(events.ActionHealthStatus)) {
 		out.Action = engine.ActionHealth

@@ -65,8 +65,7 @@ func TestExactPrivilegeOnOldEngine(t *testing.T) {
 func TestEventOfTemporaryContainerIsIgnored(t *testing.T) {
 	e := &Engine{cluster: "c0ffee"}
 	attributes := map[string]string{"name": "jaco-scratch_shop_data", engine.LabelCluster: "c0ffee", engine.LabelReplica: "victim"}
-	if event, ours := e.convertEvent(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours &&
-		(event.Action != engine.ActionForeignExit || event.Replica != "") {
+	if event, ours := e.convertEvent(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours {
 		t.Errorf("delivered %+v", event)
 	}
 }

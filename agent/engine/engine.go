@@ -306,10 +306,8 @@ const (
 	ActionConnect    EventAction = "connect"    // a container was connected to a network
 	ActionDisconnect EventAction = "disconnect" // a container was disconnected from a network
 
-	// ActionForeignStart and ActionForeignExit replace start and die for a container that is not in this
-	// cluster. Their events have only a time.
+	// ActionForeignStart replaces ActionStart for a container that is not in this cluster. Its event has only a time.
 	ActionForeignStart EventAction = "foreign start"
-	ActionForeignExit  EventAction = "foreign exit"
 )
 
 // Event is an event from the engine.

@@ -8,8 +8,9 @@ import (
 )
 
 var (
-	number       = regexp.MustCompile(`\d+`)
-	dottedNumber = regexp.MustCompile(`\d\.\d`)
+	number = regexp.MustCompile(`\d+`)
+	// plainVersion matches a tag with a dotted number, or a major version such as 17, 17rc1 or 8-fpm.
+	plainVersion = regexp.MustCompile(`\d\.\d|^v?\d{1,3}(?:$|-|(?:alpha|beta|rc)\d)`)
 	hexRun       = regexp.MustCompile(`[0-9a-f]{7,}`)
 )
 
@@ -17,17 +18,13 @@ var (
 // skip a tag that it does not understand, so it falls back to comparing the tags' numbers from left to right.
 // For example, pg15 is lower than pg16, and 1.4.2 is lower than 1.4.2-hotfix1.
 //
-// If the builds have order numbers, only tags with a dotted number are compared. Other tags, such as pr-12,
+// If the builds have order numbers, only tags that match plainVersion are compared. Other tags, such as pr-12,
 // name builds and not versions.
 func isDowngrade(from, to string, ordered bool) bool {
-	if ordered && (!dottedNumber.MatchString(from) || !dottedNumber.MatchString(to)) {
+	if ordered && (!plainVersion.MatchString(from) || !plainVersion.MatchString(to)) {
 		return false
 	}
-	// A stage without a word, as in 1.4.2-1, may be a pre-release or a later revision.
-	known := func(v *version) bool {
-		return v != nil && (v.stage == "" || strings.Trim(v.stage, "0123456789.") != "")
-	}
-	if was, next := parseVersion(from), parseVersion(to); known(was) && known(next) && next.compare(was) != 0 {
+	if was, next := parseForPromotion(from), parseForPromotion(to); was != nil && next != nil && next.compare(was) != 0 {
 		return next.compare(was) < 0
 	}
 	was, wasCut := numbersOf(from)
@@ -37,6 +34,17 @@ func isDowngrade(from, to string, ordered bool) bool {
 		was, next = was[:common], next[:common]
 	}
 	return slices.CompareFunc(next, was, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }) < 0
+}
+
+// parseForPromotion returns a tag's version with four numbers, so that 17.0 can be compared with 17rc1. It
+// returns nil for a tag such as 1.4.2-1, which may be a pre-release or a later revision.
+func parseForPromotion(tag string) *version {
+	v := parseVersion(tag)
+	if v == nil || v.stage != "" && strings.Trim(v.stage, "0123456789.") == "" {
+		return nil
+	}
+	v.numbers = append(v.numbers, 0, 0, 0)[:4]
+	return v
 }
 
 // numbersOf returns the numbers in a tag without leading zeros. It stops at a commit's hash, and reports

@@ -185,6 +185,8 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 		}
 		copied[image.Variable] = true
 		switch order, ordered := orders[image.Variable]; {
+		case ordered && order < e.recorded[image.Variable]: // AllowDowngrade does not bring back an older build
+			e.setBuild(image, tag, order)
 		case !u.AllowDowngrade && isDowngrade(tagOf(image.Value), tagOf(tag), ordered):
 			e.superseded = append(e.superseded, Superseded{Deployment: to.String(), Variable: image.Variable, Tag: tagOf(image.Value), LowerVersion: tagOf(tag)})
 		case ordered:

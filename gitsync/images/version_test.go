@@ -108,6 +108,13 @@ func TestIsDowngrade(t *testing.T) {
 			t.Errorf("%s is not lower than %s", lower, higher)
 		}
 	}
+	for _, pair := range []string{"17rc1 17.0", "1.5.0-rc1 1.5", "16.4 17", "17beta1 17.2", "7.4-fpm 8-fpm", "16-alpine 17-alpine"} {
+		for _, ordered := range []bool{false, true} {
+			if lower, higher, _ := strings.Cut(pair, " "); !isDowngrade(higher, lower, ordered) || isDowngrade(lower, higher, ordered) {
+				t.Errorf("%s is not lower than %s, with order numbers: %t", lower, higher, ordered)
+			}
+		}
+	}
 	for pair, ordered := range map[string]bool{
 		"sha-1a2b3c4 sha-9f8e7d6": false, "1.4.2-1234567 1.4.2-0a1b2c3": false, "latest 1.4": false, "v1.4 1.4": false, "pr-500 pr-12": true,
 	} {
