@@ -32,8 +32,8 @@ type State interface {
 type Snapshot interface {
 	// Index returns the raft index of the last applied entry.
 	Index() uint64
-	// ReplicasOnNode lists the assignments of a node.
-	ReplicasOnNode(node string) []cluster.Replica
+	// Assignments lists the assignments of a node, sorted by ID. The records must not be modified.
+	Assignments(node string) []*cluster.Replica
 	// MovesTo lists the services that have a replica moving to a node.
 	MovesTo(node string) []cluster.Service
 	// ReplicasOf lists the assignments of a deployment on all nodes.

@@ -23,7 +23,10 @@ func diff(in *input) *plan {
 		return m.busy == actStart && m.reached.phase == cluster.Starting
 	})
 	for _, r := range assigned {
-		d.planReplica(r)
+		before := d.plan.size()
+		if d.planReplica(r); d.plan.size() > before || !d.isSettled(r) {
+			d.plan.unsettled[r.Deployment] = true
+		}
 	}
 	for _, c := range strays {
 		d.planStrayRemoval(c)
@@ -41,8 +44,9 @@ func newDiffer(in *input) (d *differ, strays []*engine.Container) {
 	d = &differ{
 		input: in,
 		plan: &plan{
-			outcomes: map[string]outcome{},
-			waiting:  map[string]time.Time{},
+			outcomes:  map[string]outcome{},
+			waiting:   map[string]time.Time{},
+			unsettled: map[string]bool{},
 		},
 		mesh:        in.networks.of(in.view),
 		recorded:    in.recordsByName(),
@@ -438,6 +442,10 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 func (d *differ) planStrayRemoval(c *engine.Container) {
 	key := cmp.Or(c.Labels[engine.LabelReplica], "container:"+c.ID)
 	d.addAction(action{kind: actRemove, key: key, container: c, view: d.view, why: "no assignment"})
+	d.plan.unsettled[c.Labels[engine.LabelDeployment]] = true
+	if i := slices.IndexFunc(d.assigned, func(r cluster.Replica) bool { return r.ID == key }); i >= 0 {
+		d.plan.unsettled[d.assigned[i].Deployment] = true // the removal uses this replica's memory
+	}
 }
 
 // setOutcome records a replica's final outcome and reports it.
@@ -491,13 +499,14 @@ func (d *differ) addAction(a action) {
 // retryTime returns when a failed action may be retried. If the action was waiting for another
 // container to release a volume, the retry is due earlier once that container has ended.
 func (d *differ) retryTime(m memory) time.Time {
-	if c, there := d.containers[m.writer]; m.writer != "" && (!there || c.Status.Ended()) {
+	if c, there := d.containers[m.writer]; m.writer != "" && (!there || c.Status.Ended()) && !d.settled.hasContainer(m.writer) {
 		return m.retryAt.Add(handoverRetryDelay - writerRetryDelay)
 	}
 	return m.retryAt
 }
 
 func (d *differ) wakeAt(t time.Time) {
+	d.plan.wakes++
 	if d.plan.wake.IsZero() || t.Before(d.plan.wake) {
 		d.plan.wake = t
 	}

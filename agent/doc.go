@@ -5,7 +5,8 @@
 // the desired state that this node has verified itself (verified.View), and the last known state of
 // the containers. It returns a printable plan of actions, outcomes and reports. The loop gathers
 // the input and executes the plan, with bounded concurrency and at most one action per replica at a
-// time.
+// time. A pass leaves out the deployments whose plan was empty and whose inputs have not changed since
+// (see settledSet).
 //
 // The package keeps these invariants:
 //   - A container's spec comes from the node's own View, looked up by the hash in the assignment.

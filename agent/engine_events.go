@@ -42,15 +42,16 @@ func (l *loop) onEvent(e engine.Event) {
 	known, ok := l.containers[e.Container]
 	if e.Replica != "" && l.memory[e.Replica].busy != "" {
 		if ok && e.Action == engine.ActionDie { // record the exit now, in case the removal fails
-			known.Status, known.ExitCode = engine.StatusExited, e.ExitCode
-			l.containers[e.Container] = known
+			exited := *known
+			exited.Status, exited.ExitCode = engine.StatusExited, e.ExitCode
+			l.setContainer(e.Container, &exited)
 		}
 		l.update(e.Replica, func(m *memory) {
 			m.events.missedAt = latest(e.Time, m.events.missedAt)
 		})
 		return // the action inspects the container itself; onActionResult catches missed events
 	}
-	if since := known.at.Sub(e.Time); ok && since > 0 && since < engine.ClockSlack {
+	if ok && known.at.After(e.Time) && known.at.Sub(e.Time) < engine.ClockSlack {
 		return // the container was inspected after the event
 	}
 	l.inspect.request(e.Container)

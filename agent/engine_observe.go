@@ -8,7 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/display"
 )
 
-// observation is a container, with the time at which its inspection or listing began.
+// observation is a container, with the time at which its inspection or listing began. It is
+// never modified.
 type observation struct {
 	engine.Container
 	at time.Time
@@ -18,12 +19,13 @@ type observation struct {
 // that are newer than the listing.
 func (l *loop) onListed(m engineListed) {
 	old, firstListing := l.containers, l.info == engine.Info{}
-	l.containers = make(map[string]observation, len(m.containers))
+	l.settled.clear()
+	l.containers = make(map[string]*observation, len(m.containers))
 	for _, c := range m.containers {
 		if gone, ok := l.gone[c.ID]; ok && !gone.Before(m.at) {
 			continue
 		}
-		l.containers[c.ID] = observation{Container: c, at: m.at}
+		l.containers[c.ID] = &observation{Container: c, at: m.at}
 	}
 	for id, o := range old {
 		if o.at.After(m.at) {
@@ -46,7 +48,11 @@ func (l *loop) onListed(m engineListed) {
 		}
 	}
 	l.gone = map[string]time.Time{}
-	l.trackAnonymousVolumes()
+	listed := make(map[string]engine.Container, len(l.containers))
+	for id, o := range l.containers {
+		listed[id] = o.Container
+	}
+	l.trackAnonymousVolumes(listed)
 	l.onVolumes(m.volumes, m.at)
 	for _, o := range l.containers {
 		l.disk.observeContainer(&o.Container)
@@ -56,8 +62,7 @@ func (l *loop) onListed(m engineListed) {
 	}
 	for key, mem := range l.memory {
 		if mem.busy == "" { // retry now, because the failure may have been the engine's outage
-			mem.retryAt, mem.lastError, mem.uninspected = time.Time{}, "", ""
-			l.memory[key] = mem
+			l.update(key, func(m *memory) { m.retryAt, m.lastError, m.uninspected = time.Time{}, "", "" })
 		}
 	}
 	l.observed = true
@@ -75,11 +80,12 @@ func (l *loop) onListed(m engineListed) {
 // onEngineLost suspends reconciliation until the engine is reachable again.
 func (l *loop) onEngineLost(err error) {
 	l.observed = false
-	for key, m := range l.memory {
+	for key := range l.memory {
 		// Without live-restore, an engine that shuts down sends the same events as a manual stop.
 		// They must not be reported as drift.
-		m.events.terminatingSignal, m.events.anySignal, m.events.stopped = time.Time{}, time.Time{}, false
-		l.memory[key] = m
+		l.update(key, func(m *memory) {
+			m.events.terminatingSignal, m.events.anySignal, m.events.stopped = time.Time{}, time.Time{}, false
+		})
 	}
 	for id, c := range l.containers {
 		// Without live-restore, attribute the exit of every running container to the engine's
@@ -102,11 +108,10 @@ func (l *loop) onEngineLost(err error) {
 func (l *loop) onInspected(m inspected) {
 	for key, mem := range l.memory {
 		if mem.uninspected == m.id { // cleared even if this inspection is outdated
-			mem.uninspected = ""
-			l.memory[key] = mem
+			l.update(key, func(m *memory) { m.uninspected = "" })
 		}
 	}
-	if l.containers[m.id].at.After(m.at) {
+	if known := l.containers[m.id]; known != nil && known.at.After(m.at) {
 		return
 	}
 	if gone, ok := l.gone[m.id]; ok && !gone.Before(m.at) {
@@ -118,7 +123,7 @@ func (l *loop) onInspected(m inspected) {
 	}
 	if m.container.Labels[engine.LabelCluster] == l.cfg.Cluster && l.resolveNameConflict(m) {
 		l.disk.observeContainer(m.container)
-		l.containers[m.container.ID] = observation{Container: *m.container, at: m.at}
+		l.setContainer(m.container.ID, &observation{Container: *m.container, at: m.at})
 	}
 }
 
@@ -137,13 +142,25 @@ func (l *loop) resolveNameConflict(m inspected) bool {
 		if other.at.After(m.at) {
 			return false
 		}
-		delete(l.containers, id)
+		l.setContainer(id, nil)
 		l.inspect.request(id) // the container may still exist under a new name
 	}
 	return true
 }
 
 func (l *loop) markRemoved(id string, at time.Time) {
-	delete(l.containers, id)
+	l.setContainer(id, nil)
 	l.gone[id] = at
+}
+
+// setContainer replaces the observation of a container. A nil observation removes the container.
+func (l *loop) setContainer(id string, o *observation) {
+	if old := l.containers[id]; old != nil {
+		l.settled.containerChanged(&old.Container)
+		delete(l.containers, id)
+	}
+	if o != nil {
+		l.settled.containerChanged(&o.Container)
+		l.containers[id] = o
+	}
 }

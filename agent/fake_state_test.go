@@ -146,8 +146,11 @@ func (s fakeSnapshot) Index() uint64 { return s.index }
 
 func (s fakeSnapshot) MovesTo(string) []cluster.Service { return s.arriving }
 
-func (s fakeSnapshot) ReplicasOnNode(node string) []cluster.Replica {
-	return s.only(func(r *cluster.Replica) bool { return r.Node == node })
+func (s fakeSnapshot) Assignments(node string) (out []*cluster.Replica) {
+	for _, r := range s.only(func(r *cluster.Replica) bool { return r.Node == node }) {
+		out = append(out, &r)
+	}
+	return out
 }
 
 func (s fakeSnapshot) ReplicasOf(deployment string) []cluster.Replica {

@@ -153,7 +153,7 @@ func (c *pathChecker) lastWriterStart(snapshot Snapshot) (last time.Time) {
 			writers[w.ServiceKey] = writers[w.ServiceKey] || h.Node == c.node && h.Content == cluster.PathEmpty
 		}
 	}
-	for _, r := range snapshot.ReplicasOnNode(c.node) {
+	for _, r := range snapshot.Assignments(c.node) {
 		if writers[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}] && r.StartedAt.After(last) {
 			last = r.StartedAt
 		}

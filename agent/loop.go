@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -28,9 +30,9 @@ type loop struct {
 	staleReason     string // set if the state is older than the containers; see newerContainer
 	pressure        diskPressure
 	info            engine.Info
-	containers      map[string]observation
-	gone            map[string]time.Time // removal times of containers since the last listing, by ID
-	endedByShutdown map[string]bool      // IDs of containers that ended in an engine or machine shutdown
+	containers      map[string]*observation // change it only with setContainer, except in a listing
+	gone            map[string]time.Time    // removal times of containers since the last listing, by ID
+	endedByShutdown map[string]bool         // IDs of containers that ended in an engine or machine shutdown
 	volumes         map[string]engine.Volume
 	portStates      map[string]cluster.PortState // the port watcher's results, by container ID
 	disk            volumeMemory
@@ -38,14 +40,15 @@ type loop struct {
 	lastConverged   convergedClaims
 	networks        declaredNetworks
 	statuses        statusCache
-	memory          map[string]memory
+	memory          map[string]memory // change it only with update
+	settled         settledSet
 	cancels         map[string]context.CancelFunc
 	events          []cluster.Event // audit events to send with the next reports
 	blamed          map[string]bool // replica and reason pairs already passed to Misbehaviour
 }
 
 func (l *loop) reset() {
-	l.containers = map[string]observation{}
+	l.containers = map[string]*observation{}
 	l.gone = map[string]time.Time{}
 	l.endedByShutdown = map[string]bool{}
 	for _, id := range l.StoppedAtShutdown {
@@ -101,7 +104,7 @@ func (l *loop) run(ctx context.Context) error {
 // even without a change, or zero if no timer is needed.
 func (l *loop) reconcile(ctx context.Context) time.Time {
 	now := time.Now()
-	in := l.gatherInput(now)
+	in, snapshot := l.gatherInput(now)
 	if in.clean() {
 		l.clean.Store(in.index)
 	}
@@ -115,20 +118,21 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 			l.recordOutcome(r, o)
 		}
 	}
-	l.forget(assigned, p.waiting)
-	l.ports.setTargets(p.portTargets)
+	l.forget(in, assigned, p.waiting)
+	l.ports.setTargets(p.portTargets, l.settled.hasContainer)
 	for _, key := range p.cancel {
 		l.cancels[key]()
 	}
-	l.begin(ctx, in, p.actions)
+	l.begin(ctx, p.actions)
 	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
 	l.events = nil
+	l.settled.add(snapshot, in, p)
 	return p.wake
 }
 
 // begin starts the actions of a plan.
-func (l *loop) begin(ctx context.Context, in *input, actions []action) {
-	l.exec.bridges.update(in.containers, func(replica string) bool { return l.memory[replica].busy == actStart })
+func (l *loop) begin(ctx context.Context, actions []action) {
+	l.exec.bridges.update(slices.Collect(maps.Values(l.containers)), func(replica string) bool { return l.memory[replica].busy == actStart })
 	for _, a := range actions {
 		l.Log.Debug("starting an action", append(a.logAttrs(), "why", a.why)...)
 		l.update(a.key, func(m *memory) { m.busy, m.reached = a.kind, progress{} })
@@ -139,8 +143,7 @@ func (l *loop) begin(ctx context.Context, in *input, actions []action) {
 // gatherInput gathers the input of one reconciliation pass. It reads the view (the verified desired
 // state) before the cluster state, so that the cluster state is at least as new and contains every
 // claim that the view has verified.
-func (l *loop) gatherInput(now time.Time) *input {
-	l.trackAnonymousVolumes()
+func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	in := &input{
 		cluster:       l.cfg.Cluster,
 		node:          l.cfg.Node,
@@ -148,30 +151,27 @@ func (l *loop) gatherInput(now time.Time) *input {
 		rejectAfter:   l.cfg.RejectAfter,
 		view:          l.Views.View(),
 		networks:      &l.networks,
-		containers:    make(map[string]engine.Container, len(l.containers)),
 		volumes:       l.volumes,
 		sizes:         l.disk.sizes.bytes,
 		measureAt:     l.disk.sizes.due,
 		unnamed:       l.disk.unnamed,
 		lastConverged: l.lastConverged,
 		history:       l.exec.history,
-		memory:        l.memory,
 		ports:         l.portStates,
 	}
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), l.statuses.read(snapshot)
 	in.records, in.inventoryComplete = snapshot.VolumesOnNode(l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
-	in.assigned, in.arriving = snapshot.ReplicasOnNode(l.cfg.Node), snapshot.MovesTo(l.cfg.Node)
+	in.arriving = snapshot.MovesTo(l.cfg.Node)
+	l.addUnsettled(in, snapshot)
 	in.covered = covered(snapshot, in.assigned)
-	for id, c := range l.containers {
-		in.containers[id] = c.Container
-	}
+	l.trackAnonymousVolumes(in.containers)
 	l.setStaleReason(newerContainer(snapshot, in.containers))
 	if l.staleReason != "" {
 		in.view = nil // without a verified desired state, diff plans no actions
 	}
 	if in.view == nil {
-		return in
+		return in, snapshot
 	}
 	if l.statuses.view != in.view {
 		l.lastConverged.update(in.view, in.deployments, func(s cluster.DeploymentStatus) bool { return l.isRequested(snapshot, in.view, s) })
@@ -192,7 +192,30 @@ func (l *loop) gatherInput(now time.Time) *input {
 		looked[r.Deployment] = true
 		in.peers = append(in.peers, snapshot.ReplicasOf(r.Deployment)...)
 	}
-	return in
+	return in, snapshot
+}
+
+// addUnsettled adds the assignments, containers and memory to an input, except for those of settled
+// deployments.
+func (l *loop) addUnsettled(in *input, snapshot Snapshot) {
+	assigned := snapshot.Assignments(l.cfg.Node)
+	l.settled.compare(snapshot, in.view, assigned)
+	in.settled, in.containers, in.memory = l.settled, map[string]engine.Container{}, map[string]memory{}
+	for _, r := range assigned {
+		if !l.settled.hasReplica(r.ID) {
+			in.assigned = append(in.assigned, *r)
+		}
+	}
+	for id, c := range l.containers {
+		if !l.settled.hasContainer(id) {
+			in.containers[id] = c.Container
+		}
+	}
+	for key := range l.memory {
+		if !l.settled.hasReplica(key) {
+			in.memory[key] = l.memory[key]
+		}
+	}
 }
 
 // recordOutcome stores a replica's final outcome and queues its audit event. A misbehaviour event
@@ -238,23 +261,18 @@ const maxBlamed = 1024
 // forget drops the entries of l.memory that no longer have an assignment, a container, a volume or
 // a running action. It deletes the files of replicas that are gone. It also stores how long each
 // excess assignment has been waiting.
-func (l *loop) forget(assigned map[string]bool, waiting map[string]time.Time) {
+func (l *loop) forget(in *input, assigned map[string]bool, waiting map[string]time.Time) {
 	present := map[string]bool{}
-	for id, c := range l.containers {
-		present[c.Labels[engine.LabelReplica]] = true
+	for id := range in.containers {
+		present[in.containers[id].Labels[engine.LabelReplica]] = true
 		present["container:"+id] = true
 	}
-	for name := range l.volumes {
-		present["volume:"+name] = true
-	}
-	for key, m := range l.memory {
-		if m.busy == "" && !assigned[key] && !present[key] {
+	for key, m := range in.memory {
+		name, isVolume := strings.CutPrefix(key, "volume:")
+		if _, exists := l.volumes[name]; m.busy == "" && !assigned[key] && !present[key] && (!isVolume || !exists) {
 			delete(l.memory, key)
-			continue
-		}
-		if m.waitingSince != waiting[key] {
-			m.waitingSince = waiting[key]
-			l.memory[key] = m
+		} else if _, waits := waiting[key]; !waits && !m.waitingSince.IsZero() {
+			l.update(key, func(m *memory) { m.waitingSince = time.Time{} })
 		}
 	}
 	for key, since := range waiting {
@@ -262,7 +280,7 @@ func (l *loop) forget(assigned map[string]bool, waiting map[string]time.Time) {
 	}
 	// A replica without a container needs no files, because its next start writes them again.
 	needed := func(replica string) bool {
-		return present[replica] || l.memory[replica].busy != "" || l.exec.scratch != nil && l.exec.scratch.holds(replica)
+		return l.settled.isActive(replica) || present[replica] || l.memory[replica].busy != "" || l.exec.scratch != nil && l.exec.scratch.holds(replica)
 	}
 	if err := l.exec.secrets.sweep(needed); err != nil {
 		l.Log.Error("cannot delete the decrypted secrets of removed replicas", "error", err)
@@ -275,15 +293,19 @@ func (l *loop) forget(assigned map[string]bool, waiting map[string]time.Time) {
 	if l.LastLines == nil {
 		return
 	}
-	if err := l.exec.lines.sweep(func(replica string) bool { return assigned[replica] || l.memory[replica].busy != "" }); err != nil {
+	if err := l.exec.lines.sweep(func(replica string) bool {
+		return l.settled.hasReplica(replica) || assigned[replica] || l.memory[replica].busy != ""
+	}); err != nil {
 		l.Log.Error("cannot delete the last log lines of removed replicas", "error", err)
 	}
 }
 
+// update changes the memory of an action key.
 func (l *loop) update(key string, f func(*memory)) {
 	m := l.memory[key]
 	f(&m)
 	l.memory[key] = m
+	l.settled.memoryChanged(key)
 }
 
 // receive handles one message.
@@ -307,6 +329,7 @@ func (l *loop) receive(m message) {
 	case actionResult:
 		l.onActionResult(m)
 	case portsChecked:
+		l.settled.portsChanged(l.portStates, m.states)
 		l.portStates = m.states
 	case prefetchResult:
 		m.image.recordResult(m.err)
@@ -401,7 +424,7 @@ func (l *loop) onActionResult(d actionResult) {
 			m.healthDue = time.Time{}
 		}
 	}
-	l.memory[d.action.key] = m
+	l.update(d.action.key, func(stored *memory) { *stored = m })
 	switch {
 	case d.outcome != nil:
 		l.recordOutcome(d.action.replica, *d.outcome)

@@ -68,9 +68,9 @@ func (x *executor) expectsData(snapshot Snapshot, h *cluster.HostPath, replica *
 		return false
 	}
 	var last cluster.Replica
-	for _, r := range snapshot.ReplicasOnNode(x.cfg.Node) {
+	for _, r := range snapshot.Assignments(x.cfg.Node) {
 		if r.Deployment == replica.Deployment && r.Service == replica.Service && !r.StartedAt.IsZero() && r.CreateIndex >= last.CreateIndex {
-			last = r
+			last = *r
 		}
 	}
 	return last.Phase != cluster.Stopped // a stopped replica means an update, not a reboot

@@ -138,32 +138,19 @@ func (x *executor) confirmNetworks(ctx context.Context, attachments []attachment
 // bridgeAllocator allocates bridges to replicas, within each bridge's capacity. It counts existing
 // containers, and the reservations of starts in progress. It is safe for concurrent use.
 type bridgeAllocator struct {
-	mu       sync.Mutex                 // guards the fields below
-	seen     map[string]map[string]bool // replicas with a container, by bridge
-	reserved map[string][]string        // reserved bridges, by replica
+	mu         sync.Mutex // guards the fields below
+	containers []*observation
+	reserved   map[string][]string // reserved bridges, by replica
 }
 
 func newBridgeAllocator() *bridgeAllocator { return &bridgeAllocator{reserved: map[string][]string{}} }
 
-// update recomputes the bridge usage from the current containers. It releases the reservations of
-// replicas that are no longer starting, as reported by the callback.
-func (r *bridgeAllocator) update(containers map[string]engine.Container, starting func(replica string) bool) {
-	seen := map[string]map[string]bool{}
-	for id, c := range containers {
-		if c.Status.Ended() {
-			continue // an exited container has no address
-		}
-		key := cmp.Or(c.Labels[engine.LabelReplica], "container:"+id)
-		for name := range c.Networks {
-			if seen[name] == nil {
-				seen[name] = map[string]bool{}
-			}
-			seen[name][key] = true
-		}
-	}
+// update replaces the known containers. It releases the reservations of replicas that are no longer
+// starting, as reported by the callback.
+func (r *bridgeAllocator) update(containers []*observation, starting func(replica string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.seen = seen
+	r.containers = containers
 	maps.DeleteFunc(r.reserved, func(replica string, _ []string) bool { return !starting(replica) })
 }
 
@@ -197,8 +184,10 @@ func (r *bridgeAllocator) reserve(replica string, attachments []attachment, brid
 // takenLocked returns the number of other replicas that use or have reserved a bridge.
 func (r *bridgeAllocator) takenLocked(bridge, replica string) int {
 	others := map[string]bool{}
-	for other := range r.seen[bridge] {
-		others[other] = true
+	for _, c := range r.containers {
+		if _, attached := c.Networks[bridge]; attached && !c.Status.Ended() { // an exited container has no address
+			others[cmp.Or(c.Labels[engine.LabelReplica], "container:"+c.ID)] = true
+		}
 	}
 	for other, names := range r.reserved {
 		if slices.Contains(names, bridge) {

@@ -357,7 +357,7 @@ func TestBridgeAllocator(t *testing.T) {
 		t.Errorf("second replica: %v, want errNetworkFull", err)
 	}
 	c := engine.Container{Status: engine.StatusRunning, Labels: map[string]string{engine.LabelReplica: "a"}, Networks: map[string]netip.Addr{"n": {}}}
-	r.update(map[string]engine.Container{"c": c}, func(string) bool { return false })
+	r.update([]*observation{{Container: c}}, func(string) bool { return false })
 	if _, err := r.reserve("b", at, one); !errors.Is(err, errNetworkFull) {
 		t.Errorf("with a container on the bridge: %v, want errNetworkFull", err)
 	}
@@ -365,7 +365,7 @@ func TestBridgeAllocator(t *testing.T) {
 		t.Errorf("reserving for the container's own replica: %v", err)
 	}
 	c.Status = engine.StatusExited
-	r.update(map[string]engine.Container{"c": c}, func(string) bool { return false })
+	r.update([]*observation{{Container: c}}, func(string) bool { return false })
 	if _, err := r.reserve("b", at, one); err != nil {
 		t.Errorf("after the container exited: %v", err)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// input holds everything that diff reads. diff does not modify it.
+// input holds everything that diff reads. diff does not modify it. The assignments, containers and
+// memory of settled deployments are left out.
 type input struct {
 	cluster       string // the cluster's ID
 	node          string // this node's name
@@ -28,6 +29,7 @@ type input struct {
 	history       *imageHistory     // only for prefetching
 	assigned      []cluster.Replica // this node's assignments
 	arriving      []cluster.Service // services with a replica that is moving here
+	settled       settledSet
 	// peers holds the cluster-wide assignments of each deployment that has a new assignment on this
 	// node.
 	peers []cluster.Replica
@@ -145,8 +147,16 @@ type plan struct {
 	volumes  *cluster.ReportVolumes // nil if the volume records are up to date
 	wake     time.Time              // when the next pass is due if nothing changes, or zero
 	stopped  []string               // see Agent.NotResumed; set only by diffAlone
+	wakes    int                    // the number of calls to wakeAt
+	// unsettled holds the deployments that the next pass must plan again. See settledSet.
+	unsettled map[string]bool
 	// portTargets holds the containers whose routed ports must be checked, by container ID.
 	portTargets map[string]portTarget
+}
+
+// size returns the number of decisions in the plan.
+func (p *plan) size() int {
+	return len(p.actions) + len(p.cancel) + len(p.outcomes) + len(p.waiting) + len(p.reports) + p.wakes
 }
 
 // actionKind is the type of an action.

@@ -63,15 +63,25 @@ type watchedPorts struct {
 
 func newPortWatcher(a *Agent, put func(message)) *portWatcher {
 	checker, _ := a.Engine.(engine.PortChecker)
-	return &portWatcher{checker: checker, put: put, log: a.Log, wake: make(chan struct{}, 1)}
+	return &portWatcher{checker: checker, put: put, log: a.Log, wake: make(chan struct{}, 1), targets: map[string]portTarget{}}
 }
 
-// setTargets replaces the containers to check.
-func (w *portWatcher) setTargets(targets map[string]portTarget) {
+// setTargets replaces the containers to check, except for those that keep selects.
+func (w *portWatcher) setTargets(targets map[string]portTarget, keep func(container string) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !maps.EqualFunc(w.targets, targets, portTarget.same) {
-		w.targets = targets
+	changed := false
+	for id := range w.targets {
+		if _, wanted := targets[id]; !wanted && !keep(id) {
+			delete(w.targets, id)
+			changed = true
+		}
+	}
+	for id, target := range targets {
+		changed = changed || !target.same(w.targets[id])
+		w.targets[id] = target
+	}
+	if changed {
 		wait.Wake(w.wake)
 	}
 }

@@ -63,9 +63,8 @@ func (d *differ) planRestoreCleanup() {
 		if !present || !abandonedRestore(v.Mark, d.recorded[name]) {
 			continue
 		}
-		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool {
-			return !r.Phase.Final() && slices.Contains(d.view.EngineVolumes(&r), name)
-		}) {
+		waits := func(r *cluster.Replica) bool { return slices.Contains(d.view.EngineVolumes(r), name) }
+		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool { return !r.Phase.Final() && waits(&r) }) && !d.settled.anyActive(waits) {
 			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: verified.PrunedVolume{DockerName: name}, why: "its restore was abandoned"})
 		}
 	}

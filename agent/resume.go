@@ -16,13 +16,13 @@ import (
 
 // resume is like reconcile, for a node without a leader. It only resumes replicas, and reports nothing.
 func (l *loop) resume(ctx context.Context) time.Time {
-	in := l.gatherInput(time.Now())
+	in, _ := l.gatherInput(time.Now())
 	p := diffAlone(in, l.endedByShutdown)
 	for _, a := range p.actions {
 		l.update(a.key, func(m *memory) { m.resumes, m.events = a.resumes, eventSummary{} })
 	}
 	l.stopped.Store(&p.stopped)
-	l.begin(ctx, in, p.actions)
+	l.begin(ctx, p.actions)
 	return p.wake
 }
 

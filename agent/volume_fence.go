@@ -177,8 +177,8 @@ func (f *fence) reportFencing(ctx context.Context) {
 	defer f.mu.Unlock()
 	for _, v := range snapshot.VolumesOnNode(f.cfg.Node) {
 		// x-jaco-home supersedes a copy at once, but its replica runs until the other node is ready.
-		writable := v.State != cluster.VolumeSuperseded || v.Fenced && slices.ContainsFunc(snapshot.ReplicasOnNode(f.cfg.Node), func(r cluster.Replica) bool {
-			return !r.Phase.Final() && slices.Contains(view.EngineVolumes(&r), v.DockerName)
+		writable := v.State != cluster.VolumeSuperseded || v.Fenced && slices.ContainsFunc(snapshot.Assignments(f.cfg.Node), func(r *cluster.Replica) bool {
+			return !r.Phase.Final() && slices.Contains(view.EngineVolumes(r), v.DockerName)
 		})
 		keeps := elsewhere[v.DockerName] && writable && slices.Contains(f.volumes, v.DockerName)
 		if news = news || keeps != v.Fenced; keeps {

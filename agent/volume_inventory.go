@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
@@ -59,7 +60,7 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 // reportableVolumes returns the volumes that the cluster should have a record of, by engine name.
 func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 	told := map[string]cluster.VolumeReport{}
-	named := namedVolumes(d.view)
+	named := sync.OnceValue(func() map[string]bool { return namedVolumes(d.view) })
 	for name, v := range d.volumes {
 		r := d.recorded[name]
 		if awaitsRestore(v, r) {
@@ -67,7 +68,7 @@ func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 		}
 		ours := v.Labels[engine.LabelDeployment] != ""
 		leftover := ours && v.Empty && v.Labels[engine.LabelCluster] != d.cluster
-		if r == nil && (leftover || !ours && !named[name]) {
+		if r == nil && (leftover || !ours && !named()[name]) {
 			continue
 		}
 		slot, _ := strconv.Atoi(v.Labels[engine.LabelSlot]) // 0 if there is no label

@@ -50,16 +50,16 @@ func newVolumeMemory() volumeMemory {
 	}
 }
 
-// trackAnonymousVolumes records the anonymous volumes of each replica slot. Earlier releases
+// trackAnonymousVolumes records the anonymous volumes of the containers' slots. Earlier releases
 // created new anonymous volumes for every container, so a slot may have several sets. The volumes
 // of a running container take precedence. Otherwise the most recently started container wins.
-func (l *loop) trackAnonymousVolumes() {
+func (l *loop) trackAnonymousVolumes(containers map[string]engine.Container) {
 	runs := func(id string) bool {
 		c, there := l.containers[id]
 		return there && c.Status != engine.StatusCreated && !c.Status.Ended()
 	}
-	for id, c := range l.containers {
-		unnamed := anonymousVolumes(&c.Container)
+	for id, c := range containers {
+		unnamed := anonymousVolumes(&c)
 		if len(unnamed) == 0 || c.Labels[engine.LabelReplica] == "" || cluster.IsExecService(c.Labels[engine.LabelService]) {
 			continue
 		}
@@ -69,7 +69,7 @@ func (l *loop) trackAnonymousVolumes() {
 		if known && (runs(last.ID) && !runs(id) || runs(last.ID) == runs(id) && c.StartedAt.Before(last.StartedAt)) {
 			continue
 		}
-		l.disk.unnamed[slot], l.disk.unnamedSource[slot] = unnamed, c.Container
+		l.disk.unnamed[slot], l.disk.unnamedSource[slot] = unnamed, c
 	}
 }
 

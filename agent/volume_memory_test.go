@@ -34,7 +34,11 @@ func TestChoiceOfAnonymousVolume(t *testing.T) {
 				container("old", tt.old, noon.Add(-time.Hour)), container("new", tt.young, noon.Add(-time.Minute)),
 			}})
 			l.markRemoved(tt.removed, noon)
-			l.trackAnonymousVolumes()
+			remaining := map[string]engine.Container{}
+			for id, o := range l.containers {
+				remaining[id] = o.Container
+			}
+			l.trackAnonymousVolumes(remaining)
 			if got := l.disk.unnamed[slotKey{"shop", "web", 1}]["/data"]; got != volumes[tt.want] {
 				t.Errorf("%s: the slot uses volume %.4s…, want the volume of the %s container", name, got, tt.want)
 				break

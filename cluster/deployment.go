@@ -9,8 +9,9 @@ import (
 
 func deployments() table[DeploymentStatus] {
 	return table[DeploymentStatus]{
-		in:  func(t *tables) *rows { return &t.deployments },
-		key: func(d *DeploymentStatus) string { return d.Name },
+		in:         func(t *tables) *rows { return &t.deployments },
+		key:        func(d *DeploymentStatus) string { return d.Name },
+		deployment: func(d *DeploymentStatus) string { return d.Name },
 	}
 }
 

@@ -12,8 +12,9 @@ import (
 
 func replicas() table[Replica] {
 	return table[Replica]{
-		in:  func(t *tables) *rows { return &t.replicas },
-		key: func(r *Replica) string { return r.ID },
+		in:         func(t *tables) *rows { return &t.replicas },
+		key:        func(r *Replica) string { return r.ID },
+		deployment: func(r *Replica) string { return r.Deployment },
 		indexes: map[string]func(*Replica) string{
 			"node":       func(r *Replica) string { return r.Node },
 			"deployment": func(r *Replica) string { return r.Deployment },

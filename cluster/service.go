@@ -22,9 +22,10 @@ func (s Service) hasServingFields() bool {
 
 func services() table[Service] {
 	return table[Service]{
-		in:      func(t *tables) *rows { return &t.services },
-		key:     func(s *Service) string { return serviceKey(s.Deployment, s.Name) },
-		indexes: map[string]func(*Service) string{moveTargetIndex: moveTarget},
+		in:         func(t *tables) *rows { return &t.services },
+		key:        func(s *Service) string { return serviceKey(s.Deployment, s.Name) },
+		deployment: func(s *Service) string { return s.Deployment },
+		indexes:    map[string]func(*Service) string{moveTargetIndex: moveTarget},
 	}
 }
 

@@ -82,6 +82,18 @@ func (s *Snapshot) ReplicasOnNode(node string) []Replica {
 	return replicas().list(s.tables, indexed("node", node))
 }
 
+// Assignments is like ReplicasOnNode, but does not copy the records. The caller must not modify them.
+// A record that has not changed has the same address in a later snapshot.
+func (s *Snapshot) Assignments(node string) []*Replica {
+	which := indexed("node", node)
+	out := make([]*Replica, 0, replicas().set(s.tables, which).entries.Len())
+	replicas().walk(s.tables, func(r *Replica) bool {
+		out = append(out, r)
+		return true
+	}, which)
+	return out
+}
+
 // ReplicasOf lists the replicas of a deployment.
 func (s *Snapshot) ReplicasOf(deployment string) []Replica {
 	return replicas().list(s.tables, indexed("deployment", deployment))

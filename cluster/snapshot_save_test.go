@@ -89,7 +89,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	if diff := cmp.Diff(want, got, addresses); diff != "" {
 		t.Errorf("a field was lost (-want +got):\n%s", diff)
 	}
-	if tables := reflect.TypeFor[tables]().NumField() - 1; tables != len(got)+1 { // segment_catalog_test.go covers the segments
+	if tables := reflect.TypeFor[tables]().NumField() - 2; tables != len(got)+1 { // segment_catalog_test.go covers the segments
 		t.Errorf("%d tables, %d are compared", tables, len(got)+1)
 	}
 	if body, err := other.objects.Object(o.ID); err != nil || string(body.Data) != "body" {

@@ -17,6 +17,8 @@ type table[T any] struct {
 	// indexes returns a record's value in each secondary index. A record with an empty value is left
 	// out of that index.
 	indexes map[string]func(*T) string
+	// deployment returns the deployment of a record. It is set for the tables that ChangedDeployments covers.
+	deployment func(*T) string
 }
 
 // single is the key of a table that holds one record.
@@ -114,6 +116,12 @@ func (t table[T]) replace(tx *tables, key string, record *T) error {
 		rows.all.entries.Delete(key)
 	} else {
 		rows.all.entries.Set(key, record)
+	}
+	if t.deployment != nil && old != nil && (record == nil || t.deployment(old) != t.deployment(record)) {
+		tx.recordChange(t.deployment(old))
+	}
+	if t.deployment != nil && record != nil {
+		tx.recordChange(t.deployment(record))
 	}
 	for name, valueOf := range t.indexes {
 		var before, after string

@@ -79,12 +79,25 @@ func TestTableMatchesModel(t *testing.T) {
 			}
 			changed := (&Snapshot{tables: m.tx}).ChangedDeployments(&Snapshot{tables: other.tx})
 			for _, name := range []string{"d", "d1", "e"} {
-				if which := indexed("deployment", name); !changed[name] && !slices.Equal(m.selected(which), other.selected(which)) {
+				if which := indexed("deployment", name); changed != nil && !changed[name] && !slices.Equal(m.selected(which), other.selected(which)) {
 					t.Fatalf("txn %d: deployment %s changed, but ChangedDeployments returns %v", i, name, changed)
 				}
 			}
 		}
 	})
+}
+
+// TestChangesAreBounded checks that the list of changes does not grow with the age of the state.
+func TestChangesAreBounded(t *testing.T) {
+	tx := new(tables).begin()
+	tx.recordChange("first")
+	first := *tx
+	for range maxChanges + 1 {
+		tx.recordChange("shop")
+	}
+	if got := (&Snapshot{tables: tx}).ChangedDeployments(&Snapshot{tables: &first}); got != nil || tx.changes.length != 2 {
+		t.Errorf("the list has %d changes, and the changed deployments are %v; want 2 and nil", tx.changes.length, got)
+	}
 }
 
 func TestTableChangeKeepsOtherVersions(t *testing.T) {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"iter"
 
 	"github.com/tidwall/btree"
@@ -11,7 +10,8 @@ import (
 // use. A writable txn shares its data with the txn that it began from, and copies the parts that it
 // changes. To abort a writable txn, discard it.
 type tables struct {
-	stamp *stamp // nil if the txn is read-only
+	stamp   *stamp // nil if the txn is read-only
+	changes *change
 
 	auditEntries       rows
 	backups            rows
@@ -123,29 +123,4 @@ func (t *tree) edit(by *stamp) *tree {
 	}
 	shared := t.entries // Copy writes to its receiver, and other goroutines may be reading t
 	return &tree{entries: *shared.Copy(), written: by}
-}
-
-// addDifferences adds to keys each key that is in only one of two trees, or has different values in
-// them. A nil tree is empty.
-func (t *tree) addDifferences(other *tree, keys map[string]bool) {
-	t, other = cmp.Or(t, new(tree)), cmp.Or(other, new(tree))
-	if t.written == other.written {
-		return
-	}
-	a, b := t.entries.Iter(), other.entries.Iter()
-	for inA, inB := a.First(), b.First(); inA || inB; {
-		switch {
-		case !inB || inA && a.Key() < b.Key():
-			keys[a.Key()] = true
-			inA = a.Next()
-		case !inA || b.Key() < a.Key():
-			keys[b.Key()] = true
-			inB = b.Next()
-		default:
-			if a.Value() != b.Value() {
-				keys[a.Key()] = true
-			}
-			inA, inB = a.Next(), b.Next()
-		}
-	}
 }

@@ -49,14 +49,6 @@ func (s *Snapshot) DeploymentStatusesVersion() Version {
 	return deployments().version(s.tables, allRecords())
 }
 
-// ChangedDeployments returns the deployments whose replicas or status may differ in another snapshot.
-func (s *Snapshot) ChangedDeployments(other *Snapshot) map[string]bool {
-	changed := map[string]bool{}
-	s.tables.replicas.indexes["deployment"].addDifferences(other.tables.replicas.indexes["deployment"], changed)
-	s.tables.deployments.all.addDifferences(&other.tables.deployments.all, changed)
-	return changed
-}
-
 // SchedulingVersion is the version of all records that the scheduler reads. It stays the same across
 // entries that only add git objects, claims, events, certificates or tokens.
 type SchedulingVersion [13]Version

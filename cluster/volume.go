@@ -161,11 +161,13 @@ func (*ReportVolumes) Kind() CommandKind { return KindReportVolumes }
 
 func volumes() table[Volume] {
 	return table[Volume]{
-		in:  func(t *tables) *rows { return &t.volumes },
-		key: func(v *Volume) string { return VolumeKey(v.Node, v.DockerName) },
+		in:         func(t *tables) *rows { return &t.volumes },
+		key:        func(v *Volume) string { return VolumeKey(v.Node, v.DockerName) },
+		deployment: func(v *Volume) string { return v.Deployment },
 		indexes: map[string]func(*Volume) string{
-			"node":   func(v *Volume) string { return v.Node },
-			"engine": func(v *Volume) string { return v.DockerName },
+			"node":       func(v *Volume) string { return v.Node },
+			"engine":     func(v *Volume) string { return v.DockerName },
+			"deployment": func(v *Volume) string { return v.Deployment },
 		},
 	}
 }

@@ -48,7 +48,13 @@ func (s *liveState) Read() agent.Snapshot {
 // liveSnapshot is a snapshot of a liveState.
 type liveSnapshot []cluster.Replica
 
-func (s liveSnapshot) ReplicasOnNode(string) []cluster.Replica         { return slices.Clone(s) }
+func (s liveSnapshot) Assignments(string) (out []*cluster.Replica) {
+	for _, r := range s {
+		out = append(out, &r)
+	}
+	return out
+}
+
 func (s liveSnapshot) ReplicasOf(string) []cluster.Replica             { return slices.Clone(s) }
 func (s liveSnapshot) MovesTo(string) []cluster.Service                { return nil }
 func (s liveSnapshot) ClaimsAfter(uint64) []cluster.Claim              { return nil }

@@ -86,7 +86,7 @@ type part struct {
 	// The remaining fields are the inputs, apart from commonInputs and Cache.snapshot.
 	accepted *verified.Accepted
 	networks []*networkSlices
-	previous []Service // the deployment's services in the previous State, without endpoints
+	previous []Service // the deployment's services in the previous State; their endpoints are not an input
 	overlaid bool      // the overlay had a report on one of the replicas
 }
 
@@ -102,17 +102,12 @@ func (c *Cache) newBuilder(s *cluster.Snapshot, accepted *verified.View, node st
 		for i := range list {
 			list[i].Ingress = c.view.hasRoutes && b.view.Cluster.IngressNode(list[i].Name)
 		}
-		if c.members.list != nil && slices.EqualFunc(list, c.members.list, sameNode) {
+		if c.members.list != nil && sameElements(list, c.members.list, sameNode) {
 			list = c.members.list
 		}
 		c.members = members{view: b.view, nodes: nodes, meshNodes: meshNodes, list: list, traffic: b.traffic}
 	}
 	return b
-}
-
-func sameNode(a, b Node) bool {
-	return a.Name == b.Name && slices.Equal(a.PublicKey, b.PublicKey) && a.Endpoint == b.Endpoint && a.Address == b.Address &&
-		slices.Equal(a.Blocks, b.Blocks) && a.Ingress == b.Ingress && a.OldIngress == b.OldIngress && a.Down == b.Down
 }
 
 // currentParts returns the parts of the view's deployments and of the deployments in the previous
@@ -121,10 +116,11 @@ func (c *Cache) currentParts(b *builder, servesRoutes bool) []*part {
 	common := commonInputs{node: b.node, servesRoutes: servesRoutes, declared: b.declared, traffic: b.traffic, local: b.local}
 	names := c.deploymentNames(b)
 	var changed map[string]bool
-	if c.parts == nil || !reflect.DeepEqual(common, c.common) {
-		c.parts = map[string]*part{}
-	} else {
+	if c.parts != nil && reflect.DeepEqual(common, c.common) {
 		changed = b.snapshot.ChangedDeployments(c.snapshot)
+	}
+	if changed == nil {
+		c.parts = map[string]*part{}
 	}
 	c.common, c.snapshot = common, b.snapshot
 	parts := make([]*part, len(names))
@@ -163,10 +159,7 @@ func (b *builder) part(name string, withRoutes bool) *part {
 	if withRoutes {
 		p.routes = b.routes(name)
 	}
-	for _, s := range b.previous.services[name] {
-		p.previous = append(p.previous, *s)
-		p.previous[len(p.previous)-1].Endpoints = nil
-	}
+	p.previous = slices.Clone(b.previous.services[name]) // a copy, so that the part does not keep the whole list alive
 	p.networks, b.slicesRead = b.slicesRead, nil
 	return p
 }
@@ -178,10 +171,7 @@ func (p *part) hasInputs(b *builder, name string) bool {
 	return !p.overlaid && !b.overlaid[name] &&
 		!slices.ContainsFunc(p.networks, func(n *networkSlices) bool { return n.changed }) &&
 		(p.accepted == accepted || reflect.DeepEqual(p.accepted, accepted)) &&
-		slices.EqualFunc(p.previous, b.previous.services[name], func(old Service, now *Service) bool {
-			old.Endpoints = now.Endpoints
-			return reflect.DeepEqual(&old, now)
-		})
+		sameElements(p.previous, b.previous.services[name], sameServiceSettings)
 }
 
 // networkSlices holds a network's slices (subnets) on all nodes.

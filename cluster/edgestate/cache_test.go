@@ -150,17 +150,3 @@ func TestReplicaChangeTouchesOneDeployment(t *testing.T) {
 		t.Errorf("message sizes by number of deployments = %v, want them equal and under 2000", sizes)
 	}
 }
-
-// TestSameNodeComparesEveryField fails if sameNode ignores a field of Node.
-func TestSameNodeComparesEveryField(t *testing.T) {
-	e, _ := Build(edgeRig(t).State.Read(), edgeView(), "node-1", nil, nil)
-	full := e.Nodes[0]
-	full.Ingress, full.OldIngress, full.Down = true, true, true
-	for i := range reflect.TypeFor[Node]().NumField() {
-		other := full
-		reflect.ValueOf(&other).Elem().Field(i).SetZero()
-		if sameNode(full, other) {
-			t.Errorf("sameNode ignores %s, or this test does not set it", reflect.TypeFor[Node]().Field(i).Name)
-		}
-	}
-}

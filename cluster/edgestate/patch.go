@@ -34,16 +34,16 @@ func diffStates(old, next *State) *patch {
 	}
 	return &patch{
 		Index: next.Index, EventsSeen: next.EventsSeen, Pools: changedPools(old.Routes, next.Routes),
-		Networks: changedElements(old.Networks, next.Networks), Services: changedElements(old.Services, next.Services),
+		Networks: changedElements(old.Networks, next.Networks, sameNetwork), Services: changedElements(old.Services, next.Services, sameService),
 	}
 }
 
 // changedElements returns the elements of next that differ in old, by index. Both lists must have the
 // same length.
-func changedElements[T any](old, next []T) map[int]T {
+func changedElements[T any](old, next []T, same func(a, b *T) bool) map[int]T {
 	changed := map[int]T{}
 	for i := range next {
-		if !reflect.DeepEqual(&old[i], &next[i]) {
+		if !same(&old[i], &next[i]) {
 			changed[i] = next[i]
 		}
 	}

@@ -24,7 +24,7 @@ func (e *State) Summary() *State {
 // stateIndex indexes the networks and services of the previous State.
 type stateIndex struct {
 	networks map[string]*Network
-	services map[string][]*Service // by deployment
+	services map[string][]Service // by deployment
 }
 
 // indexState indexes the previous State. It ignores a state from another node or cluster.
@@ -37,10 +37,13 @@ func indexState(previous *State, cluster, node string) stateIndex {
 	for i := range previous.Networks {
 		k.networks[previous.Networks[i].Name] = &previous.Networks[i]
 	}
-	k.services = make(map[string][]*Service)
-	for i := range previous.Services {
-		s := &previous.Services[i]
-		k.services[s.Deployment] = append(k.services[s.Deployment], s)
+	k.services = make(map[string][]Service, len(previous.Networks))
+	for rest := previous.Services; len(rest) > 0; { // sorted by deployment
+		n := 1
+		for n < len(rest) && rest[n].Deployment == rest[0].Deployment {
+			n++
+		}
+		k.services[rest[0].Deployment], rest = rest[:n], rest[n:]
 	}
 	return k
 }

@@ -112,7 +112,7 @@ func (t *Tracker) SetDesired(next *State, index uint64, now time.Time) (withheld
 		return true
 	}
 	if t.desired == nil || !t.desired.Same(next) {
-		if t.desired == nil || !reflect.DeepEqual(t.desired.Networks, next.Networks) {
+		if t.desired == nil || !sameElements(t.desired.Networks, next.Networks, sameNetwork) {
 			t.networksIndex = next.Index
 		}
 		t.desired = next

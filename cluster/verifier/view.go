@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -66,10 +67,25 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
 	v.mu.Lock()
+	shareUnchanged(view, v.view)
 	v.view, v.compiled = view, known
 	v.mu.Unlock()
 	v.changed.Broadcast()
 	return nil
+}
+
+// shareUnchanged makes a view use the previous view's value for each deployment that has not changed.
+// The readers of views can then find the changed deployments by comparing pointers. The previous view
+// may be nil.
+func shareUnchanged(view, previous *verified.View) {
+	if previous == nil {
+		return
+	}
+	for name, a := range view.Deployments {
+		if old := previous.Deployments[name]; reflect.DeepEqual(a, old) { // DeepEqual skips identical compiled content
+			view.Deployments[name] = old
+		}
+	}
 }
 
 // viewBlocked marks each blocked unit as invalid in the view. A unit is blocked if its folder, or
