@@ -168,6 +168,9 @@ func (s *State) Permits(c Command) error {
 	return nil
 }
 
+// Format returns the log format in force.
+func (s *State) Format() uint32 { return s.Read().Format() }
+
 // recordPrefix is the size of a snapshot record's header: its kind and length.
 const recordPrefix = 1 + 4
 

@@ -89,6 +89,7 @@ func (f failingState) Apply(index uint64, _ []byte) cluster.Result {
 }
 
 func (f failingState) Downgrade(c cluster.Command) cluster.Command { return c }
+func (f failingState) Format() uint32                              { return cluster.FormatNewest }
 func (f failingState) Permits(cluster.Command) error               { return nil }
 
 func (f failingState) Date(_ cluster.Command, now time.Time) time.Time { return now }

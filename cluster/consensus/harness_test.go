@@ -88,6 +88,8 @@ func (m *memory) Downgrade(c cluster.Command) cluster.Command { return c }
 
 func (m *memory) Permits(cluster.Command) error { return nil }
 
+func (m *memory) Format() uint32 { return cluster.FormatNewest }
+
 func (m *memory) Date(_ cluster.Command, now time.Time) time.Time { return now }
 
 func (m *memory) notifyLocked() {

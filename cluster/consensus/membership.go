@@ -68,6 +68,17 @@ func (m *members) count() int {
 	return len(m.configuration.Servers)
 }
 
+func (m *members) countNonvoters() (count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.configuration.Servers {
+		if s.Suffrage != raft.Voter {
+			count++
+		}
+	}
+	return count
+}
+
 // voters returns the number of voters.
 func (m *members) voters() int {
 	_, present := m.get()

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,9 @@ import (
 func (c *Consensus) Propose(ctx context.Context, actor cluster.Actor, command cluster.Command) (cluster.Result, error) {
 	if err := c.Halted(); err != nil {
 		return cluster.Result{}, fmt.Errorf("propose %s: %w", command.Kind(), err)
+	}
+	if command.Kind() == cluster.KindReportReplicas { // all nodes send these at once during a deploy
+		c.reports.wait(ctx, time.Duration(c.fsm.members.countNonvoters())*groupPeriodPerNonvoter)
 	}
 	command = c.fsm.state.Downgrade(command)
 	if err := c.fsm.state.Permits(command); err != nil {

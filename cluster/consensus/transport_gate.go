@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // gate wraps raft's network transport. It blocks RPCs that would put raft into a state that it
@@ -50,6 +53,11 @@ type gate struct {
 	heartbeatAt     sync.Map // raft.ServerID to time.Time
 	minHeartbeatGap time.Duration
 
+	format   func() uint32 // State.Format
+	packer   packer
+	unpacker unpacker // only forward uses it
+	logger   *slog.Logger
+
 	rpcs    chan raft.RPC
 	closed  chan struct{}
 	once    sync.Once
@@ -75,7 +83,7 @@ func newGate(transport *raft.NetworkTransport, guard *guard, c *Consensus) *gate
 		NetworkTransport: transport, guard: guard, faults: c.faults, members: c.fsm.members, hangTimeout: c.hangTimeout,
 		commitIfLeader: c.commitIfLeader, pipelines: c.fsm.pipelines, pulse: c.cfg.Pulse, clock: c.cfg.Clock, quorum: c.Quorum,
 		overdue: time.NewTimer(c.cfg.Heartbeat), heartbeatTimeout: c.cfg.Heartbeat, minHeartbeatGap: 9 * c.cfg.heartbeatInterval() / 10,
-		verifying: c.verifying, rpcs: make(chan raft.RPC), closed: make(chan struct{}),
+		format: c.fsm.state.Format, logger: c.cfg.Logger, verifying: c.verifying, rpcs: make(chan raft.RPC), closed: make(chan struct{}),
 	}
 	g.workers.Go(g.forward)
 	return g
@@ -113,6 +121,7 @@ func (g *gate) forward() {
 		case rpc := <-g.NetworkTransport.Consumer():
 			err := g.admit(rpc)
 			if err == nil {
+				g.unpack(rpc)
 				err = g.deliver(rpc)
 			}
 			if err != nil {
@@ -122,6 +131,24 @@ func (g *gate) forward() {
 			return
 		}
 	}
+}
+
+// unpack unpacks a request if it is a packed append. If that fails, raft rejects the request; see
+// packedMarker.
+func (g *gate) unpack(rpc raft.RPC) {
+	if args, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		if err := g.unpacker.unpack(args); err != nil {
+			g.logger.Debug("asking the leader to repeat an append without compression", "error", err)
+		}
+	}
+}
+
+// pack returns the request to send for an append. Versions before log format 14 cannot unpack appends.
+func (g *gate) pack(follower raft.ServerID, args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	if !g.members.isNonvoter(follower) || g.format() < cluster.FormatRelease4 {
+		return args
+	}
+	return g.packer.pack(follower, args)
 }
 
 // refuse responds to rpc with err. It first discards any snapshot data that follows the request, so
@@ -244,7 +271,13 @@ func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	if err := g.checkMuted(); err != nil {
 		return err
 	}
-	if err := g.NetworkTransport.AppendEntries(id, target, args, resp); err != nil {
+	err := g.NetworkTransport.AppendEntries(id, target, g.pack(id, args), resp)
+	if err == nil && resp.Success {
+		g.packer.sent(id, args.Entries)
+	} else {
+		g.packer.forget(id)
+	}
+	if err != nil {
 		g.pipelines.markFailed(id)
 		return err
 	}
@@ -266,7 +299,7 @@ func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress
 	if err != nil {
 		return nil, err
 	}
-	checked := checkedPipeline{pipeline, make(chan raft.AppendFuture)}
+	checked := checkedPipeline{packingPipeline{pipeline, g, id}, make(chan raft.AppendFuture)}
 	p := newGatedPipeline(checked, g, func(args *raft.AppendEntriesRequest) (bool, error) {
 		resp := new(raft.AppendEntriesResponse)
 		err := g.NetworkTransport.AppendEntries(id, target, args, resp)
