@@ -120,16 +120,19 @@ func approvalValue(content string) string {
 	return string(statePending) + " " + approvalDetail + content
 }
 
-// subjectPrefix returns the subject of a commit status without its revision: "status/<unit>/".
-func subjectPrefix(subject string) string { return subject[:strings.LastIndexByte(subject, '/')+1] }
+// splitStatusSubject returns the parts of a commit status's subject. It returns false for other subjects.
+func splitStatusSubject(subject string) (unit, revision string, ok bool) {
+	rest, isStatus := strings.CutPrefix(subject, statusPrefix)
+	unit, revision, hasRevision := strings.Cut(rest, "/")
+	return unit, revision, isStatus && hasRevision
+}
 
 // replacedStatus returns the final status for a revision that was superseded before it ran, so that
 // its commit does not stay pending forever. It returns nil unless the given subject and value
 // describe a pending commit status.
 func replacedStatus(subject, value string) *fact {
-	rest, isStatus := strings.CutPrefix(subject, statusPrefix)
-	unit, revision, hasRevision := strings.Cut(rest, "/")
-	if !isStatus || !hasRevision || !strings.HasPrefix(value, string(statePending)) {
+	unit, revision, isStatus := splitStatusSubject(subject)
+	if !isStatus || !strings.HasPrefix(value, string(statePending)) {
 		return nil
 	}
 	return &fact{subject: subject, value: string(stateReplaced), status: commitStatus{

@@ -1,7 +1,9 @@
 package notify
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,25 +72,40 @@ func loadDeliveries(snapshot *cluster.Snapshot) (map[string]deliveries, error) {
 type tracker struct {
 	sent    deliveries
 	delayed map[string]delayedValue // by subject
+	// commits holds the subjects in sent that are commit statuses, by unit.
+	commits map[string][]string
 	started bool
 }
 
-// delayedValue is a value and the time at which it was first observed.
+// delayedValue is a value and the time at which it may be sent.
 type delayedValue struct {
-	value string
-	at    time.Time
+	value      string
+	due        time.Time
+	deployment string // "" if the fact is about no deployment
 }
 
 func newTracker(known deliveries) *tracker {
-	if known == nil {
-		known = deliveries{}
+	t := &tracker{sent: deliveries{}, delayed: map[string]delayedValue{}, commits: map[string][]string{}}
+	for subject, last := range known {
+		t.set(subject, last)
 	}
-	return &tracker{sent: known, delayed: map[string]delayedValue{}}
+	return t
 }
 
-// selectNew returns the facts to send now, sorted by subject, and marks them as sent. The second
-// result is the time at which the next delayed fact is due, or zero if no fact is delayed.
-func (t *tracker) selectNew(facts []fact, now time.Time) (send []fact, next time.Time) {
+// set stores the last delivery for a subject.
+func (t *tracker) set(subject string, last delivery) {
+	if _, known := t.sent[subject]; !known {
+		if unit, _, isStatus := splitStatusSubject(subject); isStatus {
+			t.commits[unit] = append(t.commits[unit], subject)
+		}
+	}
+	t.sent[subject] = last
+}
+
+// selectNew returns the facts to send now, sorted by subject, and marks them as sent. The facts must
+// include all that the scope covers. The second result is the time at which the next delayed fact is due,
+// or zero if no fact is delayed.
+func (t *tracker) selectNew(facts []fact, of scope, now time.Time) (send []fact, next time.Time) {
 	present := map[string]bool{}
 	for _, f := range facts {
 		f = t.keepOnPendingCommit(f)
@@ -97,11 +114,8 @@ func (t *tracker) selectNew(facts []fact, now time.Time) (send []fact, next time
 		switch due := t.dueTime(f, known, now); {
 		case f.keepLast || known.value == f.value:
 		case f.unsubscribed, f.healthy && !ever && (f.recoveryOnly || !t.started):
-			t.sent[f.subject] = delivery{f.value, known.index, known.queued}
+			t.set(f.subject, delivery{f.value, known.index, known.queued})
 		case now.Before(due):
-			if next.IsZero() || due.Before(next) {
-				next = due
-			}
 			continue
 		default:
 			send = append(send, t.markSent(f))
@@ -109,22 +123,41 @@ func (t *tracker) selectNew(facts []fact, now time.Time) (send []fact, next time
 		delete(t.delayed, f.subject)
 	}
 	t.started = true
-	for subject := range t.delayed {
-		if !present[subject] {
+	for subject, d := range t.delayed {
+		if !present[subject] && (of == nil || of[d.deployment]) {
 			delete(t.delayed, subject)
+		} else if next.IsZero() || d.due.Before(next) {
+			next = d.due
 		}
 	}
-	for subject, known := range t.sent {
-		if present[subject] || !strings.HasPrefix(subject, statusPrefix) {
-			continue
-		}
-		if f := replacedStatus(subject, known.value); f != nil {
-			send = append(send, t.markSent(*f))
-		}
-		delete(t.sent, subject)
+	units := of.units()
+	if of == nil {
+		units = slices.Collect(maps.Keys(t.commits))
+	}
+	for _, unit := range units {
+		send = append(send, t.dropReplaced(unit, present)...)
 	}
 	slices.SortFunc(send, func(a, b fact) int { return strings.Compare(a.subject, b.subject) })
 	return send, next
+}
+
+// dropReplaced forgets the commit statuses of a unit that are not present any more. It returns the final
+// statuses for those that were pending.
+func (t *tracker) dropReplaced(unit string, present map[string]bool) (send []fact) {
+	t.commits[unit] = slices.DeleteFunc(t.commits[unit], func(subject string) bool {
+		if present[subject] {
+			return false
+		}
+		if f := replacedStatus(subject, t.sent[subject].value); f != nil {
+			send = append(send, t.markSent(*f))
+		}
+		delete(t.sent, subject)
+		return true
+	})
+	if len(t.commits[unit]) == 0 {
+		delete(t.commits, unit)
+	}
+	return send
 }
 
 // keepOnPendingCommit redirects a commit status to the commit on which the same change was first
@@ -135,18 +168,22 @@ func (t *tracker) selectNew(facts []fact, now time.Time) (send []fact, next time
 // that later evaluations still find the first commit.
 func (t *tracker) keepOnPendingCommit(f fact) fact {
 	approved := approvedAtSuffix + short(f.status.revision)
-	for subject, known := range t.sent {
-		if !strings.HasPrefix(subject, statusPrefix) || subject == f.subject || subjectPrefix(subject) != subjectPrefix(f.subject) {
+	unit, _, isStatus := splitStatusSubject(f.subject)
+	if !isStatus {
+		return f
+	}
+	for _, subject := range t.commits[unit] {
+		switch known := t.sent[subject]; {
+		case subject == f.subject:
 			continue
-		}
-		switch {
 		case f.awaitsApproval && known.value == f.value:
 		case f.content != "" && (known.value == approvalValue(f.content) || strings.HasSuffix(known.value, approved)):
 			f.value += approved
 		default:
 			continue
 		}
-		f.subject, f.status.revision = subject, strings.TrimPrefix(subject, subjectPrefix(subject))
+		f.subject = subject
+		_, f.status.revision, _ = splitStatusSubject(subject)
 		return f
 	}
 	return f
@@ -159,16 +196,16 @@ func (t *tracker) dueTime(f fact, known delivery, now time.Time) time.Time {
 		return now
 	}
 	if t.delayed[f.subject].value != f.value {
-		t.delayed[f.subject] = delayedValue{f.value, now}
+		t.delayed[f.subject] = delayedValue{f.value, now.Add(f.delay), cmp.Or(f.notice.Deployment, f.status.unit)}
 	}
-	return t.delayed[f.subject].at.Add(f.delay)
+	return t.delayed[f.subject].due
 }
 
 // markSent marks f as sent and returns it with its previous delivery attached.
 func (t *tracker) markSent(f fact) fact {
 	known := t.sent[f.subject]
 	f.previous = known
-	t.sent[f.subject] = delivery{value: f.value, index: known.index, queued: known.queued + 1}
+	t.set(f.subject, delivery{value: f.value, index: known.index, queued: known.queued + 1})
 	return f
 }
 

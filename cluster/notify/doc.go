@@ -7,6 +7,9 @@
 // recorded as an event in the raft log, so that a later leader does not repeat it. If the leader
 // fails between sending and recording, the next leader sends the message again with the same ID.
 //
+// After a change to some deployments, the notifier computes only their facts and a few facts about the
+// cluster. It computes all facts after any other change, and within a minute of a partial evaluation.
+//
 // Notifications never block the cluster. Each receiver has its own goroutine and a bounded queue,
 // in which a new value replaces an older one for the same subject. Failed deliveries are logged and
 // retried, and are never returned to the caller. Error texts never contain a secret or a receiver's

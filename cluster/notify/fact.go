@@ -70,7 +70,8 @@ type notice struct {
 
 // input holds the cluster state from which facts are computed.
 type input struct {
-	status *status.Status
+	scope  scope
+	status *status.Status // only a part, unless the scope is nil
 	view   *verified.View
 	nodes  []cluster.Node
 	drift  []cluster.RecordedEvent // drift corrections that are new to the receiver
@@ -161,7 +162,9 @@ func channelFacts(in input) []fact {
 	}
 	facts = append(facts, nodeFacts(&in)...)
 	for i := range in.status.Nodes {
-		facts = append(facts, drainFact(&in.status.Nodes[i]))
+		if in.scope == nil { // a drain depends on all deployments
+			facts = append(facts, drainFact(&in.status.Nodes[i]))
+		}
 		if f, found := upgradeFact(&in.status.Nodes[i]); found {
 			facts = append(facts, f)
 		}

@@ -32,12 +32,18 @@ type Views interface {
 	Changed() <-chan struct{}
 }
 
+// Statuses provides the current status.
+type Statuses interface {
+	Status() *status.Status
+	// StatusOf returns the part of the status that concerns some deployments; see status.BuildPart.
+	StatusOf(deployments []string) *status.Status
+}
+
 // Config holds the dependencies of a Notifier. All fields are required.
 type Config struct {
-	State State
-	Views Views
-	// Status returns the current cluster status.
-	Status func() *status.Status
+	State    State
+	Views    Views
+	Statuses Statuses
 	// Content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	Content func(unit string) string
 	// Record appends events to the raft log and returns the index of their entry.
@@ -54,7 +60,9 @@ type Notifier struct {
 	config Config
 	client *client
 
-	receivers map[string]*activeReceiver // used only by Run's goroutine
+	// Only Run's goroutine uses the fields below.
+	receivers map[string]*activeReceiver
+	scoper    scoper
 }
 
 // activeReceiver is a receiver together with the state that Notifier keeps for it.
@@ -175,17 +183,24 @@ func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *act
 	ctx, r.stop = context.WithCancel(ctx)
 	working.Go(func() { r.run(ctx) })
 	n.receivers[r.name] = r
+	n.scoper = scoper{} // the new receiver needs all facts
 }
 
-// evaluate computes the current facts, and queues for each receiver the facts that are new to it.
-// It returns the time at which the next delayed fact is due, or the zero time if no fact is
-// delayed.
+// evaluate computes the facts that may have changed, and queues for each receiver the facts that are
+// new to it. It returns the time at which the next evaluation is due even without a change, or the zero
+// time.
 func (n *Notifier) evaluate() (next time.Time) {
 	if len(n.receivers) == 0 {
 		return next
 	}
 	snapshot, now := n.config.State.Read(), n.config.Now()
-	in := input{status: n.config.Status(), view: n.config.Views.View(), nodes: snapshot.Nodes(), content: n.config.Content}
+	in := input{view: n.config.Views.View(), nodes: snapshot.Nodes(), content: n.config.Content}
+	var due []string
+	for _, r := range n.receivers {
+		due = append(due, r.dueDeployments(now)...)
+	}
+	in.scope = n.scoper.next(snapshot, in.view, due, now)
+	in.status, next = n.scoper.status(n.config.Statuses, in.scope), n.scoper.fullAt
 	drift := n.newDrift(snapshot)
 	for _, r := range n.receivers {
 		first := slices.IndexFunc(drift, func(e cluster.RecordedEvent) bool { return e.Number > r.scanned })
@@ -196,7 +211,7 @@ func (n *Notifier) evaluate() (next time.Time) {
 		if in.view != nil {
 			r.info.environments = in.view.Environments
 		}
-		if due := r.enqueueNew(r.facts(in), now); !due.IsZero() && (next.IsZero() || due.Before(next)) {
+		if due := r.enqueueNew(r.facts(in), in.scope, now); !due.IsZero() && (next.IsZero() || due.Before(next)) {
 			next = due
 		}
 	}

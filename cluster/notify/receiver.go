@@ -98,10 +98,10 @@ type receiver struct {
 
 // enqueueNew queues the facts that are new to the receiver. It returns the time at which the next
 // delayed fact is due, or the zero time if no fact is delayed.
-func (r *receiver) enqueueNew(facts []fact, now time.Time) (next time.Time) {
+func (r *receiver) enqueueNew(facts []fact, of scope, now time.Time) (next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	send, next := r.tracker.selectNew(facts, now)
+	send, next := r.tracker.selectNew(facts, of, now)
 	for _, f := range send {
 		r.enqueueLocked(message{fact: f, id: messageID(r.info.id, r.name, f), at: now, info: r.info})
 	}
@@ -109,6 +109,18 @@ func (r *receiver) enqueueNew(facts []fact, now time.Time) (next time.Time) {
 		wait.Wake(r.wake)
 	}
 	return next
+}
+
+// dueDeployments returns the deployment of each delayed fact that is due, or "" for a fact about none.
+func (r *receiver) dueDeployments(now time.Time) (names []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, d := range r.tracker.delayed {
+		if !now.Before(d.due) {
+			names = append(names, d.deployment)
+		}
+	}
+	return names
 }
 
 // enqueueLocked appends m to the queue and drops older messages with the same subject, which are

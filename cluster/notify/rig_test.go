@@ -2,13 +2,17 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -48,6 +52,8 @@ type rig struct {
 	failed error // returned by Config.Record if not nil
 	// content is the result of Config.Content for every unit.
 	content string
+	edits   int      // calls to set that changed more than deployments
+	asked   []string // the deployments whose status was requested, and "all" for each whole status
 }
 
 // recorded is a captured HTTP request.
@@ -119,7 +125,20 @@ func (r *rig) set(change func(st *status.Status, view *verified.View)) {
 	defer r.mu.Unlock()
 	st, view := *r.status, *r.view
 	st.Deployments = slices.Clone(st.Deployments)
+	view.Deployments = maps.Clone(view.Deployments)
 	change(&st, &view)
+	// A real status changes only with the state or the view, so change the view to match.
+	rest := st
+	if rest.Deployments = r.status.Deployments; !reflect.DeepEqual(&rest, r.status) || reflect.DeepEqual(st.Deployments, r.status.Deployments) {
+		r.edits++
+		view.Cluster.Nodes = map[string]desired.NodeSettings{strconv.Itoa(r.edits): {}}
+	}
+	for _, d := range slices.Concat(st.Deployments, r.status.Deployments) {
+		same := func(other status.Deployment) bool { return reflect.DeepEqual(d, other) }
+		if !slices.ContainsFunc(st.Deployments, same) || !slices.ContainsFunc(r.status.Deployments, same) {
+			view.Deployments[d.Name] = new(*cmp.Or(view.Deployments[d.Name], &verified.Accepted{Name: d.Name}))
+		}
+	}
 	r.status, r.view = &st, &view
 	close(r.news)
 	r.news = make(chan struct{})
@@ -139,6 +158,25 @@ func (r *rig) deployment(d status.Deployment) {
 // shop returns the state of the deployment "shop" with the given current and target revisions.
 func shop(runs, wants string, health status.HealthAxis, reason string) status.Deployment {
 	return status.Deployment{Name: "shop", Revision: runs, Target: wants, Health: health, Reason: reason}
+}
+
+// Status implements Statuses.
+func (r *rig) Status() *status.Status {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.asked = append(r.asked, "all")
+	return r.status
+}
+
+// StatusOf implements Statuses.
+func (r *rig) StatusOf(deployments []string) *status.Status {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.asked = append(r.asked, deployments...)
+	part := *r.status
+	part.Certificates, part.Backups = nil, nil
+	part.Deployments = slices.DeleteFunc(slices.Clone(part.Deployments), func(d status.Deployment) bool { return !slices.Contains(deployments, d.Name) })
+	return &part
 }
 
 // View implements Views.
@@ -206,12 +244,8 @@ func (r *rig) lead() (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	n := New(Config{
 		State: r.state, Views: r, Secrets: r, Transport: r, Now: time.Now,
-		Logger: slog.New(slog.NewTextHandler(r.logged, nil)),
-		Status: func() *status.Status {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			return r.status
-		},
+		Logger:   slog.New(slog.NewTextHandler(r.logged, nil)),
+		Statuses: r,
 		Content: func(string) string {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -105,9 +105,13 @@ func (c *Client) Recipient(ctx context.Context, unit string) (string, error) {
 var errStop = errors.New("stop")
 
 // Status returns the current status.
-func (c *Client) Status(ctx context.Context) (*status.Status, error) {
+func (c *Client) Status(ctx context.Context) (*status.Status, error) { return c.StatusOf(ctx, "") }
+
+// StatusOf is like Status, but the result may be limited to one deployment; see status.BuildPart. The
+// name "" selects the whole status.
+func (c *Client) StatusOf(ctx context.Context, deployment string) (*status.Status, error) {
 	var first *status.Status
-	err := c.status(ctx, false, func(s *status.Status) error {
+	err := c.status(ctx, &jacov1.StatusRequest{Deployment: deployment}, func(s *status.Status) error {
 		first = s
 		return errStop
 	})
@@ -117,18 +121,18 @@ func (c *Client) Status(ctx context.Context) (*status.Status, error) {
 	return first, nil
 }
 
-// WatchStatus passes the current status to the callback, and calls it again after every change. It
+// WatchStatus passes the result of StatusOf to the callback, and calls it again after every change. It
 // runs until ctx is done or the callback returns an error, and never returns nil.
-func (c *Client) WatchStatus(ctx context.Context, each func(*status.Status) error) error {
-	if err := c.status(ctx, true, each); err != nil {
+func (c *Client) WatchStatus(ctx context.Context, deployment string, each func(*status.Status) error) error {
+	if err := c.status(ctx, &jacov1.StatusRequest{Watch: true, Deployment: deployment}, each); err != nil {
 		return err
 	}
 	return errors.New("the daemon closed the status watch")
 }
 
-func (c *Client) status(ctx context.Context, watch bool, each func(*status.Status) error) error {
+func (c *Client) status(ctx context.Context, request *jacov1.StatusRequest, each func(*status.Status) error) error {
 	return receive(ctx, c.explain, func(ctx context.Context) (grpc.ServerStreamingClient[jacov1.StatusResponse], error) {
-		return c.api.Status(ctx, &jacov1.StatusRequest{Watch: watch})
+		return c.api.Status(ctx, request)
 	}, func(message *jacov1.StatusResponse) error {
 		s := &status.Status{Volumes: []status.Volume{}} // an older daemon omits volumes
 		if err := json.Unmarshal(message.GetStatusJson(), s); err != nil {

@@ -326,7 +326,7 @@ func TestWatchTimeoutIsAnError(t *testing.T) {
 	c, _ := newMemberControl(t)
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		err := c.WatchStatus(ctx, func(*status.Status) error { return nil })
+		err := c.WatchStatus(ctx, "", func(*status.Status) error { return nil })
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("the watch ended with %v", err)

@@ -142,7 +142,7 @@ func TestIngressErrors(t *testing.T) {
 		}
 	}
 	p.failure.Store(0)
-	err := client.WatchStatus(t.Context(), func(*status.Status) error {
+	err := client.WatchStatus(t.Context(), "", func(*status.Status) error {
 		close(p.node.revoked)
 		return nil
 	})

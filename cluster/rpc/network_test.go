@@ -413,7 +413,7 @@ func TestWatchEndsWithItsToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	err = client.WatchStatus(t.Context(), func(*status.Status) error { return nil })
+	err = client.WatchStatus(t.Context(), "", func(*status.Status) error { return nil })
 	if !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "the token expired at") {
 		t.Errorf("the watch ended with %v", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -45,6 +46,8 @@ type Recipients interface {
 type Member interface {
 	// Status returns the current status.
 	Status() *status.Status
+	// StatusOf returns the part of the status that concerns some deployments; see status.BuildPart.
+	StatusOf(deployments []string) *status.Status
 	// Changed returns two channels. The first is closed when the replicated state changes, and the
 	// second when the node's verified desired state changes. A status that is read after this call
 	// stays current until either channel is closed.
@@ -247,8 +250,7 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 	var last string
 	for {
 		state, view := member.Changed()
-		all := member.Status()
-		data, err := json.Marshal(status.NewReader(scopeOf(stream.Context()), all).Status(all))
+		data, err := json.Marshal(statusFor(member, scopeOf(stream.Context()), in.GetDeployment()))
 		if err != nil {
 			return toStatus(fmt.Errorf("encode status: %w", err))
 		}
@@ -269,6 +271,16 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 		case <-view:
 		}
 	}
+}
+
+// statusFor returns the status that a reader has requested. The deployment may be "". A reader with a
+// partial scope needs the whole status, which supplies the names that must be hidden.
+func statusFor(member Member, scope desired.ReadScope, deployment string) *status.Status {
+	if deployment != "" && !scope.Partial() {
+		return member.StatusOf([]string{deployment})
+	}
+	all := member.Status()
+	return status.NewReader(scope, all).Status(all)
 }
 
 // Refresh implements the Control service.

@@ -71,6 +71,8 @@ func (m *fakeMember) change(set func()) {
 }
 
 // Status implements Member.
+func (m *fakeMember) StatusOf([]string) *status.Status { return m.Status() }
+
 func (m *fakeMember) Status() *status.Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -246,7 +248,7 @@ func TestNotInitialized(t *testing.T) {
 	c := newControl(t, nil, nil)
 	for name, call := range map[string]func(ctx context.Context) error{
 		"status":   func(ctx context.Context) error { _, err := c.Status(ctx); return err },
-		"watch":    func(ctx context.Context) error { return c.WatchStatus(ctx, nil) },
+		"watch":    func(ctx context.Context) error { return c.WatchStatus(ctx, "", nil) },
 		"refresh":  func(ctx context.Context) error { _, _, err := c.Refresh(ctx, ""); return err },
 		"audit":    func(ctx context.Context) error { return c.Audit(ctx, AuditRequest{}, nil) },
 		"trace":    func(ctx context.Context) error { _, err := c.Trace(ctx, "x"); return err },
@@ -343,7 +345,7 @@ func TestServeEndsWatches(t *testing.T) {
 	m.records = []cluster.AuditRecord{{Number: 1}}
 	seen, over := make(chan struct{}, 2), make(chan error, 2)
 	go func() {
-		over <- c.WatchStatus(t.Context(), func(*status.Status) error { seen <- struct{}{}; return nil })
+		over <- c.WatchStatus(t.Context(), "", func(*status.Status) error { seen <- struct{}{}; return nil })
 	}()
 	go func() {
 		over <- c.Audit(t.Context(), AuditRequest{Follow: true}, func(cluster.AuditRecord) error { seen <- struct{}{}; return nil })
@@ -410,7 +412,7 @@ func TestStatusWatchSendsChangesOnly(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	terms, over := make(chan uint64), make(chan error, 1)
 	go func() {
-		over <- c.WatchStatus(ctx, func(s *status.Status) error { terms <- s.Cluster.Term; return nil })
+		over <- c.WatchStatus(ctx, "", func(s *status.Status) error { terms <- s.Cluster.Term; return nil })
 	}()
 	if term := receiveFrom(t, terms); term != 0 {
 		t.Errorf("the watch begins with term %d", term)

@@ -37,7 +37,7 @@ func TestRevocationEndsWatch(t *testing.T) {
 	client, _ := readerOf(t, c, s, noon.AddDate(100, 0, 0))
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	err := client.WatchStatus(ctx, func(*status.Status) error {
+	err := client.WatchStatus(ctx, "", func(*status.Status) error {
 		close(s.node.revoked)
 		return nil
 	})

@@ -25,6 +25,8 @@ type Input struct {
 	// Drains holds the progress of each node that is being drained.
 	Drains map[string]*Drain
 	Soft   Soft
+
+	partial bool // set by BuildPart
 }
 
 // DeploymentHealth is one deployment's health with its reason.
@@ -93,34 +95,31 @@ func Build(in Input) *Status {
 	})
 	nodes := nodeStatuses(in, uses)
 	status := &Status{
-		Nodes:        nodes,
-		Deployments:  deploymentStatuses(in),
-		Sync:         syncStatus(in),
-		Routes:       routeStatuses(in, nodes),
-		Certificates: certificateStatuses(in),
-		Volumes:      uses.statuses(),
-		Jobs:         jobStatuses(in),
-		Backups:      backupStatuses(in),
-
-		BackupRequests: backupRequestStatuses(in),
-		Tokens:         tokenStatuses(in),
-		Keys:           keysStatus(in),
+		Nodes:       nodes,
+		Deployments: deploymentStatuses(in),
+		Sync:        syncStatus(in),
+		Routes:      routeStatuses(in, nodes),
+		Volumes:     uses.statuses(),
+		Jobs:        jobStatuses(in),
 	}
 	addFailoverNotes(in, status.Deployments)
 	addActions(in, status.Deployments)
 	addRollbacks(in, status.Deployments)
 	status.Cluster = Cluster{
-		Version:  in.Soft.Version,
-		Node:     in.Soft.Node,
-		Leader:   in.Soft.Leader,
-		Term:     in.Soft.Term,
-		Index:    in.Snapshot.Index(),
-		Quorum:   in.Soft.Quorum,
-		Voters:   len(voters(in, func(string) bool { return true })),
-		Nodes:    len(status.Nodes),
-		Warnings: clusterWarnings(in, status.Nodes),
+		Version: in.Soft.Version,
+		Node:    in.Soft.Node,
+		Leader:  in.Soft.Leader,
+		Term:    in.Soft.Term,
+		Index:   in.Snapshot.Index(),
+		Quorum:  in.Soft.Quorum,
+		Voters:  len(voters(in, func(string) bool { return true })),
+		Nodes:   len(status.Nodes),
 	}
-	addHostPaths(in, status)
+	if !in.partial {
+		status.Certificates, status.Backups, status.BackupRequests = certificateStatuses(in), backupStatuses(in), backupRequestStatuses(in)
+		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), clusterWarnings(in, status.Nodes)
+		addHostPaths(in, status)
+	}
 	addLoginGaps(in, status)
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)
@@ -150,7 +149,7 @@ func syncStatus(in Input) Sync {
 	stored := in.Snapshot.Sync()
 	s := Sync{
 		State: stored.State, Reason: stored.Reason, Head: hashText(stored.Head),
-		Signers: []string{}, Pending: []Pending{}, Refused: []Refusal{},
+		Signers: []string{}, Refused: []Refusal{},
 	}
 	if meta := in.Snapshot.Meta(); meta != nil {
 		s.Repo, s.Branch = meta.Repo.URL, meta.Repo.Branch
@@ -180,14 +179,9 @@ func syncStatus(in Input) Sync {
 		if v.ClusterInvalid != nil {
 			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason}
 		}
-		s.Outdated, s.Tags = outdatedStatuses(v), tagStatuses(in)
+		s.Tags = tagStatuses(in)
 	}
-	for _, p := range pendingChanges(in) {
-		s.Pending = append(s.Pending, reviewedStatus(in.View, p))
-	}
-	if stored.WaitsFor != nil && stored.State == cluster.SyncStalled {
-		s.Pending = append(s.Pending, pendingStatus(*stored.WaitsFor))
-	}
+	s.Pending, s.Outdated = reviewStatuses(in.View, stored)
 	refused := refusedHead(in.Snapshot)
 	for _, r := range in.Snapshot.Refusals() {
 		if r.Head != refused {

@@ -5,11 +5,28 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 func pendingChanges(in Input) []signing.Pending { return in.View.WaitingChanges(in.Snapshot.Sync()) }
+
+// reviewStatuses returns the changes that await approval, and the revisions that need a new approval. The
+// view may be nil.
+func reviewStatuses(view *verified.View, stored cluster.Sync) (pending []Pending, outdated []Outdated) {
+	pending = []Pending{}
+	for _, p := range view.WaitingChanges(stored) {
+		pending = append(pending, reviewedStatus(view, p))
+	}
+	if stored.WaitsFor != nil && stored.State == cluster.SyncStalled {
+		pending = append(pending, pendingStatus(*stored.WaitsFor))
+	}
+	if view != nil {
+		outdated = outdatedStatuses(view)
+	}
+	return pending, outdated
+}
 
 func pendingStatus(p signing.Pending) Pending {
 	var unsigned []string

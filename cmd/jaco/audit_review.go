@@ -129,7 +129,7 @@ func awaitHead(ctx context.Context, client *rpc.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	if head, _, err := client.Refresh(ctx, ""); err == nil {
-		_ = client.WatchStatus(ctx, func(st *status.Status) error {
+		_ = client.WatchStatus(ctx, "", func(st *status.Status) error {
 			if st.Sync.Accepted == head || st.Sync.Head == head && st.Sync.Reason != "" {
 				return errStopWatch
 			}
@@ -206,7 +206,7 @@ func followRollback(ctx context.Context, client *rpc.Client, tag string, out io.
 	defer cancel()
 	last := status.Tag{State: status.TagPending, Reason: "the cluster has not seen the tag; see `jaco status`"}
 	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
-	err := client.WatchStatus(ctx, func(st *status.Status) error {
+	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
 		at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag })
 		if at >= 0 && st.Sync.Tags[at].Reason != last.Reason {
 			if last = st.Sync.Tags[at]; last.State != status.TagFailed {

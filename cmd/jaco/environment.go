@@ -15,7 +15,7 @@ func resolveDeployment(ctx context.Context, client *rpc.Client, name string) (st
 	if _, environment := signing.SplitQualifiedName(name); environment == "" {
 		return name, nil
 	}
-	st, err := client.Status(ctx)
+	st, err := client.StatusOf(ctx, name) // any name avoids the cost of the whole status
 	if err != nil {
 		return "", err
 	}

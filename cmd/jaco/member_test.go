@@ -153,6 +153,8 @@ func (m *fakeMember) JoinCluster(_ context.Context, r *rpc.JoinClusterRequest) (
 }
 
 // Status implements rpc.Member.
+func (m *fakeMember) StatusOf([]string) *status.Status { return m.Status() }
+
 func (m *fakeMember) Status() *status.Status {
 	st := fullStatus()
 	if m.currentState() == "signed" {

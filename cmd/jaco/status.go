@@ -135,14 +135,14 @@ func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFl
 		return waitConverged(ctx, client, t, flags, out, retry)
 	}
 	if flags.watch {
-		return client.WatchStatus(ctx, func(st *status.Status) error {
+		return client.WatchStatus(ctx, t.deployment, func(st *status.Status) error {
 			if isTerminal(out) {
 				fmt.Fprint(out, "\x1b[H\x1b[2J")
 			}
 			return showStatus(st, t, flags.output, out)
 		})
 	}
-	st, err := client.Status(ctx)
+	st, err := client.StatusOf(ctx, t.deployment)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func watchOutcome(
 	own := awaitedRevision{client: client, revision: revision}
 	upgrading := false
 	for {
-		err = client.WatchStatus(ctx, func(st *status.Status) error {
+		err = client.WatchStatus(ctx, t.deployment, func(st *status.Status) error {
 			last = st
 			upgrading = upgrading || len(upgradingNodes(st)) > 0
 			next, accepted, err := own.check(ctx, st, t)

@@ -26,15 +26,22 @@ var (
 )
 
 // Status implements rpc.Member.
-func (a controlService) Status() *status.Status { return a.status(liveness.StatusQuery{}) }
+func (a controlService) Status() *status.Status {
+	return scheduler.Status(a.statusInput(liveness.StatusQuery{}))
+}
 
-// status builds the status from this node's data and the selected parts of the leader's soft state.
-func (a controlService) status(query liveness.StatusQuery) *status.Status {
+// StatusOf implements rpc.Member.
+func (a controlService) StatusOf(deployments []string) *status.Status {
+	return scheduler.StatusOf(a.statusInput(liveness.StatusQuery{}), deployments)
+}
+
+// statusInput gathers this node's data and the selected parts of the leader's soft state.
+func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 	m := a.member
 	snapshot, view := m.state.Read(), m.verifier.View()
 	leader, _ := m.consensus.Leader()
 	input := status.Input{
-		Snapshot: snapshot, View: view, Now: m.clock(), Health: map[string]status.DeploymentHealth{},
+		Snapshot: snapshot, View: view, Now: m.clock(),
 		Soft: status.Soft{Node: m.info.Node, Version: m.config.Version, Leader: leader, Term: m.consensus.Term()},
 	}
 	input.Soft.Misled, input.Soft.Mesh, input.Soft.Stopped = m.verifier.Misled(), m.feed.Mesh(), m.agent.NotResumed()
@@ -52,12 +59,7 @@ func (a controlService) status(query liveness.StatusQuery) *status.Status {
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
 		input.Soft.NearLimits, input.Soft.IgnoredTags = soft.NearLimits, soft.IgnoredTags
 	}
-	now := scheduler.InputOf(snapshot, view, m.clock())
-	input.Drains = scheduler.Drains(now)
-	for _, health := range scheduler.Health(now) {
-		input.Health[health.Deployment] = status.DeploymentHealth{Health: health.State, Reason: health.Reason}
-	}
-	return status.Build(input)
+	return input
 }
 
 // addProblems fills in the status fields that explain why this node cannot follow or write the raft

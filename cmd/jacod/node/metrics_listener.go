@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // metricsSources returns the sources of this node's own metrics.
@@ -26,7 +27,7 @@ func (d *Node) metricsStatus() *status.Status {
 	if m == nil {
 		return nil
 	}
-	return controlService{m}.status(liveness.StatusQuery{Brief: true, Alerts: true})
+	return scheduler.Status(controlService{m}.statusInput(liveness.StatusQuery{Brief: true, Alerts: true}))
 }
 
 // serveMetrics runs the metrics listener. It takes the listener's clients from the edge's

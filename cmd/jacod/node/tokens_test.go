@@ -89,7 +89,7 @@ func TestTokensInCluster(t *testing.T) {
 	check(t, err)
 
 	// A revocation on one node ends a stream on the other. Repeating it is not an error.
-	err = worker.dialWithToken(t, ci).WatchStatus(ctx, func(*status.Status) error {
+	err = worker.dialWithToken(t, ci).WatchStatus(ctx, "", func(*status.Status) error {
 		_, err := voter.client.RevokeToken(ctx, "ci")
 		return err
 	})

@@ -375,8 +375,10 @@ func (x *InitResponse) GetLines() []string {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Watch         bool                   `protobuf:"varint,1,opt,name=watch,proto3" json:"watch,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Watch bool                   `protobuf:"varint,1,opt,name=watch,proto3" json:"watch,omitempty"`
+	// If set, the response may omit other deployments, and what depends on all of them.
+	Deployment    string `protobuf:"bytes,2,opt,name=deployment,proto3" json:"deployment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,6 +418,13 @@ func (x *StatusRequest) GetWatch() bool {
 		return x.Watch
 	}
 	return false
+}
+
+func (x *StatusRequest) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
 }
 
 type StatusResponse struct {
@@ -5395,9 +5404,12 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x16\n" +
 	"\x06branch\x18\x03 \x01(\tR\x06branch\x12\x16\n" +
 	"\x06anchor\x18\x04 \x01(\tR\x06anchor\x12\x14\n" +
-	"\x05lines\x18\x05 \x03(\tR\x05lines\"%\n" +
+	"\x05lines\x18\x05 \x03(\tR\x05lines\"E\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05watch\x18\x01 \x01(\bR\x05watch\"1\n" +
+	"\x05watch\x18\x01 \x01(\bR\x05watch\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x02 \x01(\tR\n" +
+	"deployment\"1\n" +
 	"\x0eStatusResponse\x12\x1f\n" +
 	"\vstatus_json\x18\x01 \x01(\fR\n" +
 	"statusJson\",\n" +

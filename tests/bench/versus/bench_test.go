@@ -88,7 +88,7 @@ func waitConverged(c *stage.Cluster, deployment, revision string) {
 	client := rig.Must[*rpc.Client](c.T)(rpc.DialSocket(c.Any().Socket))
 	defer func() { c.Check(client.Close()) }()
 	last := &status.Status{}
-	err := client.WatchStatus(ctx, func(st *status.Status) error {
+	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
 		last = st
 		if d := stage.Deployment(st, deployment); stage.Whole(d) && d.Revision == revision {
 			return errConverged

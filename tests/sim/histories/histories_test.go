@@ -136,6 +136,7 @@ func (w *world) play(steps []step) {
 	w.pass(5 * time.Second)
 	for _, s := range steps {
 		w.mu.Lock()
+		w.checkPartialStatus()
 		all[s.change].do(w, s.dice)
 		failed := w.problem != ""
 		w.mu.Unlock()

@@ -1,0 +1,29 @@
+package scheduler
+
+import (
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+)
+
+// Status is status.Build with the scheduler's assessment of deployments and drains.
+func Status(in status.Input) *status.Status {
+	now := InputOf(in.Snapshot, in.View, in.Now)
+	in.Health, in.Drains = healthByName(now), Drains(now)
+	return status.Build(in)
+}
+
+// StatusOf is status.BuildPart with the scheduler's assessment of the named deployments.
+func StatusOf(in status.Input, deployments []string) *status.Status {
+	whole := in.View
+	in.Snapshot, in.View = verified.Subset(in.Snapshot, in.View, deployments)
+	in.Health = healthByName(InputOf(in.Snapshot, in.View, in.Now))
+	return status.BuildPart(in, whole, deployments)
+}
+
+func healthByName(in Input) map[string]status.DeploymentHealth {
+	byName := map[string]status.DeploymentHealth{}
+	for _, health := range Health(in) {
+		byName[health.Deployment] = status.DeploymentHealth{Health: health.State, Reason: health.Reason}
+	}
+	return byName
+}
