@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -33,13 +34,23 @@ type simEngine struct {
 	crashing   string        // the image whose containers are in a crash loop, or ""
 	images     map[string]bool
 	serial     int
-	changes    int // number of container starts and exits, excluding jobs
+	longIDs    bool // container IDs are as long and as random as real ones
+	changes    int  // number of container starts and exits, excluding jobs
 	containers map[string]*container
 	volumes    map[string]engine.Volume
 	written    map[string]int // the contents of each volume: a number of writes, or a set of a history
 	marks      map[string]engine.CopyMark
 	files      string // directory with the volumes' contents, for code that reads files
 	streams    []*events
+}
+
+// containerID returns the ID of the newest container.
+func (c *client) containerID() string {
+	id := fmt.Sprintf("%s-%06d", c.name, c.serial)
+	if c.longIDs {
+		return fmt.Sprintf("%x", sha256.Sum256([]byte(id)))
+	}
+	return id
 }
 
 // container is a container on an engine.
@@ -279,7 +290,7 @@ func (c *client) Create(ctx context.Context, spec engine.ContainerSpec) (id stri
 		}
 		c.serial++
 		one := &container{spec: spec, Container: engine.Container{
-			ID: fmt.Sprintf("%s-%06d", c.name, c.serial), Name: spec.Name, Labels: maps.Clone(spec.Labels), Status: engine.StatusCreated,
+			ID: c.containerID(), Name: spec.Name, Labels: maps.Clone(spec.Labels), Status: engine.StatusCreated,
 			ImageID: "sha256:" + spec.Container.Image, StopGrace: spec.Container.StopGrace, Networks: map[string]netip.Addr{},
 		}}
 		for _, m := range spec.Container.Mounts {

@@ -35,6 +35,8 @@ type largeCluster struct {
 	*world
 	deployments int
 	version     int // of the first deployment's web image
+	// The costs of forming the cluster and of its first deploy.
+	forming, deploying cost
 }
 
 // runLarge forms a cluster, deploys the given number of deployments with 10 replicas each, and then
@@ -47,15 +49,15 @@ func runLarge(t *testing.T, nodes, deployments int, test func(*largeCluster)) {
 		c := &largeCluster{world: newWorld(t, f, nodes), deployments: deployments}
 		defer c.end()
 		for _, m := range c.machines {
-			m.edge.delay, m.edge.probes, m.disk.untracked = edgeTime, true, true
+			m.edge.delay, m.edge.probes, m.disk.untracked, m.engine.longIDs = edgeTime, true, true, true
 		}
-		c.measure("form the cluster", func() {
+		c.forming = c.measure("form the cluster", func() {
 			if err := c.formInGroups(joinGroup); err != nil {
 				t.Fatalf("%v\n%s", err, c.log.tail(40))
 			}
 			<-time.After(5 * time.Second)
 		})
-		c.measure("first deploy", func() {
+		c.deploying = c.measure("first deploy", func() {
 			c.update()
 			<-time.After(probeInterval)
 		})

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -36,12 +34,7 @@ func (u usage) report(b *testing.B, name string) {
 func usageOf(b *testing.B, m stage.Member) usage {
 	b.Helper()
 	pid := m.Proc().PID
-	const schedulerClock = 2 // the clock ID is built as in clock_getcpuclockid(3)
-	var cpu unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|schedulerClock), &cpu); err != nil {
-		b.Fatal(err)
-	}
-	return usage{time.Duration(cpu.Nano()), rig.Must[float64](b)(peakOf(pid))}
+	return usage{stage.CPUTime(b, pid), rig.Must[float64](b)(peakOf(pid))}
 }
 
 // measure starts a measurement of a node's jacod. The returned function reports the cost since then.

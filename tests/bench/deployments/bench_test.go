@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -56,6 +54,22 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
+// BenchmarkStatusOne reports jacod's mean CPU time for `jaco status NAME`.
+func BenchmarkStatusOne(b *testing.B) {
+	const requests = 200
+	f := newFleet(b)
+	for b.Loop() {
+		for _, size := range []int{10, 1000} {
+			f.grow(size)
+			before := f.idle()
+			for range requests {
+				f.Jaco("status", "app0000")
+			}
+			b.ReportMetric(milliseconds(f.idle()-before)/requests, fmt.Sprint("cpu-ms/status-", size))
+		}
+	}
+}
+
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 // fleet is one node with many deployments.
@@ -91,24 +105,8 @@ func (f *fleet) push(files map[string]string) {
 	f.idle()
 }
 
-// idle waits until jacod has used almost no CPU for half a second, and returns its total CPU time.
-func (f *fleet) idle() time.Duration {
-	for {
-		before := f.cpuTime()
-		stage.Pass(f.T, 500*time.Millisecond)
-		if now := f.cpuTime(); now-before < 4*time.Millisecond {
-			return now
-		}
-	}
-}
-
-// cpuTime reads jacod's CPU clock, which is more precise than /proc. See clock_getcpuclockid(3).
-func (f *fleet) cpuTime() time.Duration {
-	const schedulerClock = 2
-	var used unix.Timespec
-	f.Check(unix.ClockGettime(int32(^f.Daemon.Proc().PID<<3|schedulerClock), &used))
-	return time.Duration(used.Nano())
-}
+// idle waits until jacod is idle, and returns its total CPU time.
+func (f *fleet) idle() time.Duration { return stage.IdleCPUTime(f.T, f.Daemon.Proc().PID) }
 
 // deployment returns the files of a deployment with three services, an env file and a route. The
 // services have no replicas, because one engine cannot run thousands of containers.

@@ -190,6 +190,7 @@ type RunSpec struct {
 	// Publish maps TCP ports of the container to ports of the host.
 	Publish map[int]int
 	Network string
+	Restart string // the restart policy; "" means none
 }
 
 // RunContainer creates and starts a container and returns its id.
@@ -203,7 +204,7 @@ func (d *Docker) RunContainer(ctx context.Context, spec RunSpec) (string, error)
 	}
 	in := map[string]any{
 		"Image": spec.Image, "Cmd": spec.Cmd, "Env": spec.Env, "Labels": spec.Labels, "ExposedPorts": exposed,
-		"HostConfig": map[string]any{"PortBindings": bindings, "NetworkMode": spec.Network},
+		"HostConfig": map[string]any{"PortBindings": bindings, "NetworkMode": spec.Network, "RestartPolicy": struct{ Name string }{spec.Restart}},
 	}
 	var created struct{ ID string }
 	if err := d.Do(ctx, http.MethodPost, "/containers/create?name="+url.QueryEscape(spec.Name), in, &created); err != nil {

@@ -180,6 +180,9 @@ func (e *Engine) Start(ctx context.Context) error {
 	return e.setForwardDrop(ctx)
 }
 
+// Proc returns dockerd's current process.
+func (e *Engine) Proc() *Proc { return e.dockerd }
+
 // Stop stops dockerd gracefully; containers keep running unless NoLiveRestore.
 func (e *Engine) Stop(ctx context.Context) error { return e.dockerd.Stop(ctx, syscall.SIGTERM) }
 
