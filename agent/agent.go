@@ -58,6 +58,8 @@ type Snapshot interface {
 	UnnamedElsewhere(r cluster.Replica, target string) string
 	// Volumes lists the volume records of all nodes.
 	Volumes() []cluster.Volume
+	// VolumesVersion identifies the result of Volumes. Zero means unknown.
+	VolumesVersion() cluster.Version
 	// HostPaths lists the host path records of all nodes.
 	HostPaths() []cluster.HostPath
 	// HostPathsVersion identifies the result of HostPaths.

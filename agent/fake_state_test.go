@@ -129,6 +129,7 @@ func (s fakeSnapshot) TagRequest(id cluster.RunID) (cluster.TagRequest, bool) {
 	return q, found
 }
 func (s fakeSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return s.statuses }
+func (s fakeSnapshot) VolumesVersion() cluster.Version                { return cluster.Version{} }
 func (s fakeSnapshot) DeploymentStatusesVersion() cluster.Version     { return cluster.Version{} }
 
 func (s fakeSnapshot) DeploymentStatus(name string) (cluster.DeploymentStatus, bool) {

@@ -87,3 +87,10 @@ func (f *fakeEngine) noteWritersLocked(c *fakeContainer) {
 		}
 	}
 }
+
+func (h *fakeHandle) ListUsers(ctx context.Context, volumes []string) ([]engine.Container, error) {
+	all, err := h.ListAll(ctx)
+	return slices.DeleteFunc(all, func(one engine.Container) bool {
+		return !slices.ContainsFunc(one.Mounts, func(m engine.Mount) bool { return slices.Contains(volumes, m.Volume) })
+	}), err
+}

@@ -161,7 +161,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	}
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), l.statuses.read(snapshot)
-	in.records, in.inventoryComplete = snapshot.VolumesOnNode(l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
+	in.records, in.inventoryComplete = l.disk.recordsIn(snapshot, l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
 	in.arriving = snapshot.MovesTo(l.cfg.Node)
 	l.addUnsettled(in, snapshot)
 	in.covered = covered(snapshot, in.assigned)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -58,9 +57,9 @@ func abandonedRestore(mark engine.CopyMark, record *cluster.Volume) bool {
 // planRestoreCleanup plans the removal of volumes left by abandoned restores. It skips a volume
 // that a replica on this node is waiting for.
 func (d *differ) planRestoreCleanup() {
-	for _, name := range slices.Sorted(maps.Keys(d.recorded)) {
-		v, present := d.volumes[name]
-		if !present || !abandonedRestore(v.Mark, d.recorded[name]) {
+	for i := range d.records {
+		name := d.records[i].DockerName
+		if v, present := d.volumes[name]; !present || !abandonedRestore(v.Mark, &d.records[i]) {
 			continue
 		}
 		waits := func(r *cluster.Replica) bool { return slices.Contains(d.view.EngineVolumes(r), name) }

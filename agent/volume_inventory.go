@@ -28,25 +28,24 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	if d.format < cluster.FormatRelease2 || d.view == nil {
 		return nil
 	}
-	told := d.reportableVolumes()
 	report := &cluster.ReportVolumes{Node: d.node, Complete: !d.inventoryComplete}
-	for _, name := range slices.Sorted(maps.Keys(d.recorded)) {
+	for name, r := range d.recorded {
 		if _, there := d.volumes[name]; there {
 			continue
 		}
 		if d.pruned(name) {
 			report.Removed = append(report.Removed, name)
-		} else if r := d.recorded[name]; r.State == cluster.VolumePresent || r.IsCopy() && !r.IsFollowing() {
+		} else if r.State == cluster.VolumePresent || r.IsCopy() && !r.IsFollowing() {
 			report.Complete = true
 		}
 	}
+	slices.Sort(report.Removed)
+	told := d.reportableVolumes(func(name string) bool {
+		r, size := d.recorded[name], d.sizes[name]
+		return report.Complete || r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || size != 0 && sizeDiffers(r.Size, size))
+	})
 	for _, name := range slices.Sorted(maps.Keys(told)) {
-		v := told[name]
-		r := d.recorded[name]
-		news := r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || v.Size != 0 && sizeDiffers(r.Size, v.Size))
-		if news || report.Complete {
-			report.Volumes = append(report.Volumes, v)
-		}
+		report.Volumes = append(report.Volumes, told[name])
 	}
 	if len(report.Volumes)+len(report.Removed) == 0 && !report.Complete {
 		return nil
@@ -57,12 +56,16 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	return report
 }
 
-// reportableVolumes returns the volumes that the cluster should have a record of, by engine name.
-func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
+// reportableVolumes returns the volumes that the cluster should have a record of, by engine name. It
+// considers only those that wanted selects.
+func (d *differ) reportableVolumes(wanted func(name string) bool) map[string]cluster.VolumeReport {
 	told := map[string]cluster.VolumeReport{}
 	named := sync.OnceValue(func() map[string]bool { return namedVolumes(d.view) })
-	for name, v := range d.volumes {
-		r := d.recorded[name]
+	for name := range d.volumes {
+		if !wanted(name) {
+			continue
+		}
+		v, r := d.volumes[name], d.recorded[name]
 		if awaitsRestore(v, r) {
 			continue
 		}
@@ -85,7 +88,7 @@ func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 	// containers that mount or used to mount them.
 	for slot, unnamed := range d.unnamed {
 		for target, name := range unnamed {
-			if _, there := d.volumes[name]; !there {
+			if _, there := d.volumes[name]; !there || !wanted(name) {
 				continue
 			}
 			if v, known := told[name]; !known || v.Deployment == "" {

@@ -22,6 +22,17 @@ type volumeMemory struct {
 	// engine create such volumes, and the slot's next container reuses them.
 	unnamed       map[slotKey]map[string]string
 	unnamedSource map[slotKey]engine.Container // the container from which each slot's anonymous volumes were read
+	// The last result of recordsIn, and its version.
+	records []cluster.Volume
+	version cluster.Version
+}
+
+// recordsIn returns a node's volume records. The caller must not modify them.
+func (d *volumeMemory) recordsIn(snapshot Snapshot, node string) []cluster.Volume {
+	if version := snapshot.VolumesVersion(); version != d.version || version == (cluster.Version{}) {
+		d.records, d.version = snapshot.VolumesOnNode(node), version
+	}
+	return d.records
 }
 
 // observeContainer schedules measurements for the volumes of a container that was just inspected.

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -93,15 +92,19 @@ func (d *differ) planMeasurements() {
 	if d.format < cluster.FormatRelease2 {
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(d.measureAt)) {
-		_, present := d.volumes[name]
-		switch due := d.measureAt[name]; {
+	var names []string
+	for name, due := range d.measureAt {
+		switch _, present := d.volumes[name]; {
 		case !present || d.recorded[name] == nil:
 		case due.After(d.now):
 			d.wakeAt(due)
 		default:
-			d.addAction(action{kind: actMeasure, key: "size:" + name, volume: verified.PrunedVolume{DockerName: name}})
+			names = append(names, name)
 		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		d.addAction(action{kind: actMeasure, key: "size:" + name, volume: verified.PrunedVolume{DockerName: name}})
 	}
 }
 

@@ -126,7 +126,12 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 	if why := x.fence.blockReason(volumes); why != "" {
 		return &retryAfterError{at: time.Now().Add(handoverRetryDelay), err: &blockedError{errors.New(why)}}
 	}
-	others, err := call(ctx, x.cfg.CallTimeout, x.engine.ListAll)
+	others, err := call(ctx, x.cfg.CallTimeout, func(ctx context.Context) ([]engine.Container, error) {
+		if len(paths) > 0 {
+			return x.engine.ListAll(ctx)
+		}
+		return x.engine.ListUsers(ctx, volumes)
+	})
 	if err != nil {
 		return fmt.Errorf("list the containers that use the volumes: %w", err)
 	}

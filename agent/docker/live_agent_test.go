@@ -75,6 +75,7 @@ func (liveSnapshot) Node(string) (cluster.Node, bool)               { return clu
 func (liveSnapshot) Backups() []cluster.Backup                      { return nil }
 func (liveSnapshot) Services() []cluster.Service                    { return nil }
 func (liveSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return nil }
+func (liveSnapshot) VolumesVersion() cluster.Version                { return cluster.Version{} }
 func (liveSnapshot) DeploymentStatusesVersion() cluster.Version     { return cluster.Version{} }
 
 func (liveSnapshot) DeploymentStatus(string) (cluster.DeploymentStatus, bool) {

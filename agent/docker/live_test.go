@@ -362,3 +362,29 @@ func TestLiveEvents(t *testing.T) {
 		t.Error("a canceled stream ended without an error")
 	}
 }
+
+// TestLiveListUsers checks that the engine's filter finds the running and stopped users of any of the volumes.
+func TestLiveListUsers(t *testing.T) {
+	e, ctx := live(t), t.Context()
+	for _, name := range []string{"one", "two", "other"} {
+		if err := e.EnsureVolume(ctx, engine.Volume{Name: e.name(name), Labels: map[string]string{engine.LabelCluster: e.cluster}}); err != nil {
+			t.Fatal(err)
+		}
+		spec := e.spec(name)
+		spec.Volumes = map[string]string{"data": e.name(name)}
+		spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
+		if name == "one" {
+			e.run(t, spec)
+		} else if _, err := e.Create(ctx, spec); err != nil {
+			t.Fatal(err)
+		}
+	}
+	users, err := e.ListUsers(ctx, []string{e.name("one"), e.name("two"), e.name("missing")})
+	var got []string
+	for _, c := range users {
+		got = append(got, c.Mounts[0].Volume)
+	}
+	if slices.Sort(got); err != nil || !slices.Equal(got, []string{e.name("one"), e.name("two")}) {
+		t.Errorf("the users mount %q (error %v), want the volumes one and two", got, err)
+	}
+}

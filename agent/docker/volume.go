@@ -134,7 +134,16 @@ func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
 
 // ListAll implements engine.Engine.
 func (e *Engine) ListAll(ctx context.Context) ([]engine.Container, error) {
-	res, err := e.api().ContainerList(ctx, client.ContainerListOptions{All: true})
+	return e.listSummaries(ctx, nil)
+}
+
+// ListUsers implements engine.Engine.
+func (e *Engine) ListUsers(ctx context.Context, volumes []string) ([]engine.Container, error) {
+	return e.listSummaries(ctx, client.Filters{}.Add("volume", volumes...))
+}
+
+func (e *Engine) listSummaries(ctx context.Context, filters client.Filters) ([]engine.Container, error) {
+	res, err := e.api().ContainerList(ctx, client.ContainerListOptions{All: true, Filters: filters})
 	if err != nil {
 		return nil, translate(err)
 	}

@@ -78,6 +78,8 @@ type Engine interface {
 	// ListAll returns every container in any state, including containers that JACO did not create.
 	// Only the ID, name, labels, status and mounts are set.
 	ListAll(ctx context.Context) ([]Container, error)
+	// ListUsers is like ListAll, but may omit the containers that mount none of the given volumes.
+	ListUsers(ctx context.Context, volumes []string) ([]Container, error)
 	// RemoveVolume removes a volume and its data. A missing volume is not an error. It returns
 	// ErrConflict if a container uses the volume.
 	RemoveVolume(ctx context.Context, name string) error

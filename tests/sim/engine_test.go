@@ -476,3 +476,10 @@ func (e *simEngine) sendLocked(event engine.Event) {
 		}
 	})
 }
+
+func (c *client) ListUsers(ctx context.Context, volumes []string) ([]engine.Container, error) {
+	all, err := c.ListAll(ctx)
+	return slices.DeleteFunc(all, func(one engine.Container) bool {
+		return !slices.ContainsFunc(one.Mounts, func(m engine.Mount) bool { return slices.Contains(volumes, m.Volume) })
+	}), err
+}

@@ -446,3 +446,10 @@ func isEngineNamed(name string) bool { return len(name) == 64 }
 func (p *process) Exec(context.Context, string, desired.Hook, []string) (status int, output string, err error) {
 	return 0, "", errors.New("no commands are run here")
 }
+
+func (p *process) ListUsers(ctx context.Context, volumes []string) ([]engine.Container, error) {
+	all, err := p.ListAll(ctx)
+	return slices.DeleteFunc(all, func(one engine.Container) bool {
+		return !slices.ContainsFunc(one.Mounts, func(m engine.Mount) bool { return slices.Contains(volumes, m.Volume) })
+	}), err
+}
