@@ -62,6 +62,15 @@ func (s *Snapshot) AppendServices(list []Service) []Service {
 	return list
 }
 
+// AppendReplicas is like AppendServices, for Replicas.
+func (s *Snapshot) AppendReplicas(list []Replica) []Replica {
+	replicas().walk(s.tables, func(r *Replica) bool {
+		list = append(list, *r)
+		return true
+	}, allRecords())
+	return list
+}
+
 // SchedulingVersion returns the version of the records in scheduler.Input.
 func (s *Snapshot) SchedulingVersion() SchedulingVersion {
 	return SchedulingVersion{

@@ -284,8 +284,7 @@ func (s *Scheduler) input() (Input, bool) {
 	}
 	now := TimeOf(snap, s.config.Clock())
 	pause := s.massLossUntil()
-	s.workspace.read(snap)
-	in := inputOf(snap, s.workspace.records, s.workspace.statuses, view, now, &s.timestamps)
+	in := inputOf(snap, &s.workspace, view, now, &s.timestamps)
 	in.snapshot, in.workspace = snap, &s.workspace
 	in.MassLossUntil, in.MaxCreates, in.Gap = pause, s.config.MaxCreates, s.gaps.observe(now)
 	if s.config.Images != nil {
@@ -317,15 +316,15 @@ func TimeOf(snap *cluster.Snapshot, now time.Time) time.Time {
 // InputOf returns the Input for a state, a view and a time. It does not set MaxCreates or the
 // fields that are available only on the leader.
 func InputOf(snap *cluster.Snapshot, view *verified.View, now time.Time) Input {
-	return inputOf(snap, snap.Services(), snap.DeploymentStatuses(), view, now, new(timestampCorrector))
+	return inputOf(snap, new(workspace), view, now, new(timestampCorrector))
 }
 
 // inputOf must read only the records that cluster.SchedulingVersion covers.
-func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus,
-	view *verified.View, now time.Time, dates *timestampCorrector) Input {
+func inputOf(snap *cluster.Snapshot, w *workspace, view *verified.View, now time.Time, dates *timestampCorrector) Input {
+	w.read(snap)
 	in := Input{
-		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(snap.Replicas(), now),
-		Services: services, Deployments: statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),
+		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(w.replicas, now),
+		Services: w.records, Deployments: w.statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),
 		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Format: snap.Format(), Requests: snap.TagRequests(), Backups: snap.Backups(),
 		BackupResults: snap.BackupResults(), HostPaths: snap.HostPaths(),
 	}

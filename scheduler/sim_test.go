@@ -154,7 +154,7 @@ func (m *sim) input() Input {
 	m.volumes.takeInventories(m)
 	m.checkPaths()
 	m.storeEdits()
-	in := inputOf(m.state.Read(), m.state.Read().Services(), m.state.Read().DeploymentStatuses(), m.view, m.now, &m.timestamps)
+	in := inputOf(m.state.Read(), new(workspace), m.view, m.now, &m.timestamps)
 	in.Index = m.dropped // serials start at 1, which keeps the transcripts readable
 	in.MassLossUntil, in.Images, in.Pressure, in.Gap, in.Silences = m.pause, m.images, m.pressure, m.gap, m.silences
 	in.Backups, in.BackupResults = m.backups, m.results

@@ -12,14 +12,16 @@ type workspace struct {
 	statuses                        []cluster.DeploymentStatus
 	recordsVersion, statusesVersion cluster.Version
 
-	services []service // the storage for serviceSet.all
+	replicas []cluster.Replica // the storage for Input.Replicas
+	services []service         // the storage for serviceSet.all
 	byKey    map[cluster.ServiceKey]*service
 	// readImages is set by every pass that reads an entry of Input.Images.
 	readImages bool
 }
 
-// read updates w.records and w.statuses from a snapshot.
+// read updates w.replicas, w.records and w.statuses from a snapshot.
 func (w *workspace) read(snap *cluster.Snapshot) {
+	w.replicas = snap.AppendReplicas(w.replicas[:0])
 	if version := snap.ServicesVersion(); version != w.recordsVersion {
 		w.records, w.recordsVersion = snap.AppendServices(w.records[:0]), version
 	}

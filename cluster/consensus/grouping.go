@@ -8,10 +8,10 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// groupPeriodPerNonvoter sets the time between two groups of replica reports: 100 ms in a cluster of
-// 500 nodes, and none in a cluster of only voters. Reports then cause at most about 5,000 appends per
+// groupPeriodPerNonvoter sets the time between two groups of replica reports: 200 ms in a cluster of
+// 500 nodes, and none in a cluster of only voters. Reports then cause at most about 2,500 appends per
 // second, however many nodes there are.
-const groupPeriodPerNonvoter = 200 * time.Microsecond
+const groupPeriodPerNonvoter = 400 * time.Microsecond
 
 // grouper releases proposals in groups, so that raft replicates each group in one append. An append costs
 // about 400 bytes for every follower in addition to its entries, and a group compresses well. The zero

@@ -45,6 +45,16 @@ func (m *members) set(index uint64, configuration raft.Configuration) {
 
 // isNonvoter reports whether id is a member without a vote.
 func (m *members) isNonvoter(id raft.ServerID) bool {
+	nonvoter, _ := m.lookUp(id)
+	return nonvoter
+}
+
+func (m *members) isVoter(id raft.ServerID) bool {
+	nonvoter, member := m.lookUp(id)
+	return member && !nonvoter
+}
+
+func (m *members) lookUp(id raft.ServerID) (nonvoter, member bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.nonvoters == nil {
@@ -53,7 +63,8 @@ func (m *members) isNonvoter(id raft.ServerID) bool {
 			m.nonvoters[s.ID] = s.Suffrage != raft.Voter
 		}
 	}
-	return m.nonvoters[id]
+	nonvoter, member = m.nonvoters[id]
+	return nonvoter, member
 }
 
 func (m *members) get() (uint64, []Server) {

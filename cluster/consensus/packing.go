@@ -31,14 +31,18 @@ const (
 // packer packs the leader's appends. The zero value is ready to use.
 type packer struct {
 	mu sync.Mutex // guards the fields below
-	// followers has a key for each follower that is not known to have rejected its last append. The value
-	// is the last configuration entry that the follower was sent, or nil.
-	followers map[raft.ServerID]*raft.Log
+	followers map[raft.ServerID]packFollower
 	newest    *raft.Log // the newest configuration entry, which the followers share to save memory
 	// Most followers get the same entries, so each pack is compressed once.
 	cache      map[packKey][]byte
 	cacheBytes int
 	encoder    packEncoder
+}
+
+// packFollower is what the leader knows about a follower's ability to unpack.
+type packFollower struct {
+	dictionary *raft.Log // the last configuration entry that the follower was sent, or nil
+	refused    bool      // the last append was rejected, possibly because it was packed
 }
 
 // packKey identifies the content of a pack. In raft, an index and a term identify an entry and all
@@ -57,8 +61,8 @@ func (p *packer) pack(follower raft.ServerID, args *raft.AppendEntriesRequest) *
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	dictionary, accepts := p.followers[follower]
-	if !accepts {
+	dictionary := p.followers[follower].dictionary
+	if p.followers[follower].refused {
 		return args
 	}
 	if lastConfiguration(args.Entries) == nil {
@@ -88,26 +92,31 @@ func (p *packer) pack(follower raft.ServerID, args *raft.AppendEntriesRequest) *
 func (p *packer) sent(follower raft.ServerID, entries []*raft.Log) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.followers == nil {
-		p.followers = map[raft.ServerID]*raft.Log{}
-	}
 	last := lastConfiguration(entries)
 	switch {
 	case last == nil:
-		last = p.followers[follower]
+		last = p.followers[follower].dictionary
 	case positionOf(last) == positionOf(p.newest):
 		last = p.newest
 	case last.Index >= positionOf(p.newest).index:
 		p.newest = last
 	}
-	p.followers[follower] = last
+	p.setLocked(follower, packFollower{dictionary: last})
 }
 
-// forget makes the next append to a follower a plain one.
-func (p *packer) forget(follower raft.ServerID) {
+// failed records that an append has failed, so the follower's dictionary is unknown. If refused is true,
+// the next append is not packed.
+func (p *packer) failed(follower raft.ServerID, refused bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.followers, follower)
+	p.setLocked(follower, packFollower{refused: refused})
+}
+
+func (p *packer) setLocked(follower raft.ServerID, state packFollower) {
+	if p.followers == nil {
+		p.followers = map[raft.ServerID]packFollower{}
+	}
+	p.followers[follower] = state
 }
 
 // unpacker unpacks the appends that a follower receives. It is not safe for concurrent use.
@@ -168,6 +177,6 @@ func (p packingPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *ra
 
 // Close implements raft.AppendPipeline. Raft closes a pipeline after a rejection or an error.
 func (p packingPipeline) Close() error {
-	p.gate.packer.forget(p.follower)
+	p.gate.packer.failed(p.follower, false)
 	return p.AppendPipeline.Close()
 }

@@ -33,8 +33,8 @@ func TestPackedJoinsHaveConstantSize(t *testing.T) {
 		var follower unpacker
 		for n := servers; n < servers+3; n++ {
 			sent := *leader.pack("node-2", joinAppend(n))
-			if packed := sent.PrevLogEntry == packedMarker; packed != (n > servers) || packed && len(sent.Entries[0].Data) > 200 {
-				t.Errorf("%d servers: packed = %t, with %d bytes; want all but the first append packed in 200 bytes", n, packed, len(sent.Entries[0].Data))
+			if packed := sent.PrevLogEntry == packedMarker; !packed || n > servers && len(sent.Entries[0].Data) > 200 {
+				t.Errorf("%d servers: packed = %t, with %d bytes; want a pack, of at most 200 bytes after the first", n, packed, len(sent.Entries[0].Data))
 			}
 			if got, want := sent.Entries[len(sent.Entries)-1].Index, 2*n+1; got != want {
 				t.Errorf("raft would take the follower's last index for %d, want %d", got, want)
@@ -74,7 +74,7 @@ func TestFollowerThatCannotUnpack(t *testing.T) {
 	leader.mustPropose("after")
 	follower.state.waitFor(t, "before after")
 
-	p.forget("")
+	p.failed("", true)
 	if p.pack("", args) != args {
 		t.Error("the append after a rejection is packed")
 	}

@@ -145,7 +145,7 @@ func (g *gate) unpack(rpc raft.RPC) {
 
 // pack returns the request to send for an append. Versions before log format 14 cannot unpack appends.
 func (g *gate) pack(follower raft.ServerID, args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if !g.members.isNonvoter(follower) || g.format() < cluster.FormatRelease4 {
+	if g.members.isVoter(follower) || g.format() < cluster.FormatRelease4 {
 		return args
 	}
 	return g.packer.pack(follower, args)
@@ -275,7 +275,7 @@ func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	if err == nil && resp.Success {
 		g.packer.sent(id, args.Entries)
 	} else {
-		g.packer.forget(id)
+		g.packer.failed(id, err == nil && resp.LastLog >= args.PrevLogEntry) // a shorter log explains a rejection
 	}
 	if err != nil {
 		g.pipelines.markFailed(id)

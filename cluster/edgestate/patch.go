@@ -16,6 +16,8 @@ type patch struct {
 	Networks map[int]Network `json:"networks,omitempty"`
 	Services map[int]Service `json:"services,omitempty"`
 	Pools    []poolPatch     `json:"pools,omitempty"`
+	// TakesSameNetworks is set by a jacod that understands reportMessage.SameNetworks.
+	TakesSameNetworks bool `json:"takes_same_networks,omitempty"`
 }
 
 // poolPatch replaces the backends of some routes.

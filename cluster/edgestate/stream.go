@@ -9,7 +9,7 @@ import (
 
 // jacod and the edge may run different versions, so both ends of a stream start with messages that
 // every version can decode. The edge's reports announce that it accepts patches. The first patch then
-// shows the edge that jacod accepts reports without peers.
+// shows the edge that jacod accepts reports without peers, and says whether they may omit the networks too.
 
 // reportMessage is the wire form of a Report.
 type reportMessage struct {
@@ -18,14 +18,18 @@ type reportMessage struct {
 	// SamePeers is set if Peers is omitted because it is the same as in the previous report. The edge
 	// reports several times for each state, and Peers has an entry for every node.
 	SamePeers bool `json:"same_peers,omitempty"`
+	// SameNetworks is like SamePeers, for Networks.
+	SameNetworks bool `json:"same_networks,omitempty"`
 }
 
 // FeedCodec converts the messages at jacod's end of one stream. One goroutine may encode while another
 // decodes. The zero value starts a new stream.
 type FeedCodec struct {
 	encoder Encoder
-	patches atomic.Bool  // the edge accepts patches
-	peers   []PeerStatus // from the previous report
+	patches atomic.Bool // the edge accepts patches
+	// The lists of the previous report.
+	peers    []PeerStatus
+	networks []SliceStatus
 }
 
 // EncodeState returns the message for a state. The caller must not modify the state afterwards.
@@ -45,7 +49,10 @@ func (c *FeedCodec) DecodeReport(data []byte) (*Report, error) {
 	if m.SamePeers {
 		m.Peers = c.peers
 	}
-	c.peers = m.Peers
+	if m.SameNetworks {
+		m.Networks = c.networks
+	}
+	c.peers, c.networks = m.Peers, m.Networks
 	c.patches.Store(m.AcceptsPatches)
 	return &m.Report, nil
 }
@@ -54,23 +61,28 @@ func (c *FeedCodec) DecodeReport(data []byte) (*Report, error) {
 // another decodes. The zero value starts a new stream.
 type EdgeCodec struct {
 	decoder Decoder
-	peers   []PeerStatus // from the previous report
+	// The lists of the previous report.
+	peers    []PeerStatus
+	networks []SliceStatus
 }
 
 // DecodeState returns the state in a message; see Decoder.Decode.
 func (c *EdgeCodec) DecodeState(data []byte) (*State, error) { return c.decoder.Decode(data) }
 
 // EncodeReport returns the message for a report. The caller must not modify the report's peers
-// afterwards.
+// or networks afterwards.
 func (c *EdgeCodec) EncodeReport(r *Report) ([]byte, error) {
 	m := reportMessage{Report: *r, AcceptsPatches: true}
 	if c.decoder.receivedPatch.Load() && slices.Equal(r.Peers, c.peers) {
 		m.Peers, m.SamePeers = nil, true
 	}
+	if c.decoder.takesSameNetworks.Load() && slices.Equal(r.Networks, c.networks) {
+		m.Networks, m.SameNetworks = nil, true
+	}
 	data, err := json.Marshal(&m)
 	if err != nil {
 		return nil, fmt.Errorf("encode the edge's report: %w", err)
 	}
-	c.peers = r.Peers
+	c.peers, c.networks = r.Peers, r.Networks
 	return data, nil
 }

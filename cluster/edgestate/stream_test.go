@@ -105,3 +105,27 @@ func FuzzDecodeState(f *testing.F) {
 		}
 	})
 }
+
+// TestNetworksAreSentOnlyIfChanged also checks that a jacod of log format 13, whose patches lack the
+// announcement, gets all networks.
+func TestNetworksAreSentOnlyIfChanged(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		var feed FeedCodec
+		var edge EdgeCodec
+		for _, e := range twoStates(t) {
+			must(feed.DecodeReport(must(edge.EncodeReport(&Report{}))(t)))(t)
+			message := string(must(feed.EncodeState(e))(t))
+			if older {
+				message = strings.Replace(message, `,"takes_same_networks":true`, "", 1)
+			}
+			must(edge.DecodeState([]byte(message)))(t)
+		}
+		for i, ready := range []bool{false, false, true} {
+			networks := []SliceStatus{{Network: "front", Ready: ready}}
+			data := must(edge.EncodeReport(&Report{Networks: networks}))(t)
+			if got := must(feed.DecodeReport(data))(t); !slices.Equal(got.Networks, networks) || strings.Contains(string(data), "front") != (older || i != 1) {
+				t.Errorf("older jacod: %t: report %d is %s, and decodes to the networks %v", older, i, data, got.Networks)
+			}
+		}
+	}
+}

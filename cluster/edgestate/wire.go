@@ -54,6 +54,7 @@ func (c *Encoder) encodePatch(e *State) ([]byte, error) {
 	if p == nil {
 		return c.Encode(e)
 	}
+	p.TakesSameNetworks = true
 	data, err := json.Marshal(map[string]*patch{"patch": p})
 	if err != nil {
 		return nil, fmt.Errorf("encode a patch to the edge's state: %w", err)
@@ -146,7 +147,8 @@ type Decoder struct {
 	routes []Route // from the previous message that was not a patch, without backends
 	poolOf []int
 
-	receivedPatch atomic.Bool // may be read during Decode
+	// These fields may be read during Decode.
+	receivedPatch, takesSameNetworks atomic.Bool
 }
 
 // Decode returns the state of a message. Later states share its lists, so it must not be modified.
@@ -160,6 +162,7 @@ func (c *Decoder) Decode(data []byte) (e *State, err error) {
 	} else {
 		e, err = m.Patch.apply(c.last)
 		c.receivedPatch.Store(true)
+		c.takesSameNetworks.Store(m.Patch.TakesSameNetworks)
 	}
 	c.last = e
 	return e, err

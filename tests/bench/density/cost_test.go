@@ -11,30 +11,30 @@ import (
 )
 
 // BenchmarkCost reports the CPU time for starting a container and for updating a service, on a
-// nearly empty node and on a full one. Each result is a median. The benchmark also reports the CPU
-// time per container of the push that fills the node.
+// nearly empty node and on a full one. The nodes take turns, because the machine's speed varies, and each
+// result is a median. The benchmark also reports the CPU time per container of the push that fills the node.
 func BenchmarkCost(b *testing.B) {
 	const (
-		rounds = 5
+		rounds = 9
 		batch  = 10 // containers that each round starts
 	)
 	for b.Loop() {
-		n := newNode(b)
-		for _, size := range []int{few, many} {
-			added := size - n.deployments*services
-			if filling := n.measure(func() { n.grow(size) }); size == many {
-				report(b, "fill", added, filling)
-			}
-			var starts, updates []cpuTimes
-			for range rounds {
-				starts = append(starts, n.measure(func() { n.grow(size + batch) }))
+		nodes := map[int]*node{few: newNode(b), many: newNode(b)}
+		nodes[few].grow(few)
+		report(b, "fill", many, nodes[many].measure(func() { nodes[many].grow(many) }))
+		starts, updates := map[int][]cpuTimes{}, map[int][]cpuTimes{}
+		for range rounds {
+			for size, n := range nodes {
+				starts[size] = append(starts[size], n.measure(func() { n.grow(size + batch) }))
 				n.shrink(size)
-				updates = append(updates, n.measure(n.update))
+				updates[size] = append(updates[size], n.measure(n.update))
 			}
-			report(b, fmt.Sprint("start-", size), batch, starts...)
-			report(b, fmt.Sprint("update-", size), 1, updates...)
 		}
-		n.Converge()
+		for size, n := range nodes {
+			report(b, fmt.Sprint("start-", size), batch, starts[size]...)
+			report(b, fmt.Sprint("update-", size), 1, updates[size]...)
+			n.Converge()
+		}
 	}
 }
 
