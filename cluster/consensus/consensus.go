@@ -33,7 +33,7 @@ type Consensus struct {
 	faults      *faults
 	leading     *leadership
 	verifying   *verifyRounds
-	reports     grouper       // groups the proposals of replica reports
+	reports     grouper       // groups the proposals of the nodes' reports
 	started     chan struct{} // closed when Run has started raft
 	done        chan struct{} // closed when Run has returned
 	timeoutsMu  sync.Mutex    // held while raft's reloadable settings are changed

@@ -5,13 +5,20 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// groupPeriodPerNonvoter sets the time between two groups of replica reports: 200 ms in a cluster of
+// groupPeriodPerNonvoter sets the time between two groups of reports: 200 ms in a cluster of
 // 500 nodes, and none in a cluster of only voters. Reports then cause at most about 2,500 appends per
 // second, however many nodes there are.
 const groupPeriodPerNonvoter = 400 * time.Microsecond
+
+// isReport reports whether many nodes may send a kind of command at once, during a deploy or while they
+// join. The leader's own commands are not grouped, because it proposes them one after another.
+func isReport(kind cluster.CommandKind) bool {
+	return kind == cluster.KindReportReplicas || kind == cluster.KindReportMesh || kind == cluster.KindReportVolumes
+}
 
 // grouper releases proposals in groups, so that raft replicates each group in one append. An append costs
 // about 400 bytes for every follower in addition to its entries, and a group compresses well. The zero

@@ -21,7 +21,7 @@ func (c *Consensus) Propose(ctx context.Context, actor cluster.Actor, command cl
 	if err := c.Halted(); err != nil {
 		return cluster.Result{}, fmt.Errorf("propose %s: %w", command.Kind(), err)
 	}
-	if command.Kind() == cluster.KindReportReplicas { // all nodes send these at once during a deploy
+	if isReport(command.Kind()) {
 		c.reports.wait(ctx, time.Duration(c.fsm.members.countNonvoters())*groupPeriodPerNonvoter)
 	}
 	command = c.fsm.state.Downgrade(command)

@@ -6,11 +6,13 @@ var scaleFigures = []figure{
 	{name: "idle-traffic", directory: "tests/sim", ours: "IdleTraffic", budget: 5, unit: "MB-sent/min", scale: 1, want: 1, times: 1, once: true,
 		parts: []string{"MB-received/min"}},
 	{name: "update-per-node", directory: "tests/sim", ours: "Update100Nodes", reference: "Update5Nodes", unit: "cpu-ms/node", scale: 1, want: 2, times: 1, once: true, parts: []string{"idle-cpu-ms/node", "edge-kB/node"}},
-	// 240 bytes make 600 MB for 5,000 replicas on 500 nodes.
-	{name: "deploy-traffic", directory: "tests/sim", ours: "DeployTraffic", budget: 240, unit: "bytes/replica-follower", scale: 1, want: 1, times: 1, once: true,
-		parts: []string{"MB"}},
-	// Twice the nodes cost 4 times the bytes if the growth is quadratic, and 8 times if it is cubic.
-	{name: "join-traffic", directory: "tests/sim", ours: "JoinTraffic", unit: "MB/200", against: "MB/100", scale: 1, want: 4, times: 1, once: true},
+	// One run of the benchmark LeaderTraffic yields the next two figures. A budget of 240 bytes makes 600 MB for
+	// 5,000 replicas on 500 nodes.
+	{name: "deploy-traffic", directory: "tests/sim", ours: "LeaderTraffic", budget: 240, unit: "bytes/replica-follower-200", scale: 1, want: 1, times: 1, once: true,
+		parts: []string{"bytes/replica-follower-100", "MB/deploy-200", "MB/deploy-100"}},
+	// Twice the nodes cost 4 times the bytes if the growth is quadratic, and 8 times if it is cubic. The margin is for
+	// snapshots, which only the nodes after about the 160th receive.
+	{name: "join-traffic", directory: "tests/sim", ours: "LeaderTraffic", unit: "MB/join-200", against: "MB/join-100", scale: 1, want: 4.4, times: 1, once: true},
 	// One run of the benchmark Cost yields the next four figures.
 	{name: "density-start", directory: "tests/bench/density", ours: "Cost", unit: "jacod-ms/start-250", against: "jacod-ms/start-10", scale: 1, want: 1.5,
 		suite: true, times: 1, once: true, parts: []string{"edge-ms/start-250", "edge-ms/start-10"}},
@@ -21,7 +23,7 @@ var scaleFigures = []figure{
 	{name: "density-update", directory: "tests/bench/density", ours: "Cost", unit: "jacod-ms/update-250", against: "jacod-ms/update-10", scale: 1, want: 1.5,
 		suite: true, times: 1, once: true, parts: []string{"edge-ms/update-250", "edge-ms/update-10"}},
 	// One run of each benchmark yields both figures.
-	{name: "density-reboot", directory: "tests/bench/density", ours: "Return", reference: "DockerReturn", unit: "s/reboot", scale: 1, want: 2, suite: true, times: 1, once: true},
+	{name: "density-reboot", directory: "tests/bench/density", ours: "Return", reference: "DockerReturn", unit: "s/reboot", scale: 1, want: 1.5, suite: true, times: 1, once: true},
 	{name: "density-restart", directory: "tests/bench/density", ours: "Return", reference: "DockerReturn", unit: "s/restart", scale: 1, want: 1, suite: true, times: 1, once: true},
 	{name: "status-one-of-1000", directory: "tests/bench/deployments", ours: "StatusOne", unit: "cpu-ms/status-1000", against: "cpu-ms/status-10", scale: 1, want: 2,
 		suite: true, times: 1, once: true},
