@@ -37,12 +37,11 @@ func (s *Snapshot) ChangedDeployments(earlier *Snapshot) map[string]bool {
 // SameSharedRecords reports whether two snapshots have the same records among those that can affect the
 // status of many deployments, such as nodes. Like a Version, it may miss that they are the same.
 func (s *Snapshot) SameSharedRecords(other *Snapshot) bool {
-	return s.sharedVersion() == other.sharedVersion()
-}
-
-func (s *Snapshot) sharedVersion() [8]Version {
-	return [...]Version{
-		metas().version(s.tables, allRecords()), s.NodesVersion(), s.MeshNodesVersion(), s.CertificatesVersion(), s.HostPathsVersion(),
-		tagRequests().version(s.tables, allRecords()), backups().version(s.tables, allRecords()), backupResults().version(s.tables, allRecords()),
+	versions := func(s *Snapshot) [8]Version {
+		return [...]Version{
+			metas().version(s.tables, allRecords()), s.NodesVersion(), s.MeshNodesVersion(), s.CertificatesVersion(), s.HostPathsVersion(),
+			tagRequests().version(s.tables, allRecords()), backups().version(s.tables, allRecords()), backupResults().version(s.tables, allRecords()),
+		}
 	}
+	return versions(s) == versions(other)
 }

@@ -30,7 +30,7 @@ const (
 
 // packer packs the leader's appends. The zero value is ready to use.
 type packer struct {
-	mu sync.Mutex // guards the fields below
+	mu        sync.Mutex // guards the fields below
 	followers map[raft.ServerID]packFollower
 	newest    *raft.Log // the newest configuration entry, which the followers share to save memory
 	// Most followers get the same entries, so each pack is compressed once.

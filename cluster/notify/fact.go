@@ -161,14 +161,6 @@ func channelFacts(in input) []fact {
 		facts = append(facts, f)
 	}
 	facts = append(facts, nodeFacts(&in)...)
-	for i := range in.status.Nodes {
-		if in.scope == nil { // a drain depends on all deployments
-			facts = append(facts, drainFact(&in.status.Nodes[i]))
-		}
-		if f, found := upgradeFact(&in.status.Nodes[i]); found {
-			facts = append(facts, f)
-		}
-	}
 	for i := range in.status.Certificates {
 		if f, found := certificateFact(&in.status.Certificates[i]); found {
 			facts = append(facts, f)
@@ -207,7 +199,7 @@ func reapprovalCommand(s *status.Status, deployment string) string {
 	return ""
 }
 
-// nodeFacts returns a fact for each node that is down.
+// nodeFacts returns the facts about nodes that are down, drained or upgraded.
 func nodeFacts(in *input) []fact {
 	var facts []fact
 	for _, n := range in.nodes {
@@ -215,6 +207,14 @@ func nodeFacts(in *input) []fact {
 			facts = append(facts, fact{subject: "node/" + n.Name, value: "down " + n.Since.UTC().Format(time.RFC3339), notice: notice{
 				Kind: desired.NoticeNodeDown, Node: n.Name, Text: fmt.Sprintf("node %s is down: %s", n.Name, downReason(in.status, &n)),
 			}})
+		}
+	}
+	for i := range in.status.Nodes {
+		if in.scope == nil { // a drain depends on all deployments
+			facts = append(facts, drainFact(&in.status.Nodes[i]))
+		}
+		if f, found := upgradeFact(&in.status.Nodes[i]); found {
+			facts = append(facts, f)
 		}
 	}
 	return facts
