@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // requests is the number of run request tags in a fleet.
@@ -22,17 +23,14 @@ var simStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 // cluster.ClockTolerance after the cluster's creation.
 var requestDate = simStart.Add(cluster.ClockTolerance + 20*time.Second)
 
-// refusedForDate reports whether a request was refused because it was pushed long before its date by
-// the clock of the node that polls the repository.
-func (p *player) refusedForDate(i int) bool {
-	for _, m := range p.machines {
-		if n := m.node.Load(); n != nil {
-			if st := n.Status(); st != nil && strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), requestName(i)+" was refused: "+claimcheck.ErrTagTooEarly.Error()) {
-				return true
-			}
+// noteRefusals remembers the requests that were refused because they were pushed long before their date by
+// the clock of the node that polls the repository. The warning ends when a later request is accepted.
+func (p *player) noteRefusals(st *status.Status) {
+	for i := range requests {
+		if strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), requestName(i)+" was refused: "+claimcheck.ErrTagTooEarly.Error()) {
+			p.refusedForDate[i] = true
 		}
 	}
-	return false
 }
 
 func requestName(i int) string { return fmt.Sprintf("run/shop/tick/%d", i) }
@@ -86,7 +84,7 @@ func (p *player) wantAsked(first, end int) {
 			}
 		}
 		for i := first; i < end; i++ {
-			if !done[requestName(i)] && !p.refusedForDate(i) {
+			if !done[requestName(i)] && !p.refusedForDate[i] {
 				return false
 			}
 		}

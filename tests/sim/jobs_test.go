@@ -38,6 +38,7 @@ func (all ticks) look(p *player) {
 		return
 	}
 	p.heard = st.Cluster.Index
+	p.noteRefusals(st)
 	listed := map[string]bool{}
 	for _, j := range st.Jobs {
 		for _, r := range j.Runs {

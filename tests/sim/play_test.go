@@ -36,6 +36,8 @@ type player struct {
 	asked int       // number of run request tags that were pushed
 	heard uint64    // the highest log index that ticks.look has seen
 	next  time.Time // time of the next call to ticks.look
+	// refusedForDate is set by noteRefusals.
+	refusedForDate [requests]bool
 	// gone holds the replicas that had stopped but were still ready endpoints at the last check.
 	// That is allowed briefly for a replica whose replacement waits for its volume.
 	gone map[string]bool
