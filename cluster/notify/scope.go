@@ -30,6 +30,8 @@ func (s scope) units() []string {
 type scoper struct {
 	snapshot *cluster.Snapshot // of the last evaluation
 	view     *verified.View
+	// logins lists the deployments that use an auth service in view, by the service's deployment.
+	logins   map[string][]string
 	fullAt   time.Time // when the next evaluation of the whole cluster is due; zero if none is needed
 	draining bool      // the last evaluation of the whole cluster found an unfinished drain
 }
@@ -38,6 +40,9 @@ type scoper struct {
 // deployments of the delayed facts that are due, with "" for a fact about no deployment.
 func (s *scoper) next(snapshot *cluster.Snapshot, view *verified.View, due []string, now time.Time) scope {
 	changed := s.changes(snapshot, view)
+	if view != s.view {
+		s.logins = loginUsers(view)
+	}
 	s.snapshot, s.view = snapshot, view
 	if changed == nil || s.draining || slices.Contains(due, "") || !s.fullAt.IsZero() && !now.Before(s.fullAt) {
 		s.fullAt = time.Time{}
@@ -46,10 +51,29 @@ func (s *scoper) next(snapshot *cluster.Snapshot, view *verified.View, due []str
 	if s.fullAt.IsZero() {
 		s.fullAt = now.Add(fullInterval)
 	}
-	for _, name := range due {
+	more := slices.Clone(due)
+	for name := range changed {
+		more = append(more, s.logins[name]...)
+	}
+	for _, name := range more {
 		changed[name] = true
 	}
 	return changed
+}
+
+// loginUsers returns the value of scoper.logins. These deployments can fail while their own records stay
+// the same.
+func loginUsers(view *verified.View) map[string][]string {
+	if view == nil {
+		return nil
+	}
+	users := map[string][]string{}
+	for name, a := range view.Deployments {
+		for _, provider := range a.AuthDeployments() {
+			users[provider] = append(users[provider], name)
+		}
+	}
+	return users
 }
 
 // changes returns the deployments that have changed since the last evaluation, or nil if more has changed.

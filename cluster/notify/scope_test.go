@@ -6,6 +6,8 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
@@ -50,5 +52,22 @@ func TestEvaluatesOnlyWhatChanged(t *testing.T) {
 		r.apply(&cluster.UpdateNode{Node: node("n1", cluster.NodeNotReady)})
 		after(evaluateInterval)
 		r.wantAsked("after a change to a node", "all")
+	})
+}
+
+// TestUsersOfAnAuthServiceAreEvaluated checks that an outage of a shared auth service is reported at once
+// for the deployments that use it.
+func TestUsersOfAnAuthServiceAreEvaluated(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newRig(t, channels(slack("ops")))
+		route := desired.Route{Auth: &desired.RouteAuth{Forward: &desired.ForwardAuth{Deployment: "shop", Service: "sso"}}}
+		r.view.Deployments["wiki"] = &verified.Accepted{Name: "wiki", Desired: &desired.Deployment{Routes: []desired.Route{route}}}
+		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
+		defer r.lead()()
+		r.want("at first")
+		r.wantAsked("at first", "all")
+		r.deployment(shop(revisionA, revisionA, status.HealthProgressing, ""))
+		r.want("after a change to shop")
+		r.wantAsked("after a change to shop", "shop", "wiki")
 	})
 }

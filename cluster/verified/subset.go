@@ -80,12 +80,8 @@ func resourcesOf(s *cluster.Snapshot, v *View, name string) resources {
 			}
 		}
 		r.named = r.named || slices.ContainsFunc(d.Networks, func(n desired.Network) bool { return n.Engine != "" })
-		for i := range d.Routes {
-			if auth := d.Routes[i].Auth; auth != nil && auth.Forward != nil && auth.Forward.Deployment != "" {
-				r.logins = append(r.logins, auth.Forward.Deployment)
-			}
-		}
 	}
+	r.logins = v.Deployments[name].AuthDeployments()
 	return r
 }
 
@@ -145,4 +141,17 @@ func (r *resources) sharedWith(d *desired.Deployment, c *desired.Cluster) bool {
 
 func (r *resources) overlaps(path string) bool {
 	return slices.ContainsFunc(r.paths, func(own string) bool { return desired.PathsOverlap(own, path) })
+}
+
+// AuthDeployments returns the other deployments whose services check the logins of this revision or an
+// earlier one. The list may have duplicates, and the receiver may be nil.
+func (a *Accepted) AuthDeployments() (names []string) {
+	for ; a != nil && a.Desired != nil; a = a.Previous {
+		for i := range a.Desired.Routes {
+			if auth := a.Desired.Routes[i].Auth; auth != nil && auth.Forward != nil && auth.Forward.Deployment != "" {
+				names = append(names, auth.Forward.Deployment)
+			}
+		}
+	}
+	return names
 }
