@@ -3,12 +3,14 @@ package consensus
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
@@ -50,32 +52,46 @@ func TestPackedJoinsHaveConstantSize(t *testing.T) {
 	}
 }
 
-// TestFollowerThatCannotUnpack gives a real follower packs with a dictionary that it has never received.
-// It must reject them without harm, and get the entries anyway.
-func TestFollowerThatCannotUnpack(t *testing.T) {
-	r := newRig(t, 3)
-	r.bootstrap()
-	leader := r.leader()
-	follower := r.others(leader)[0]
-	leader.mustPropose("before")
-	follower.state.waitFor(t, "before")
-
-	var p packer
-	p.sent("", joinAppend(30).Entries)
-	args := joinAppend(31)
-	args.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.name), Addr: []byte(leader.address)}
-	args.Term, args.LeaderCommitIndex = leader.Term(), 1000
+// TestFollowerUnpacksOrRejects gives a real follower a pack with a dictionary that it has never received.
+// It must reject that pack without harm, and apply the entries of the next one.
+func TestFollowerUnpacksOrRejects(t *testing.T) {
+	r := newRig(t, 2)
+	follower, leader := r.nodes[0], r.nodes[1]
 	transport := leader.bareTransport()
-	defer transport.Close()
-	var resp raft.AppendEntriesResponse
-	if err := transport.AppendEntries(raft.ServerID(follower.name), raft.ServerAddress(follower.address), p.pack("", args), &resp); err != nil || resp.Success {
-		t.Fatalf("the follower answered %+v, %v; want a rejection", resp, err)
+	follower.open()
+	id := raft.ServerID(follower.name)
+	if err := follower.bootstrap(raft.Server{ID: id, Address: raft.ServerAddress(follower.address)},
+		raft.Server{ID: raft.ServerID(leader.name), Address: raft.ServerAddress(leader.address)}); err != nil {
+		t.Fatal(err)
 	}
-	leader.mustPropose("after")
-	follower.state.waitFor(t, "before after")
+	follower.run()
+	var p packer
+	send := func(entry *raft.Log) (accepted bool) {
+		t.Helper()
+		entry.Index, entry.Term = 2, 5
+		args := p.pack(id, &raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.name), Addr: []byte(leader.address)},
+			Term:      5, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 2, Entries: []*raft.Log{entry},
+		})
+		var resp raft.AppendEntriesResponse
+		if err := transport.AppendEntries(id, raft.ServerAddress(follower.address), args, &resp); err != nil || args.PrevLogEntry != packedMarker {
+			t.Fatalf("error %v for an append after entry %d, want a packed append", err, args.PrevLogEntry)
+		}
+		return resp.Success
+	}
+	p.sent(id, joinAppend(30).Entries)
+	if send(joinAppend(31).Entries[1]) {
+		t.Fatal("the follower accepted a pack that it cannot decode")
+	}
+	message := strings.Repeat("long", 200)
+	data, err := cluster.Encode(cluster.Entry{Time: epoch, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: leader.name}, Command: event(message)})
+	if err != nil || !send(&raft.Log{Data: data}) {
+		t.Fatalf("the follower rejected a valid pack (error %v)", err)
+	}
+	follower.state.waitFor(t, message)
 
-	p.failed("", true)
-	if p.pack("", args) != args {
+	p.failed(id, true)
+	if args := joinAppend(31); p.pack(id, args) != args {
 		t.Error("the append after a rejection is packed")
 	}
 }
