@@ -11,7 +11,7 @@ import (
 func TestLeaderTraffic(t *testing.T) {
 	nodes := number(t, nodesEnv, 0)
 	if nodes == 0 {
-		t.Skip("heartbeats would dominate the figures of a small cluster; set " + nodesEnv)
+		t.Skip("on purpose: heartbeats would dominate the figures of a small cluster; set " + nodesEnv)
 	}
 	runLarge(t, nodes, nodes, func(c *largeCluster) {
 		sent, replicas := float64(c.deploying.busiest().sent), 2*serviceReplicas*c.deployments
