@@ -1,16 +1,12 @@
 package upgrade
 
 import (
-	"context"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -19,9 +15,8 @@ import (
 // rules, while a change waits for its approval. Commits are deployed before, during and after the
 // upgrade, and the whole history must verify.
 func TestApprovalsSurviveUpgrade(t *testing.T) {
-	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), rig.ThirdRelease, t.TempDir()))
-	old := release{rig.ThirdRelease, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
-	present := release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
+	old := buildRelease(t, rig.ThirdRelease)
+	present := presentRelease(t)
 	f := newRolling(t, old, 2)
 	n1, n2, bob := f.Named("n1"), f.Named("n2"), f.NewKey("bob")
 	web := func(deployment, tag string) map[string]string {
@@ -39,21 +34,12 @@ rules: [{paths: ["deployments/**"], signers: [alice]}]
 	f.Push()
 	f.waitForService("shop", status.AxisAwaitingApproval, "1")
 
-	upgrade := func(m stage.Member) {
-		f.Check(f.restart(m, present))
-		f.Eventually(settleTime, m.Name()+" to be upgraded", func(st *status.Status) (bool, string) {
-			return st.Cluster.Leader != "" && serves(st, m.Name(), present), summary(st)
-		})
-	}
-	upgrade(n1)
+	f.upgrade(n1, present)
 	f.Commit(web("blog", "1"))
 	f.Push()
 	f.waitForService("blog", status.AxisSynced, "1")
-	upgrade(n2)
-	rig.Eventually(t, settleTime, "the format to be raised", func(context.Context) (bool, string) {
-		format, err := datadir.LoadFormat(n2.DataDir, present.version)
-		return err == nil && format.Format == cluster.FormatNewest, fmt.Sprint(format, err)
-	}, f.Cluster)
+	f.upgrade(n2, present)
+	f.waitForNewestFormat(n2, present)
 	f.Commit(web("blog", "2"))
 	f.Push()
 	f.waitForService("blog", status.AxisSynced, "2")

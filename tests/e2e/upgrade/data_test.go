@@ -21,9 +21,8 @@ const backupTime = 4 * time.Minute
 // cluster, and after the upgrade. It then restores the first of those backups. The volume is on a
 // non-voter, which does not get the password of the old backups.
 func TestBackupsSurviveUpgrade(t *testing.T) {
-	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), rig.SecondRelease, t.TempDir()))
-	old := release{rig.SecondRelease, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
-	present := release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
+	old := buildRelease(t, rig.SecondRelease)
+	present := presentRelease(t)
 	compose := func(restore string) string {
 		return fmt.Sprintf(`services:
   web: {image: "%s:1", pull_policy: never, volumes: ["data:/data"], deploy: {placement: {constraints: ["node.hostname == n2"]}, update_config: {monitor: 1s}}}
@@ -40,17 +39,11 @@ volumes:
 	running := f.Started("shop")
 	first := f.backUp("written by the old release")
 
-	upgrade := func(m stage.Member) {
-		f.Check(f.restart(m, present))
-		f.Eventually(settleTime, m.Name()+" to be upgraded", func(st *status.Status) (bool, string) {
-			return st.Cluster.Leader != "" && serves(st, m.Name(), present), summary(st)
-		})
-	}
-	upgrade(f.Named(first.Node))
+	f.upgrade(f.Named(first.Node), present)
 	f.backUp("written in a mixed cluster")
 	for _, m := range f.Members() {
 		if m.Name() != first.Node {
-			upgrade(m)
+			f.upgrade(m, present)
 		}
 	}
 	f.Eventually(settleTime, "the volume to get a lineage", func(st *status.Status) (bool, string) {

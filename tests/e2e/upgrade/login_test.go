@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -28,9 +27,8 @@ func TestLoginWithOldNodes(t *testing.T) {
 	stage.Full(t)
 	for _, commit := range []string{rig.FirstRelease, rig.SecondRelease} {
 		t.Run(commit, func(t *testing.T) {
-			bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), commit, t.TempDir()))
-			old := release{commit, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
-			present := release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
+			old := buildRelease(t, commit)
+			present := presentRelease(t)
 			newRollingWithSpares(t, old, 4, 1).addLoginAndUpgrade(old, present)
 		})
 	}

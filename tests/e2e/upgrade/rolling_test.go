@@ -23,6 +23,17 @@ const rollingNodes = 5
 // release holds a version and the paths of its jacod and jaco executables.
 type release struct{ version, jacod, jaco string }
 
+// buildRelease builds a released commit.
+func buildRelease(t *testing.T, commit string) release {
+	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), commit, t.TempDir()))
+	return release{commit, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
+}
+
+// presentRelease returns the current code as a release.
+func presentRelease(t *testing.T) release {
+	return release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
+}
+
 // rolling is a cluster that is upgraded manually, one node at a time.
 type rolling struct {
 	*stage.Cluster
@@ -35,10 +46,9 @@ type rolling struct {
 // node is upgraded. After the full upgrade, a downgrade to a version with the same data format must
 // work, and the first release must refuse to start.
 func TestRolling(t *testing.T) {
-	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), rig.FirstRelease, t.TempDir()))
-	first := release{rig.FirstRelease, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
+	first := buildRelease(t, rig.FirstRelease)
 	before := release{"v1.0.0", rig.Must[string](t)(rig.Bin("jacod-old")), rig.Must[string](t)(rig.Bin("jaco"))}
-	present := release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
+	present := presentRelease(t)
 	f := newRolling(t, first, rollingNodes)
 	f.Deploy(map[string]string{
 		stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: rollingNodes}),
@@ -53,10 +63,7 @@ func TestRolling(t *testing.T) {
 	f.install(present, members[:rollingNodes-1]...)
 	f.install(first, members[:rollingNodes-1]...)
 	f.install(present, members...)
-	rig.Eventually(t, settleTime, "the format to be raised", func(context.Context) (bool, string) {
-		format, err := datadir.LoadFormat(last.DataDir, present.version)
-		return err == nil && format.Format == cluster.FormatNewest, fmt.Sprint(format, err)
-	}, f.Cluster)
+	f.waitForNewestFormat(last, present)
 	f.install(before, members...)
 	f.refuses(last, first)
 	f.install(present, last)
@@ -126,6 +133,24 @@ func (f *rolling) restart(m stage.Member, of release) error {
 	return m.Start(f.t.Context())
 }
 
+// upgrade restarts m with a release, and waits until status reports the node as ready.
+func (f *rolling) upgrade(m stage.Member, of release) {
+	f.t.Helper()
+	f.Check(f.restart(m, of))
+	f.Eventually(settleTime, m.Name()+" to be ready with "+of.version, func(st *status.Status) (bool, string) {
+		return st.Cluster.Leader != "" && serves(st, m.Name(), of), summary(st)
+	})
+}
+
+// waitForNewestFormat waits until the data directory of m, which runs the given release, has the newest log format.
+func (f *rolling) waitForNewestFormat(m stage.Member, of release) {
+	f.t.Helper()
+	rig.Eventually(f.t, settleTime, "the format to be raised", func(context.Context) (bool, string) {
+		format, err := datadir.LoadFormat(m.DataDir, of.version)
+		return err == nil && format.Format == cluster.FormatNewest, fmt.Sprint(format, err)
+	}, f.Cluster)
+}
+
 // install moves members to the given release one at a time. It takes each node out of the balancer,
 // restarts it, and waits until status reports it as ready before it continues.
 func (f *rolling) install(of release, members ...stage.Member) {
@@ -133,10 +158,7 @@ func (f *rolling) install(of release, members ...stage.Member) {
 	began := time.Now()
 	for _, m := range members {
 		f.balancer.leave(f.t, m)
-		f.Check(f.restart(m, of))
-		f.Eventually(settleTime, m.Name()+" to be ready with "+of.version, func(st *status.Status) (bool, string) {
-			return st.Cluster.Leader != "" && serves(st, m.Name(), of), summary(st)
-		})
+		f.upgrade(m, of)
 		f.balancer.join(m)
 	}
 	f.t.Logf("%d nodes run %s after %s", len(members), of.version, time.Since(began).Round(100*time.Millisecond))

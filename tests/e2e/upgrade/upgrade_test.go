@@ -31,6 +31,8 @@ func TestMain(m *testing.M) { rig.Main(m, "upgrade") }
 
 const (
 	settleTime = 60 * time.Second
+	// rolloutTimeout allows for a failed rollout and its rollback on a busy machine.
+	rolloutTimeout = 3 * time.Minute
 	// wholeLog is a line count that exceeds the length of any jacod log in this suite.
 	wholeLog = 1_000_000
 	// upgradeTime is the timeout for upgrading three nodes, each with a trial period of almost a

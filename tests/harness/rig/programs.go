@@ -127,6 +127,9 @@ const SecondRelease = "5095a4cb"
 // ThirdRelease is the released commit with log format 13.
 const ThirdRelease = "2cc158a1"
 
+// FourthRelease is the released commit with log format 14.
+const FourthRelease = "ca5545e7"
+
 // BuildRelease builds jacod and jaco from a commit in this repository's history. It returns the
 // subdirectory of dir that contains the binaries.
 func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
