@@ -113,17 +113,17 @@ func TestComposeHost(t *testing.T) {
 	h := newHost(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{postgres}})
 	rig.Must[string](t)(h.node.Node.Engine.Build(t.Context(), traefik))
 	user := "ada:" + string(rig.Must[[]byte](t)(bcrypt.GenerateFromPassword([]byte(adminPassword), bcrypt.MinCost)))
-	h.write(map[string]string{
+	h.Write(map[string]string{
 		"old/proxy/compose.yaml": proxyFile, "old/proxy/.env": "SOCKET=" + h.node.Node.Engine.Socket(),
 		"old/proxy/dynamic.yml": "http:\n  middlewares:\n    admins:\n      basicAuth:\n        users: ['" + user + "']\n",
 		"old/shop/compose.yaml": shopFile, "old/shop/.env": "WEB_TAG=1\nDB_PASSWORD='" + password + "'\n",
 		"old/notes/compose.yaml": notesFile, "old/notes/.env": "TZ=UTC\nREADERS='" + user + "'\n",
 		"old/notes/notes.env": "MESSAGE_FILE=/data/note\nAPI_TOKEN=" + adminPassword + "\n", "old/notes/data/note": "a note",
 	})
-	h.sh("docker network create proxy && for p in proxy shop notes; do (cd ~/old/$p && docker compose up -d); done")
+	h.Run("docker network create proxy && for p in proxy shop notes; do (cd ~/old/$p && docker compose up -d); done")
 	h.awaitService("under Compose")
 
-	steps := commands(t, "start/import.md")
+	steps := stage.GuideCommands(t, "start/import.md")
 	if len(steps) > 6 {
 		t.Errorf("the move takes %d commands", len(steps))
 	}
@@ -132,21 +132,21 @@ func TestComposeHost(t *testing.T) {
 		if strings.Contains(line, "cutover") {
 			h.wantWaiting()
 		}
-		out := h.sh(line)
+		out := h.Run(line)
 		t.Logf("$ %s\n%s", line, out)
 		h.wantNoSecret(line, out)
 	}
 	h.awaitService("under JACO")
 	t.Logf("the move took the site down for %s", stop())
-	h.sh("cmp ~/old/shop/compose.yaml deployments/shop/compose.yaml && cmp ~/old/notes/compose.yaml deployments/notes/compose.yaml")
+	h.Run("cmp ~/old/shop/compose.yaml deployments/shop/compose.yaml && cmp ~/old/notes/compose.yaml deployments/notes/compose.yaml")
 	for _, line := range []string{
 		"git log -p", "jaco status -o json", "jaco status plan --config shop", "jaco audit -o json", "cat cutover.sh",
 		fmt.Sprintf("find %q -type f | xargs cat", h.node.DataDir),
 	} {
-		h.wantNoSecret(line, h.sh(line))
+		h.wantNoSecret(line, h.Run(line))
 	}
 	h.wantNoSecret("the log", h.node.Tail(10_000))
-	if labels := h.sh("docker ps --format '{{.Labels}}'"); strings.Contains(labels, "traefik.http") {
+	if labels := h.Run("docker ps --format '{{.Labels}}'"); strings.Contains(labels, "traefik.http") {
 		t.Errorf("a container still has Traefik's labels: %s", labels)
 	}
 
@@ -184,7 +184,7 @@ func (h *host) wantNoSecret(source, text string) {
 func (h *host) awaitService(when string) {
 	h.t.Helper()
 	acknowledged := func() []string {
-		data, _ := os.ReadFile(filepath.Join(h.home, "old/notes/data/acknowledged")) // missing before the first write
+		data, _ := os.ReadFile(filepath.Join(h.Home, "old/notes/data/acknowledged")) // missing before the first write
 		return strings.Fields(string(data))
 	}
 	before := len(acknowledged())
@@ -199,7 +199,7 @@ func (h *host) awaitService(when string) {
 			{"https://notes.test/", http.StatusUnauthorized, ""}, {"https://ada:" + adminPassword + "@notes.test/", http.StatusOK, "a note"},
 		} {
 			if status, body := h.get(ctx, want.url); status != want.status || !strings.HasPrefix(body, want.body) {
-				return false, fmt.Sprintf("%s: %d %s\n%s", want.url, status, body, h.sh("docker ps -a; docker logs --tail 3 proxy-traefik-1; jaco status || true"))
+				return false, fmt.Sprintf("%s: %d %s\n%s", want.url, status, body, h.Run("docker ps -a; docker logs --tail 3 proxy-traefik-1; jaco status || true"))
 			}
 		}
 		return len(acknowledged()) > before+1, "the writer has no answer from the database"
@@ -242,15 +242,15 @@ func (h *host) watchSite() (stop func() time.Duration) {
 // changeOneSecret checks that sops can change an encrypted variable, and that only its users restart.
 func (h *host) changeOneSecret() {
 	set := func(value string) (db, web string) {
-		h.sh(`sops set deployments/shop/secrets.sops.env '["MAIL_PASSWORD"]' '"` + value + `"' && git commit -qaS -m mail && git push -q && jaco status --wait`)
+		h.Run(`sops set deployments/shop/secrets.sops.env '["MAIL_PASSWORD"]' '"` + value + `"' && git commit -qaS -m mail && git push -q && jaco status --wait`)
 		_, db = h.RunningContainer("shop", "db")
 		_, web = h.RunningContainer("shop", "web")
 		return db, web
 	}
-	h.sh(`sed -i 's/^      - MESSAGE=.*/&\n      - MAIL=${MAIL_PASSWORD}/' deployments/shop/compose.yaml`)
+	h.Run(`sed -i 's/^      - MESSAGE=.*/&\n      - MAIL=${MAIL_PASSWORD}/' deployments/shop/compose.yaml`)
 	db, web := set("first")
 	newDB, newWeb := set("second")
-	if env := h.sh("docker inspect -f '{{.Config.Env}}' " + newWeb); db != newDB || web == newWeb || !strings.Contains(env, "MAIL=second") {
+	if env := h.Run("docker inspect -f '{{.Config.Env}}' " + newWeb); db != newDB || web == newWeb || !strings.Contains(env, "MAIL=second") {
 		h.t.Errorf("a new mail password must replace only web: db %s → %s, web %s → %s with %s", db, newDB, web, newWeb, env)
 	}
 }
@@ -258,7 +258,7 @@ func (h *host) changeOneSecret() {
 // leave follows the guide. The rig has no systemd, so it stops the daemons itself.
 func (h *host) leave() {
 	ctx := h.t.Context()
-	for _, line := range commands(h.t, "operate/leave.md") {
+	for _, line := range stage.GuideCommands(h.t, "operate/leave.md") {
 		switch {
 		case line == "systemctl stop jacod":
 			h.Check(h.node.Stop(ctx))
@@ -267,11 +267,11 @@ func (h *host) leave() {
 		case line == "jacod edge cleanup":
 			rig.Must[string](h.t)(h.node.CleanUpEdge(ctx))
 		case strings.Contains(line, "/shop"):
-			h.sh(line)
-			h.sh(strings.ReplaceAll(line, "/shop", "/notes"))
+			h.Run(line)
+			h.Run(strings.ReplaceAll(line, "/shop", "/notes"))
 		default:
-			h.sh(line)
+			h.Run(line)
 		}
 	}
-	h.sh("cd ~/old/proxy && docker compose up -d")
+	h.Run("cd ~/old/proxy && docker compose up -d")
 }

@@ -38,17 +38,17 @@ func TestSwarmStack(t *testing.T) {
 		Nodes: 1, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:test"))},
 		Engine: func(_ int, config *rig.EngineConfig) { config.NoLiveRestore = true },
 	})
-	h.write(map[string]string{"old/stack.yaml": stackFile, "old/token": "s3cr3t 'token'\n", "old/motd": "costs $5\nbye"})
-	h.sh("docker swarm init --advertise-addr " + h.node.Node.Address.String() + " && cd ~/old && docker stack deploy --resolve-image never -c stack.yaml crm && rm *")
+	h.Write(map[string]string{"old/stack.yaml": stackFile, "old/token": "s3cr3t 'token'\n", "old/motd": "costs $5\nbye"})
+	h.Run("docker swarm init --advertise-addr " + h.node.Node.Address.String() + " && cd ~/old && docker stack deploy --resolve-image never -c stack.yaml crm && rm *")
 	rig.Eventually(t, settleTime, "the task to be healthy", func(context.Context) (bool, string) {
-		return h.sh("docker ps -q --filter health=healthy") != "", h.sh("docker service ps --no-trunc crm_db")
+		return h.Run("docker ps -q --filter health=healthy") != "", h.Run("docker service ps --no-trunc crm_db")
 	})
 	const show = `docker exec $(docker ps -q) /bin/sh -c 'for f in /run/secrets/token /etc/motd; do while IFS= read -r l || [ -n "$l" ]; do echo "$l"; done <$f; done; ` +
 		`echo "$POSTGRES_PASSWORD $NAME"; psql -At -h 127.0.0.1 -U postgres -c "SELECT id FROM identity"'`
-	before := h.sh(show)
+	before := h.Run(show)
 	h.wantNoSecret("the output", h.runImport())
-	h.wantNoSecret("the repository", h.sh("git log -p"))
-	if after := h.sh(show); after != before || len(h.Containers()) != 1 || !strings.Contains(after, "s3cr$t crm_db") {
+	h.wantNoSecret("the repository", h.Run("git log -p"))
+	if after := h.Run(show); after != before || len(h.Containers()) != 1 || !strings.Contains(after, "s3cr$t crm_db") {
 		t.Errorf("under Swarm the container had:\n%s\nunder JACO it has:\n%s", before, after)
 	}
 }

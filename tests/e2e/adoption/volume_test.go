@@ -25,18 +25,18 @@ volumes:
 // runImport runs an import, and then the printed commands.
 func (h *host) runImport() string {
 	out := h.pushImport()
-	h.sh("sh cutover.sh")
+	h.Run("sh cutover.sh")
 	return out
 }
 
 // pushImport is runImport without the cutover. It returns the import's output.
 func (h *host) pushImport() string {
-	out := h.sh(commands(h.t, "start/import.md")[0])
+	out := h.Run(stage.GuideCommands(h.t, "start/import.md")[0])
 	h.t.Log(out)
 	_, rest, _ := strings.Cut(out, "run these commands there:\n")
 	printed, _, _ := strings.Cut(rest, "  sh cutover.sh\n")
 	for line := range strings.Lines(printed) {
-		h.sh(strings.TrimSpace(line))
+		h.Run(strings.TrimSpace(line))
 	}
 	return out
 }
@@ -46,41 +46,41 @@ func TestCutoverKeepsTheOldContainers(t *testing.T) {
 	stage.Full(t)
 	h := newHost(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:test"))}})
 	file := strings.NewReplacer("pgdata:/data]", "/data, ./state:/state]", "volumes:\n  pgdata:\n", "").Replace(databaseFile)
-	h.write(map[string]string{"old/db/compose.yaml": file, "old/db/.env": "DB_PASSWORD=s3cr3t\n", "old/db/state": ""})
-	h.sh("cd ~/old/db && git init -q && git add state && git -c user.name=a -c user.email=a@example.com commit -qm state && docker compose up -d --wait")
+	h.Write(map[string]string{"old/db/compose.yaml": file, "old/db/.env": "DB_PASSWORD=s3cr3t\n", "old/db/state": ""})
+	h.Run("cd ~/old/db && git init -q && git add state && git -c user.name=a -c user.email=a@example.com commit -qm state && docker compose up -d --wait")
 
-	h.sh(commands(t, "start/import.md")[0] + " --offline")
-	h.sh("git commit -qS -m grants trust.yaml && git add deployments && git commit -qS -m import && git push -q")
+	h.Run(stage.GuideCommands(t, "start/import.md")[0] + " --offline")
+	h.Run("git commit -qS -m grants trust.yaml && git add deployments && git commit -qS -m import && git push -q")
 	rig.Eventually(t, settleTime, "the check to name the secret", func(context.Context) (bool, string) {
-		out := h.sh("! jaco bootstrap import --check db")
+		out := h.Run("! jaco bootstrap import --check db")
 		return strings.Contains(out, "not encrypted to the recipient"), out
 	})
 
-	h.sh("rm -r deployments/db")
+	h.Run("rm -r deployments/db")
 	h.pushImport()
 	for _, step := range [][2]string{{"stop", "remove its containers"}, {"down", "or run docker volume create"}} {
-		h.sh("cd ~/old/db && docker compose " + step[0])
+		h.Run("cd ~/old/db && docker compose " + step[0])
 		rig.Eventually(t, settleTime, "the replica to wait after docker compose "+step[0], func(context.Context) (bool, string) {
 			out := h.node.Jaco("status", "-o", "json")
 			return strings.Contains(out, step[1]), out
 		})
 	}
-	h.sh("cd ~/old/db && docker compose up -d --wait && " +
+	h.Run("cd ~/old/db && docker compose up -d --wait && " +
 		"docker exec db-db-1 psql -h 127.0.0.1 -U postgres -c 'INSERT INTO rows VALUES (1)' && echo written >> state")
-	if out := h.sh("! sh cutover.sh && docker exec db-db-1 psql -h 127.0.0.1 -U postgres -c 'SELECT 1'"); !strings.Contains(out, "has changed since the import") {
+	if out := h.Run("! sh cutover.sh && docker exec db-db-1 psql -h 127.0.0.1 -U postgres -c 'SELECT 1'"); !strings.Contains(out, "has changed since the import") {
 		t.Fatalf("the cutover printed:\n%s", out)
 	}
 
-	h.sh("rm -r deployments/db && echo '*.env' >> .git/info/exclude && git rm -rq --cached deployments/db")
+	h.Run("rm -r deployments/db && echo '*.env' >> .git/info/exclude && git rm -rq --cached deployments/db")
 	h.runImport()
-	h.sh("sh cutover.sh")
+	h.Run("sh cutover.sh")
 	_, db := h.RunningContainer("db", "db")
-	if rows, state := h.SQL("db", "SELECT count(*) FROM rows"), h.sh("docker cp "+db+":/state - | tar xO"); rows != "1" || !strings.Contains(state, "written") {
+	if rows, state := h.SQL("db", "SELECT count(*) FROM rows"), h.Run("docker cp "+db+":/state - | tar xO"); rows != "1" || !strings.Contains(state, "written") {
 		t.Errorf("the database has %s rows, and the mounted file has %q", rows, state)
 	}
 
 	// Status reports a container that someone starts on the adopted volume, and its remedy ends the warning.
-	h.sh("docker run -di --name forgotten --network none --volumes-from " + db + " --entrypoint /bin/sh postgres:test")
+	h.Run("docker run -di --name forgotten --network none --volumes-from " + db + " --entrypoint /bin/sh postgres:test")
 	var remedy string
 	rig.Eventually(t, settleTime, "a warning about the second writer", func(context.Context) (found bool, out string) {
 		out = h.node.Jaco("status", "-o", "json")
@@ -88,7 +88,7 @@ func TestCutoverKeepsTheOldContainers(t *testing.T) {
 		return found, out
 	})
 	remedy, _, _ = strings.Cut(remedy, "`")
-	h.sh(remedy)
+	h.Run(remedy)
 	rig.Eventually(t, settleTime, "the warning to end", func(context.Context) (bool, string) {
 		out := h.node.Jaco("status", "-o", "json")
 		return !strings.Contains(out, "forgotten"), out
@@ -99,8 +99,8 @@ func TestCutoverKeepsTheOldContainers(t *testing.T) {
 func TestAdoptedVolume(t *testing.T) {
 	stage.Full(t)
 	h := newHost(t, stage.ClusterConfig{Nodes: 2, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:test"))}})
-	h.write(map[string]string{"old/db/compose.yaml": databaseFile, "old/db/prod.env": "DB_PASSWORD=s3cr3t\n"})
-	h.sh("cd ~/old/db && docker compose -p crm_prod --env-file prod.env up -d --wait && " +
+	h.Write(map[string]string{"old/db/compose.yaml": databaseFile, "old/db/prod.env": "DB_PASSWORD=s3cr3t\n"})
+	h.Run("cd ~/old/db && docker compose -p crm_prod --env-file prod.env up -d --wait && " +
 		"docker exec crm_prod-db-1 psql -h 127.0.0.1 -U postgres -c 'INSERT INTO rows VALUES (1)'")
 	h.runImport()
 	want := func(rows string, node stage.Member) {
@@ -114,11 +114,11 @@ func TestAdoptedVolume(t *testing.T) {
 	second, target := h.Member(1), filepath.Join(h.Rig.Dir, "backups")
 	edit := func(script string) {
 		t.Helper()
-		h.sh(fmt.Sprintf("sed -i -E %q deployments/crm-prod/*jaco.yaml && git add -A && git commit -qS -m edit && git push -q && jaco status --wait", script))
+		h.Run(fmt.Sprintf("sed -i -E %q deployments/crm-prod/*jaco.yaml && git add -A && git commit -qS -m edit && git push -q && jaco status --wait", script))
 	}
-	h.sh(fmt.Sprintf("rm cutover.sh && mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
+	h.Run(fmt.Sprintf("rm cutover.sh && mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
 	edit("s/external: true, //; s/x-jaco-home: [a-z0-9-]+/x-jaco-node: " + second.Name() + ", x-jaco-backup: {schedule: '0 3 * * *', pause: true}/; /^services:$/{N;/name: db/{N;N;d}}")
-	h.sh("git tag -s -m now backup/crm-prod/first && git push -q origin backup/crm-prod/first")
+	h.Run("git tag -s -m now backup/crm-prod/first && git push -q origin backup/crm-prod/first")
 	rig.Eventually(t, settleTime, "the move and the first backup", func(context.Context) (bool, string) {
 		backups := h.node.Status().Backups
 		return len(second.Containers()) == 1 && len(backups) == 1 && len(backups[0].Entries) > 0 && backups[0].Entries[0].Verification.Passed(), h.node.Jaco("status", "backups")
