@@ -35,21 +35,18 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 		serveLoginError(w, http.StatusBadRequest, "the host name is invalid")
 		return nil, false
 	}
-	if len(protected.authPool.backends) == 0 {
-		serveLoginError(w, http.StatusServiceUnavailable, "the auth service has no ready replica; see jaco status routes")
-		return nil, false
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), a.server.options.AuthTimeout)
-	defer cancel()
 	header, service := authRequestHeader(r, protected), protected.config.Auth.Forward
 	a.server.hideLoginCookies(header, cmp.Or(service.Deployment, protected.config.Deployment), service.Service)
-	response, err := a.check(ctx, r, protected, header)
+	response, err := a.check(r, protected, header)
 	loginPage := false
 	if err == nil {
-		loginPage, err = a.isLoginPage(ctx, r, protected, response)
+		loginPage, err = a.isLoginPage(r, protected, response)
 	}
 	switch {
-	case err != nil && ctx.Err() != nil:
+	case errors.Is(err, errNoReplica):
+		serveLoginError(w, http.StatusServiceUnavailable, "the auth service has no ready replica; see jaco status routes")
+		return nil, false
+	case errors.Is(err, context.DeadlineExceeded):
 		serveLoginError(w, http.StatusGatewayTimeout, "the auth service did not respond in time")
 		return nil, false
 	case err != nil:
@@ -83,8 +80,31 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 // hideLoginCookies removes them from all requests.
 func (forwardAuth) removeCredentials(http.Header) {}
 
-// check sends the auth request for r to the replicas of the auth service, until a replica responds.
-func (a forwardAuth) check(ctx context.Context, r *http.Request, protected *route, header http.Header) (*authResponse, error) {
+// check sends the auth request for r to the auth service. It waits for a replica that is being replaced.
+func (a forwardAuth) check(r *http.Request, protected *route, header http.Header) (*authResponse, error) {
+	c := candidates{pool: protected.authPool}
+	current := func() *pool {
+		if next := a.server.table.Load().exactRoute(protected.config.Domain, protected.config.Path); sameAccess(next, protected) {
+			return next.authPool
+		}
+		return nil
+	}
+	for attempt := 1; ; attempt++ {
+		response, err := a.checkAt(c.pool, r, protected, header)
+		final := err == nil || errors.Is(err, context.DeadlineExceeded) || attempt == maxAttempts
+		if final || !a.server.holder.await(r.Context(), &c, current) || a.server.limits.clientLeft(r) {
+			return response, err
+		}
+	}
+}
+
+// checkAt sends the auth request for r to the replicas in a pool, until a replica responds.
+func (a forwardAuth) checkAt(replicas *pool, r *http.Request, protected *route, header http.Header) (*authResponse, error) {
+	if len(replicas.backends) == 0 {
+		return nil, errNoReplica
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), a.server.options.AuthTimeout)
+	defer cancel()
 	target, err := url.ParseRequestURI(protected.config.Auth.Forward.Path)
 	if err != nil {
 		return nil, fmt.Errorf("parse the auth service's path: %w", err)
@@ -92,7 +112,7 @@ func (a forwardAuth) check(ctx context.Context, r *http.Request, protected *rout
 	options := &a.server.options
 	var tried []*backend
 	for len(tried) < maxAttempts && ctx.Err() == nil {
-		b := protected.authPool.choose(options.Now(), tried)
+		b := replicas.choose(options.Now(), tried)
 		if b == nil {
 			break
 		}
@@ -106,12 +126,12 @@ func (a forwardAuth) check(ctx context.Context, r *http.Request, protected *rout
 			return response, nil
 		}
 		if r.Context().Err() == nil { // the client has not disconnected
-			protected.authPool.failed(b, options.Now())
+			replicas.failed(b, options.Now())
 			options.Metrics.UpstreamError(protected.labels(), b.replica)
 			options.Log.Debug("request to an auth service failed", "deployment", protected.config.Deployment, "replica", b.replica, "error", err)
 		}
 	}
-	return nil, errors.New("no replica of the auth service responded")
+	return nil, cmp.Or(ctx.Err(), errors.New("no replica of the auth service responded"))
 }
 
 // roundTrip sends an auth request to one replica. It does not follow redirects.

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"bytes"
-	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -20,14 +19,14 @@ var bodyNegotiationHeaders = []string{"Accept-Encoding", "Range", "If-Range"}
 // isLoginPage reports whether a response of the auth service has a 2xx status but is not a decision.
 // That applies to a web page without any of the route's identity headers, unless the service refuses
 // the same request without the client's credentials, as a web server with basic auth does.
-func (a forwardAuth) isLoginPage(ctx context.Context, r *http.Request, protected *route, response *authResponse) (bool, error) {
+func (a forwardAuth) isLoginPage(r *http.Request, protected *route, response *authResponse) (bool, error) {
 	identifies := func(name string) bool { return response.header[name] != nil }
 	if response.status/100 != 2 || !response.isWebPage() || slices.ContainsFunc(protected.config.Auth.Forward.Headers, identifies) {
 		return false, nil
 	}
 	anonymous := r.WithContext(r.Context())
 	anonymous.Header = http.Header{}
-	control, err := a.check(ctx, r, protected, authRequestHeader(anonymous, protected))
+	control, err := a.check(r, protected, authRequestHeader(anonymous, protected))
 	if err != nil {
 		return false, err
 	}

@@ -62,6 +62,7 @@ type Target struct {
 	Allow      []netip.Prefix // allowed client addresses; empty allows all
 	LocalFirst bool           // prefer replicas on this node
 	Backends   []Backend
+	Replacing  bool // see edgestate.Route.Replacing
 }
 
 // Route is an HTTP route.
@@ -79,6 +80,8 @@ type Route struct {
 	Auth *desired.RouteAuth
 	// AuthBackends are the replicas of the service in Auth.Forward.
 	AuthBackends []Backend
+	// AuthReplacing is Target.Replacing for that service.
+	AuthReplacing bool
 	// Options is nil if the route has none of the options.
 	Options *desired.RouteOptions
 }
@@ -132,7 +135,7 @@ func Build(state *edgestate.State) Config {
 		config.OIDC, config.ProxyProtocolFrom, config.LoginCookies = in.OIDC, in.ProxyProtocolFrom, in.LoginCookies
 	}
 	config.PasswordFiles = state.PasswordFiles
-	authBackends := authBackendsOf(state)
+	authTargets := authTargetsOf(state)
 	total := 0
 	for i := range state.Routes {
 		total += len(state.Routes[i].Backends)
@@ -147,7 +150,7 @@ func Build(state *edgestate.State) Config {
 		}
 		target := Target{
 			Deployment: edge.Deployment, Service: route.Service, Allow: route.Allow, LocalFirst: route.LocalFirst,
-			Backends: backends[first:len(backends):len(backends)],
+			Backends: backends[first:len(backends):len(backends)], Replacing: edge.Replacing,
 		}
 		if route.Listen != 0 {
 			config.Streams = append(config.Streams, Stream{
@@ -156,10 +159,11 @@ func Build(state *edgestate.State) Config {
 			continue
 		}
 		authService, _ := edge.AuthService()
+		auth := authTargets[authService]
 		config.Routes = append(config.Routes, Route{
 			Target: target, Domain: route.Domain, Path: route.Path, StripPath: route.StripPath, Port: route.Port,
 			TLS: route.TLS.Mode, Secret: route.TLS.Secret, Timeout: route.Timeout, MaxBody: route.MaxBody,
-			Auth: route.Auth, AuthBackends: authBackends[authService], Options: route.Options,
+			Auth: route.Auth, AuthBackends: auth.Backends, AuthReplacing: auth.Replacing, Options: route.Options,
 		})
 	}
 	return config
@@ -170,13 +174,15 @@ func newBackend(b *edgestate.Backend, node string) Backend {
 	return Backend{Replica: b.Replica, Address: b.Address, HTTPS: b.HTTPS, Local: b.Node == node, Ready: b.Ready, Stopping: b.Stopping, Drain: b.Drain}
 }
 
-// authBackendsOf returns the replicas of each auth service.
-func authBackendsOf(state *edgestate.State) map[edgestate.AuthService][]Backend {
-	out := map[edgestate.AuthService][]Backend{}
+// authTargetsOf returns the replicas of each auth service.
+func authTargetsOf(state *edgestate.State) map[edgestate.AuthService]Target {
+	out := map[edgestate.AuthService]Target{}
 	for _, pool := range state.AuthPools {
+		target := Target{Replacing: pool.Replacing}
 		for i := range pool.Backends {
-			out[pool.AuthService] = append(out[pool.AuthService], newBackend(&pool.Backends[i], state.Node))
+			target.Backends = append(target.Backends, newBackend(&pool.Backends[i], state.Node))
 		}
+		out[pool.AuthService] = target
 	}
 	return out
 }
@@ -187,12 +193,11 @@ func (c *Config) Serves() bool {
 }
 
 func (t *Target) equal(o *Target) bool {
-	return t.Deployment == o.Deployment && t.Service == o.Service && t.LocalFirst == o.LocalFirst &&
-		slices.Equal(t.Allow, o.Allow) && slices.Equal(t.Backends, o.Backends)
+	return t.admitsLike(o) && t.LocalFirst == o.LocalFirst && t.Replacing == o.Replacing && slices.Equal(t.Backends, o.Backends)
 }
 
 func (r *Route) equal(o *Route) bool {
 	return r.Domain == o.Domain && r.Path == o.Path && r.StripPath == o.StripPath && r.TLS == o.TLS && r.Secret == o.Secret &&
 		r.Port == o.Port && r.Timeout == o.Timeout && r.MaxBody == o.MaxBody && r.Target.equal(&o.Target) &&
-		r.Auth.Equal(o.Auth) && slices.Equal(r.AuthBackends, o.AuthBackends) && r.Options.Equal(o.Options)
+		r.Auth.Equal(o.Auth) && slices.Equal(r.AuthBackends, o.AuthBackends) && r.AuthReplacing == o.AuthReplacing && r.Options.Equal(o.Options)
 }

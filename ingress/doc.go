@@ -10,6 +10,8 @@
 //     in effect.
 //   - Per-replica state (connections, requests in flight, failures, open tunnels) is keyed by
 //     replica and address, so it survives table swaps.
+//   - A request that no replica has received waits while the service's replicas are being replaced; see
+//     hold.go.
 //   - A service receives a request unchanged, apart from the headers listed in docs/network/ingress.md.
 //     The client must therefore pass the allow list of every route that the service could take the
 //     path for; see path_readings.go.

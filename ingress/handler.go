@@ -115,12 +115,16 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 	if (config.Options != nil || len(m.others) > 0) && h.redirectOrLimit(w, r, &m) {
 		return nil
 	}
-	x := &exchange{route: found, path: m.path, responseHeader: w.Header()}
+	x := &exchange{match: m, responseHeader: w.Header()}
+	x.pool, x.tried = found.pool, x.first[:0]
 	if protected := m.protectedRoutes(); protected != nil {
 		w = &headerEditor{ResponseWriter: w, edit: markPrivate}
 		var admitted bool
 		if x.identity, admitted = h.authenticate(w, r, found, protected); !admitted {
 			return nil
+		}
+		if t := h.server.table.Load(); t != m.table { // a replica may have begun to stop during the check
+			x.pool = cmp.Or(t.poolFor(r, &m), x.pool)
 		}
 	}
 	if config.MaxBody > 0 && r.ContentLength > config.MaxBody {
@@ -133,7 +137,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		r.Body = &requestBody{ReadCloser: r.Body, exchange: x, request: r}
 		x.uploading.Store(true)
 	}
-	if len(found.pool.backends) == 0 {
+	if len(x.pool.backends) == 0 && !h.server.awaitReplica(r, x) {
 		serveUnavailable(w, found)
 		return nil
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // The ingress limits the size of request headers and the number of concurrent connections and
@@ -94,13 +96,17 @@ type limits struct {
 
 	mu         sync.Mutex             // guards the fields below
 	excess     map[netip.AddrPort]int // connections over the limits, with the status to send
+	open       map[connectionKey]*net.TCPConn
 	lastLogged time.Time
 }
+
+// connectionKey identifies a client's TCP connection.
+type connectionKey struct{ local, remote netip.AddrPort }
 
 func newLimits(s *Server) *limits {
 	o := &s.options
 	return &limits{
-		server: s, excess: map[netip.AddrPort]int{},
+		server: s, excess: map[netip.AddrPort]int{}, open: map[connectionKey]*net.TCPConn{},
 		connections: newClientCounter(o.Connections, o.ConnectionsPerClient), requests: newClientCounter(o.Connections, o.ConnectionsPerClient),
 	}
 }
@@ -147,12 +153,39 @@ func (l *limits) admitFrom(conn net.Conn, from net.Addr) net.Conn {
 	if status != 0 {
 		l.excess[remote] = status
 	}
+	key := connectionKey{addrPortOf(tcp.LocalAddr()), remote}
+	l.open[key] = tcp
 	return &countedConn{tcp, from, sync.OnceFunc(func() {
 		l.connections.leave(client)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.excess, remote)
+		delete(l.open, key)
 	})}
+}
+
+// clientLeft reports whether the client of an HTTP/1 request has closed its connection. net/http notices
+// that only after the body was read, and by then a service would have received the abandoned request.
+func (l *limits) clientLeft(r *http.Request) (left bool) {
+	local, known := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	if !known || r.ProtoMajor != 1 {
+		return false
+	}
+	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value matches no connection
+	l.mu.Lock()
+	conn := l.open[connectionKey{addrPortOf(local), remote}]
+	l.mu.Unlock()
+	if conn == nil {
+		return false
+	}
+	raw, err := conn.SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) {
+			events, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+			left = events > 0
+		})
+	}
+	return left || err != nil
 }
 
 // excessStatus returns the HTTP error status for the connection from the given remote address, or 0

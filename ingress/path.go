@@ -79,6 +79,7 @@ func strip(path, prefix string) string {
 
 // match is the result of a route lookup.
 type match struct {
+	table *table // the table that was searched
 	route *route // nil if no route matches
 	path  string // the raw path that the service receives
 	// others are the other routes with an allow list, a rate limit or a login that the service could

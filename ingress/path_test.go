@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 )
@@ -24,7 +25,7 @@ func TestPaths(t *testing.T) {
 		plain("a.example", "/"), plain("a.example", "/admin"), plain("a.example", "/admin/open"), plain("a.example", "/Mixed"), plain("a.example", "/v;1"),
 		plain("part.example", "/deep"),
 	}}
-	table := newTable(config, &table{}, map[backendKey]*backend{})
+	table := newTable(config, &table{}, map[backendKey]*backend{}, time.Time{})
 	for want, paths := range map[string][]string{
 		"/": {"/", "/x", "/admins", "/v;2/x", "/x%2Fadmin", "/admin/..%2Fx", "/admin/../x", "/admin/%2e%2e/x", "/admin/open/../../x", "/admin/..", "/.well-known/admin", "/Admin", "/mixed"},
 		"/admin": {

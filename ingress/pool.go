@@ -57,6 +57,9 @@ type pool struct {
 	total      int // number of all replicas, including replicas that accept no new requests
 	stopping   int
 	next       atomic.Uint32
+	// If replacing is set, requests that no backend accepts are held until holdUntil.
+	replacing bool
+	holdUntil time.Time
 }
 
 func (b *Backend) key() backendKey { return backendKey{b.Replica, b.Address, b.HTTPS} }
@@ -65,7 +68,7 @@ func (b *Backend) key() backendKey { return backendKey{b.Replica, b.Address, b.H
 // known, and adds new backends to that map. The map also receives backends that accept no new
 // requests, because their requests in flight must still be counted.
 func newPool(target *Target, known map[backendKey]*backend) *pool {
-	p := &pool{total: len(target.Backends), localFirst: target.LocalFirst}
+	p := &pool{total: len(target.Backends), localFirst: target.LocalFirst, replacing: target.Replacing}
 	p.backends = make([]*backend, 0, len(target.Backends))
 	for i := range target.Backends {
 		config := &target.Backends[i]

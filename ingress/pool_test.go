@@ -146,7 +146,7 @@ func TestTablesShareBackends(t *testing.T) {
 	shared := *target(2, 0)
 	config := Config{Routes: []Route{{Target: shared, Domain: "a.example", Path: "/"}, {Target: shared, Domain: "b.example", Path: "/"}}}
 	live := map[backendKey]*backend{}
-	one := newTable(config, &table{}, live)
+	one := newTable(config, &table{}, live, time.Time{})
 	if len(live) != 2 {
 		t.Fatalf("%d backends, want 2", len(live))
 	}
@@ -159,7 +159,7 @@ func TestTablesShareBackends(t *testing.T) {
 	shared.Backends = slices.Clone(shared.Backends)
 	shared.Backends[0].Ready = false
 	config.Routes = []Route{{Target: shared, Domain: "a.example", Path: "/"}, {Target: shared, Domain: "b.example", Path: "/"}}
-	two := newTable(config, one, live)
+	two := newTable(config, one, live, time.Time{})
 	if live[config.Routes[0].Backends[0].key()] != before || len(live) != 2 {
 		t.Error("the backend was recreated")
 	}
@@ -184,7 +184,7 @@ func TestOnlyUnroutedBackendsAreDisconnected(t *testing.T) {
 			config.Routes = append(config.Routes, plain([]string{"a.example", "b.example"}[random.IntN(2)], "/", chosen))
 			routed[chosen.key()] = true
 		}
-		next := newTable(config, current, known)
+		next := newTable(config, current, known, time.Time{})
 		current.releaseReplaced()
 		for key, b := range known {
 			connected := b.connections.Load() != nil

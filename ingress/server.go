@@ -33,6 +33,7 @@ type Server struct {
 	table            atomic.Pointer[table]
 	sockets          *sockets
 	limits           *limits
+	holder           *holder
 	rateLimiter      rateLimiter
 	compressor       *compressor
 	oidc             oidcLogin
@@ -70,6 +71,7 @@ func New(options Options) (*Server, error) {
 		backends: map[backendKey]*backend{},
 	}
 	s.limits, s.basic = newLimits(s), newBasicAuth(s)
+	s.holder = &holder{limit: int64(options.Connections / holdDivisor), now: options.Now}
 	s.rateLimiter.now, s.compressor = options.Now, newCompressor(max(options.Connections/encoderDivisor, 1))
 	s.sockets = &sockets{
 		host: options.Host, admit: s.limits.admit, isProxied: s.sendsProxyHeader, admitProxied: s.admitProxied,
@@ -83,7 +85,7 @@ func New(options Options) (*Server, error) {
 	s.caddyStorage, s.retries = newCaddyStorage(s), newRetries(s)
 	s.unreached = newUnreached(s)
 	s.oidc = newOIDCLogin(s)
-	s.table.Store(newTable(Config{}, &table{}, nil))
+	s.table.Store(newTable(Config{}, &table{}, nil, time.Time{}))
 	if err := s.register(); err != nil {
 		return nil, err
 	}
@@ -104,11 +106,12 @@ func (s *Server) Set(ctx context.Context, config Config) error {
 	s.routeConflicts = conflicts
 	s.basic.files.want(config.PasswordFiles)
 	before := s.table.Load()
-	next := newTable(config, before, s.backends)
+	next := newTable(config, before, s.backends, s.options.Now())
 	s.oidc.configure(&config, next)
 	s.table.Store(next)
 	s.configured, s.config, s.plan = true, config, plan
 	before.releaseReplaced()
+	s.holder.changed.Broadcast()
 	if len(s.backends) > 2*s.swept+sweepSlack {
 		s.sweepLocked(next)
 	}
@@ -164,6 +167,7 @@ func (s *Server) Run(ctx context.Context) error {
 		for waiting := true; waiting; {
 			select {
 			case <-ctx.Done():
+				s.holder.close()
 				return loop.shutdown(ctx)
 			case <-s.changed:
 				waiting = false

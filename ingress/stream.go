@@ -66,17 +66,27 @@ func (h *streamHandler) Handle(cx *layer4.Connection, _ layer4.Handler) error {
 
 var errNoReplica = errors.New("no replica accepts connections")
 
-// dial connects to the first backend that accepts.
+// dial connects to the first backend that accepts. It waits for a replica that is being replaced.
 func (h *streamHandler) dial(ctx context.Context, s *stream) (net.Conn, *backend, error) {
 	dialer := net.Dialer{Timeout: dialTimeout}
-	var tried []*backend
+	c := candidates{pool: s.pool}
+	current := func() *pool {
+		next := h.server.table.Load().streams[s.config.Listen]
+		if next == nil || !next.config.admitsLike(&s.config.Target) || next.config.ProxyProtocol != s.config.ProxyProtocol {
+			return nil
+		}
+		return next.pool
+	}
 	err := errNoReplica
 	for range maxAttempts {
-		b := s.pool.choose(h.server.options.Now(), tried)
+		b := c.pool.choose(h.server.options.Now(), c.tried)
+		if b == nil && h.server.holder.await(ctx, &c, current) {
+			b = c.pool.choose(h.server.options.Now(), c.tried)
+		}
 		if b == nil {
 			break
 		}
-		tried = append(tried, b)
+		c.tried = append(c.tried, b)
 		conn, dialErr := dialer.DialContext(ctx, "tcp", b.address)
 		if dialErr == nil {
 			b.succeeded()
@@ -84,7 +94,7 @@ func (h *streamHandler) dial(ctx context.Context, s *stream) (net.Conn, *backend
 		}
 		err = dialErr
 		h.server.unreached.suspect(b.address)
-		s.pool.failed(b, h.server.options.Now())
+		c.pool.failed(b, h.server.options.Now())
 		labels := Labels{Deployment: s.config.Deployment, Service: s.config.Service}
 		h.server.options.Metrics.UpstreamError(labels, b.replica)
 	}

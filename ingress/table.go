@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"iter"
 	"net"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -64,7 +66,7 @@ type stream struct {
 // newTable builds the routing table for a Config. It reuses unchanged routes and their pools from
 // the previous table. The map known holds the backends of earlier tables, and newTable adds new
 // backends to that map.
-func newTable(config Config, before *table, known map[backendKey]*backend) *table {
+func newTable(config Config, before *table, known map[backendKey]*backend, now time.Time) *table {
 	t := &table{
 		hosts:     make(map[string]*node, len(config.Routes)),
 		wildcards: map[string]*node{},
@@ -80,9 +82,15 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 		r := before.exactRoute(wanted.Domain, wanted.Path)
 		names := identityHeaders[wanted.serviceKey()]
 		if r == nil || !r.config.equal(wanted) || !slices.Equal(r.identityHeaders, names) {
+			var oldPool, oldAuthPool *pool
+			if r != nil {
+				oldPool, oldAuthPool = r.pool, r.authPool
+			}
 			r = &route{config: *wanted, pool: newPool(&wanted.Target, known), identityHeaders: names}
+			r.pool.follow(oldPool, now)
 			if wanted.Auth != nil && wanted.Auth.Forward != nil {
-				r.authPool = newPool(&Target{Backends: wanted.AuthBackends}, known)
+				r.authPool = newPool(&Target{Backends: wanted.AuthBackends, Replacing: wanted.AuthReplacing}, known)
+				r.authPool.follow(oldAuthPool, now)
 			}
 			r.countBackends(1)
 		}
@@ -93,7 +101,13 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 	}
 	for i := range config.Streams {
 		wanted := &config.Streams[i]
-		t.streams[wanted.Listen] = &stream{config: *wanted, pool: newPool(&wanted.Target, known)}
+		old := cmp.Or(before.streams[wanted.Listen], &stream{})
+		s := &stream{config: *wanted, pool: old.pool}
+		if s.pool == nil || !old.config.equal(&wanted.Target) {
+			s.pool = newPool(&wanted.Target, known)
+			s.pool.follow(old.pool, now)
+		}
+		t.streams[wanted.Listen] = s
 	}
 	return t
 }
@@ -210,7 +224,9 @@ func (t *table) lookup(host string, u *url.URL) (m match, known bool) {
 	if n == nil {
 		return match{}, false
 	}
-	return n.match(rawPath(u)), true
+	m = n.match(rawPath(u))
+	m.table = t
+	return m, true
 }
 
 // find returns the route with the longest path that is a prefix of the request's path, or nil.

@@ -18,13 +18,14 @@ import (
 // exchange is the state of one proxied request. The handler stores the exchange in the request's
 // Caddy variables, where the callbacks of Caddy's reverse proxy can read it.
 type exchange struct {
-	route   *route
-	path    string // the raw path for the service
-	tried   []*backend
-	first   [1]*backend // initial backing array of the slice tried; most requests need one attempt
-	last    *backend
-	final   bool          // do not retry: the client is at fault, or the replica timed out
-	latency time.Duration // time until the response header
+	match
+	candidates
+	first    [1]*backend // initial backing array of the slice tried; most requests need one attempt
+	last     *backend
+	prepared bool          // the request's headers are complete
+	sent     bool          // a replica may have received the request in a failed attempt
+	final    bool          // do not retry: the client is at fault, the replica timed out, or no replica is left
+	latency  time.Duration // time until the response header
 	// identity holds the headers that describe the logged-in user to the service.
 	identity http.Header
 	sticky   *stickySession // nil unless the route has `sticky`
@@ -73,23 +74,27 @@ type upstreamSource struct{ server *Server }
 // allocated for each request.
 func (s upstreamSource) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream, error) {
 	x := exchangeOf(r.Context())
-	if x == nil {
+	if x == nil || x.final {
 		return nil, nil
 	}
-	var b *backend
-	if now := s.server.options.Now(); x.sticky != nil {
-		b = x.sticky.choose(x.route.pool, now, x.tried)
-	} else {
-		b = x.route.pool.choose(now, x.tried)
+	b := x.choose(s.server.options.Now())
+	if b == nil && !x.sent && s.server.awaitReplica(r, x) {
+		b = x.choose(s.server.options.Now())
 	}
 	if b == nil {
+		x.final = true // the proxy calls again after a dial error
 		return nil, nil
-	}
-	if x.tried == nil {
-		x.tried = x.first[:0]
 	}
 	x.tried, x.last = append(x.tried, b), b
 	return []*reverseproxy.Upstream{{Dial: b.address}}, nil
+}
+
+// choose returns the backend for the next attempt, or nil if all were tried.
+func (x *exchange) choose(now time.Time) *backend {
+	if x.sticky != nil {
+		return x.sticky.choose(x.pool, now, x.tried)
+	}
+	return x.pool.choose(now, x.tried)
 }
 
 // selectFirst selects the single upstream that upstreamSource returns.
@@ -130,7 +135,8 @@ type transport struct{ server *Server }
 // prepare completes the request for one attempt, and returns the connection pool to send it through.
 // Caddy's proxy passes the same URL and headers to each attempt.
 func (t *transport) prepare(r *http.Request, x *exchange) *http.Transport {
-	if len(x.tried) == 1 {
+	if !x.prepared {
+		x.prepared = true
 		stripped := ""
 		if x.route.config.StripPath {
 			stripped = x.route.config.Path
@@ -231,8 +237,9 @@ func (t *transport) recordFailure(x *exchange, r *http.Request, err error) {
 		x.final = true // caused by the client
 		return
 	}
-	x.final = timedOut
-	x.route.pool.failed(x.last, t.server.options.Now())
+	_, unreachable := errors.AsType[reverseproxy.DialError](err)
+	x.final, x.sent = timedOut, x.sent || !unreachable
+	x.pool.failed(x.last, t.server.options.Now())
 	t.server.options.Metrics.UpstreamError(x.route.labels(), x.last.replica)
 	t.server.options.Log.Debug("request to a replica failed", "deployment", x.route.config.Deployment,
 		"service", x.route.config.Service, "replica", x.last.replica, "error", err)

@@ -249,15 +249,24 @@ func (s *Service) attach(at Attachment) {
 	slices.SortFunc(s.Networks, func(x, y Attachment) int { return strings.Compare(x.Network, y.Network) })
 }
 
-// replicas returns a deployment's replicas that have not ended. This node's replicas are updated
-// with the newer reports in b.overlay.
+// replicas returns a deployment's replicas that have not ended.
 func (b *builder) replicas(deployment string) []cluster.Replica {
+	return deleteEnded(b.allReplicas(deployment))
+}
+
+// allReplicas returns a deployment's replicas. This node's replicas are updated with the newer reports in
+// b.overlay.
+func (b *builder) allReplicas(deployment string) []cluster.Replica {
 	all := b.snapshot.ReplicasOf(deployment)
 	for i := range all {
 		if report, ok := b.overlay[all[i].ID]; ok {
 			all[i] = cluster.WithReport(all[i], report, b.snapshot.Time())
 		}
 	}
+	return all
+}
+
+func deleteEnded(all []cluster.Replica) []cluster.Replica {
 	return slices.DeleteFunc(all, func(r cluster.Replica) bool { return r.Phase.Final() })
 }
 

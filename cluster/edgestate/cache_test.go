@@ -26,7 +26,7 @@ func TestCacheEqualsBuildFromScratch(t *testing.T) {
 		followHistory(t, seed, seen)
 	}
 	for _, feature := range []string{
-		"patch", "whole", "down", "old ingress", "protected", "auth pool", "scraper", "ready backend", "no routes", "removed deployment", "rollback", "hold",
+		"patch", "whole", "down", "old ingress", "protected", "auth pool", "scraper", "ready backend", "no routes", "removed deployment", "rollback", "hold", "replacing",
 	} {
 		if !seen[feature] {
 			t.Errorf("no history covers %q", feature)
@@ -106,6 +106,7 @@ func recordFeatures(seen map[string]bool, h *history, e *State, message []byte) 
 		record("removed deployment", h.view.Deployments[e.Services[i].Deployment] == nil)
 	}
 	for i := range e.Routes {
+		record("replacing", e.Routes[i].Replacing)
 		record("ready backend", len(e.Routes[i].Backends) > 0 && e.Routes[i].Backends[0].Ready)
 	}
 	s := h.State.Read()

@@ -136,7 +136,7 @@ func (h *history) beginRollout() {
 	plan := &cluster.ApplyPlan{Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_b_data", State: cluster.VolumePresent, HasData: true}}}
 	for _, service := range historyServices {
 		plan.Services = append(plan.Services, cluster.Service{
-			Deployment: "b", Name: service, NextSerial: h.serial + 1, Rollout: cluster.Rollout{SpecHash: pick(h, "one", "two")},
+			Deployment: "b", Name: service, NextSerial: h.serial + 1, Rollout: cluster.Rollout{State: cluster.RolloutProgressing, SpecHash: pick(h, "one", "two")},
 		})
 	}
 	h.Apply(plan)

@@ -77,7 +77,8 @@ func (r *Route) AuthService() (AuthService, bool) {
 // AuthPool is an auth service with its backends.
 type AuthPool struct {
 	AuthService
-	Backends []Backend `json:"backends"` // sorted by slot, then by replica ID
+	Backends  []Backend `json:"backends"`            // sorted by slot, then by replica ID
+	Replacing bool      `json:"replacing,omitempty"` // see Route.Replacing
 }
 
 // AuthPools returns the auth services of the given routes with their backends, as the node would use
@@ -102,7 +103,9 @@ func (b *builder) authPools(routes []Route) []AuthPool {
 		seen[service] = true
 		pool := AuthPool{AuthService: service}
 		if a := b.view.Deployments[service.Deployment]; a != nil && a.Desired != nil && a.Desired.Service(service.Service) != nil {
-			pool.Backends = b.pools(a).backendsFor(&desired.Route{Service: service.Service, Port: service.Port})
+			pools := b.pools(a)
+			pool.Replacing = pools.replacing[service.Service]
+			pool.Backends = pools.backendsFor(&desired.Route{Service: service.Service, Port: service.Port})
 		}
 		out = append(out, pool)
 	}

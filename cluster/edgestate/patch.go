@@ -20,10 +20,11 @@ type patch struct {
 	TakesSameNetworks bool `json:"takes_same_networks,omitempty"`
 }
 
-// poolPatch replaces the backends of some routes.
+// poolPatch replaces Backends and Replacing of some routes.
 type poolPatch struct {
-	Routes   []int     `json:"routes"` // indexes in State.Routes
-	Backends []Backend `json:"backends"`
+	Routes    []int     `json:"routes"` // indexes in State.Routes
+	Backends  []Backend `json:"backends"`
+	Replacing bool      `json:"replacing,omitempty"`
 }
 
 // diffStates returns the patch from old to next, or nil if a patch cannot express the difference.
@@ -56,16 +57,22 @@ func changedElements[T any](old, next []T, same func(a, b *T) bool) map[int]T {
 // routes share is returned once.
 func changedPools(old, next []Route) []poolPatch {
 	var pools []poolPatch
-	known := map[poolIdentity]int{}
+	type identity struct {
+		poolIdentity
+		replacing bool
+	}
+	known := map[identity]int{}
 	for i := range next {
 		list := next[i].Backends
-		if identityOf(old[i].Backends) == identityOf(list) || slices.Equal(old[i].Backends, list) {
+		key := identity{identityOf(list), next[i].Replacing}
+		sameBackends := identityOf(old[i].Backends) == key.poolIdentity || slices.Equal(old[i].Backends, list)
+		if sameBackends && old[i].Replacing == key.replacing {
 			continue
 		}
-		n, ok := known[identityOf(list)]
+		n, ok := known[key]
 		if !ok {
 			n = len(pools)
-			known[identityOf(list)], pools = n, append(pools, poolPatch{Backends: list})
+			known[key], pools = n, append(pools, poolPatch{Backends: list, Replacing: key.replacing})
 		}
 		pools[n].Routes = append(pools[n].Routes, i)
 	}
@@ -107,7 +114,7 @@ func (p *patch) apply(old *State) (*State, error) {
 			if i < 0 || i >= len(e.Routes) {
 				return nil, fmt.Errorf("decode the edge's state: patched route %d is out of range (%d routes)", i, len(e.Routes))
 			}
-			e.Routes[i].Backends = pool.Backends
+			e.Routes[i].Backends, e.Routes[i].Replacing = pool.Backends, pool.Replacing
 		}
 	}
 	return &e, nil

@@ -21,6 +21,9 @@ type Route struct {
 	// Backends is sorted by slot, then by replica ID. Several routes may share the list, so it must
 	// not be modified.
 	Backends []Backend `json:"backends"`
+	// Replacing is set while the scheduler replaces a replica of the service as planned, and not after a
+	// crash or the loss of a node. The ingress then holds the requests that no backend accepts.
+	Replacing bool `json:"replacing,omitempty"`
 }
 
 // Backend is a replica that a route can send requests to.
@@ -106,6 +109,7 @@ func (b *builder) routes(deployment string) []Route {
 		// A redirect has no backends, so an older edge cannot mistake it for a route without a login.
 		if route.RedirectTo() == "" {
 			out[i].Backends = pools.keepEarlierPorts(route, pools.backendsFor(route))
+			out[i].Replacing = pools.replacing[route.Service]
 		}
 	}
 	return out
@@ -124,6 +128,7 @@ type candidate struct {
 type pools struct {
 	accepted   *verified.Accepted
 	candidates map[string][]candidate // by service
+	replacing  map[string]bool        // by service
 	// backends caches the results of backendsFor. A result depends only on the service and on the
 	// route's port and scheme in the current and the previous revision.
 	backends map[poolKey][]Backend
@@ -145,7 +150,9 @@ func (b *builder) pools(a *verified.Accepted) *pools {
 		accepted: a, candidates: map[string][]candidate{}, backends: map[poolKey][]Backend{},
 		earlierRoutes: map[*verified.Accepted]map[string]*desired.Route{}, status: status,
 	}
-	replicas := b.replicas(a.Name)
+	replicas := b.allReplicas(a.Name)
+	p.replacing = b.replacingServices(a.Name, a.Desired, replicas)
+	replicas = deleteEnded(replicas)
 	ready := b.readyReplicas(replicas)
 	for _, r := range replicas {
 		address := b.addressOf(&r)
@@ -156,6 +163,10 @@ func (b *builder) pools(a *verified.Accepted) *pools {
 		if backend.Stopping {
 			own, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
 			backend.Drain = own.DrainTime()
+			takesOver := func(other cluster.Replica) bool { return other.Service == r.Service && ready[other.ID] }
+			if p.replacing[r.Service] && !slices.ContainsFunc(replicas, takesOver) {
+				backend.Drain = min(backend.Drain, desired.DefaultDrain) // held requests wait for this replica to stop
+			}
 		}
 		p.candidates[r.Service] = append(p.candidates[r.Service], candidate{
 			backend: backend, address: address, specHash: r.SpecHash, ports: r.Ports, outdated: !a.HasSpec(r.Service, r.SpecHash),

@@ -23,6 +23,8 @@ type message struct {
 	PooledRoutes []routeDefinition `json:"pooled_routes,omitempty"`
 	// PoolOf holds, for each route, the index of its backend list in Pools.
 	PoolOf []int `json:"pool_of,omitempty"`
+	// Replacing is true for the indexes of the routes that have Route.Replacing. An older edge ignores it.
+	Replacing map[int]bool `json:"replacing,omitempty"`
 	// HasRoutes is set if the state has routes. It means that an omitted PooledRoutes or PoolOf is
 	// the same as in the previous message.
 	HasRoutes bool `json:"kept,omitempty"`
@@ -66,7 +68,12 @@ func (c *Encoder) encodePatch(e *State) ([]byte, error) {
 // Encode returns a message for a state that every version of the edge can decode.
 func (c *Encoder) Encode(e *State) ([]byte, error) {
 	m := message{State: *e, HasRoutes: len(e.Routes) > 0}
-	m.Routes = nil
+	m.Routes, m.Replacing = nil, map[int]bool{}
+	for i := range e.Routes {
+		if e.Routes[i].Replacing {
+			m.Replacing[i] = true
+		}
+	}
 	protected := needLogins(e.Routes)
 	pools, poolOf := poolsOf(e.Routes, protected)
 	m.Pools, m.HTTPSPools, m.ProtectedPools = pools, map[int][]Backend{}, map[int][]Backend{}
@@ -127,7 +134,7 @@ func poolsOf(routes []Route, protected map[int]bool) (pools [][]Backend, poolOf 
 	return pools, poolOf
 }
 
-// sameDefinitions reports whether two lists of routes are equal apart from their backends.
+// sameDefinitions reports whether two lists of routes are equal apart from Backends and Replacing.
 func sameDefinitions(a, b []Route) bool {
 	if len(a) != len(b) {
 		return false
@@ -194,7 +201,7 @@ func (c *Decoder) decodeWhole(m *message) (*State, error) {
 		if pool < 0 || pool >= len(m.Pools) {
 			return nil, fmt.Errorf("decode the edge's state: backend pool %d is out of range (%d pools)", pool, len(m.Pools))
 		}
-		e.Routes[i].Backends = m.Pools[pool]
+		e.Routes[i].Backends, e.Routes[i].Replacing = m.Pools[pool], m.Replacing[i]
 		if backends, found := m.HTTPSPools[pool]; found {
 			e.Routes[i].Backends = backends
 		}
