@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,14 +27,20 @@ type Traffic interface {
 // leader waits up to liveness.ReleaseTimeout for each node, and needs some time itself.
 const releaseTimeout = liveness.ReleaseTimeout + time.Second
 
+// lastRequestsTimeout limits the wait for requests in flight while the ingress holds new requests. An
+// event stream never ends, and must not use up the hold. The limit exceeds desired.DefaultDrain, after which
+// the ingress closes WebSockets.
+const lastRequestsTimeout = desired.DefaultDrain + 2*time.Second
+
 // drainPolicy describes how a running replica's traffic is drained before the replica stops.
 type drainPolicy struct {
 	delay      time.Duration // keep serving for this long
 	waitForDNS bool          // also wait for clients' DNS caches to expire
+	timeout    time.Duration // for requests in flight; 0 means the default drain time plus the grace period
 }
 
 // drainPolicyOf returns how to drain r's traffic. It returns false if r has no traffic, or if
-// waiting would delay its replacement. See "Stopping" in docs/develop/design/scheduler.md.
+// waiting would only delay its replacement. See "Stopping" in docs/develop/design/scheduler.md.
 func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPolicy, bool) {
 	if c.Status != engine.StatusRunning || r.HealthyAt.IsZero() || d.memory[r.ID].drained == c.ID || d.view == nil {
 		return drainPolicy{}, false
@@ -52,6 +59,8 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 		return drainPolicy{delay: spec.DrainTime()}, true
 	case !d.wanted(r):
 		return drainPolicy{}, true // there is no replacement, so only wait for requests in flight
+	case !d.covered[r.ID] && receivesIngress(d.view, r):
+		return drainPolicy{timeout: lastRequestsTimeout}, true // the ingress holds new requests meanwhile
 	case !d.covered[r.ID]:
 		return drainPolicy{}, false // the replacement is waiting for this replica to stop
 	}
@@ -59,6 +68,26 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 		return drainPolicy{delay: *spec.Drain}, true
 	}
 	return drainPolicy{waitForDNS: true}, true
+}
+
+// receivesIngress reports whether r's service is the target or the auth service of a route.
+func receivesIngress(v *verified.View, r cluster.Replica) bool {
+	if r.Ports.Open != "" { // the route may exist only in an earlier revision
+		return true
+	}
+	for name, a := range v.Deployments {
+		uses := func(route desired.Route) bool {
+			if name == r.Deployment && route.Service == r.Service {
+				return true
+			}
+			forwards := route.Auth != nil && route.Auth.Forward != nil
+			return forwards && cmp.Or(route.Auth.Forward.Deployment, name) == r.Deployment && route.Auth.Forward.Service == r.Service
+		}
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Routes, uses) {
+			return true
+		}
+	}
+	return false
 }
 
 // wanted reports whether the accepted revision declares any replicas of r's service.
@@ -113,7 +142,7 @@ func (x *executor) drain(ctx context.Context, a action) (d actionResult) {
 		// Wait for requests in flight. The result is ignored: the container handles any remaining
 		// connections when it receives its stop signal.
 		request.Replica, request.Named = a.replica.ID, a.drain.waitForDNS
-		_ = x.release(ctx, desired.DefaultDrain+a.container.StopGrace, request)
+		_ = x.release(ctx, cmp.Or(a.drain.timeout, desired.DefaultDrain+a.container.StopGrace), request)
 	}
 	d.err = ctx.Err()
 	return d

@@ -30,6 +30,8 @@ const (
 	// secretFile is the encrypted file, next to the compose file, that holds the certificate and
 	// its key.
 	secretFile = "tls.sops.json"
+	// routeSecret declares that file in a compose file.
+	routeSecret = "secrets:\n  own-tls: {file: " + secretFile + "}\n"
 	// requestTime is the timeout for one request, with a margin for busy machines.
 	requestTime = 5 * time.Second
 )
@@ -39,17 +41,11 @@ const (
 func routes(t *testing.T, f *trial) {
 	f.In(t)
 	f.t, f.replicas, f.clients = t, 3, 0
-	certificate, key := identity(t, domain)
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(certificate)
-	f.Commit(map[string]string{
-		"deployments/shop/" + secretFile: stage.SecretFile(t, f.Any().Jaco("status", "recipient", "shop"),
-			map[string]string{"certificate": string(certificate), "key": string(key)}),
-		"deployments/shop/jaco.yaml": "routes:\n  - {domain: " + domain + ", tls: own-tls, service: web, port: 8080}\n",
-	})
-	f.extra = "secrets:\n  own-tls: {file: " + secretFile + "}\n"
+	f.commitRoute("shop", domain, roots)
+	f.extra = routeSecret
 	f.deploy()
-	f.served(roots)
+	f.served(domain, roots)
 	sockets := websockets
 	if testing.Short() {
 		sockets = fewWebsockets
@@ -60,7 +56,7 @@ func routes(t *testing.T, f *trial) {
 		rig.Eventually(t, settleTime, "all clients to get responses", func(context.Context) (bool, string) { return l.Steady() }, f.Cluster)
 	}
 	steady()
-	rounds := updates(t)
+	rounds := updates(t, fewUpdates)
 	for round := range rounds {
 		f.round++
 		f.deploy()
@@ -84,6 +80,18 @@ func routes(t *testing.T, f *trial) {
 		return
 	}
 	f.whole(report, rounds, sockets)
+}
+
+// commitRoute commits an HTTPS route to a deployment's service web, and adds its certificate to roots.
+func (f *trial) commitRoute(deployment, domain string, roots *x509.CertPool) {
+	certificate, key := identity(f.t, domain)
+	roots.AppendCertsFromPEM(certificate)
+	folder := "deployments/" + deployment + "/"
+	f.Commit(map[string]string{
+		folder + secretFile: stage.SecretFile(f.t, f.Any().Jaco("status", "recipient", deployment),
+			map[string]string{"certificate": string(certificate), "key": string(key)}),
+		folder + "jaco.yaml": "routes:\n  - {domain: " + domain + ", tls: own-tls, service: web, port: 8080}\n",
+	})
 }
 
 // answering returns the total number of replicas that are created in a test with the given number
@@ -112,7 +120,7 @@ func (f *trial) whole(report load.Report, rounds, websockets int) {
 }
 
 // served waits until every node serves the route.
-func (f *trial) served(roots *x509.CertPool) {
+func (f *trial) served(domain string, roots *x509.CertPool) {
 	f.t.Helper()
 	for _, m := range f.Members() {
 		client := &http.Client{Timeout: requestTime, Transport: &http.Transport{

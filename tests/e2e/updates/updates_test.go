@@ -42,8 +42,8 @@ const (
 	unconfirmed = "stop-unconfirmed"
 )
 
-// updates returns the number of consecutive rolling updates to run.
-func updates(t *testing.T) int {
+// updates returns the number of consecutive updates to run. The parameter full is the default without -short.
+func updates(t *testing.T, full int) int {
 	t.Helper()
 	switch text := os.Getenv(updatesEnv); {
 	case text != "":
@@ -51,7 +51,7 @@ func updates(t *testing.T) int {
 	case testing.Short():
 		return fewestUpdates
 	default:
-		return fewUpdates
+		return full
 	}
 }
 
@@ -72,6 +72,7 @@ func TestUpdates(t *testing.T) {
 	t.Run("names", func(t *testing.T) { names(t, f) })
 	t.Run("routes", func(t *testing.T) { routes(t, f) })
 	t.Run("drain", func(t *testing.T) { drain(t, f) })
+	t.Run("stop-first", func(t *testing.T) { stopFirst(t, f) })
 }
 
 // names updates, scales and repairs a service while other containers send requests to it by DNS
@@ -133,7 +134,7 @@ func (f *trial) under(do func()) {
 
 func rollingUpdates(f *trial) {
 	f.under(func() {
-		for range updates(f.t) {
+		for range updates(f.t, fewUpdates) {
 			f.round++
 			f.deploy()
 		}
