@@ -6,7 +6,8 @@
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap
 #                           and systemd-nspawn, and with micromamba also oauth2-proxy, Docker Compose,
 #                           Traefik, sops and Gitea
-#   build/deps.sh bench     for "make bench"; adds the Docker CLI and restic to "test"
+#   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic and the programs
+#                           of conda-forge to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
 # engines.
@@ -229,6 +230,7 @@ case ${1:-} in
     need_test
     need_cli
     need restic restic
+    install_tools
     ;;
   *)
     echo "usage: $0 demo|test|test-all|bench" >&2

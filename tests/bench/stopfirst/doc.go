@@ -1,0 +1,3 @@
+// Package stopfirst updates a service with one replica and a volume under load, with JACO and with Docker
+// Compose behind Traefik.
+package stopfirst
