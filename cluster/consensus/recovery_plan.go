@@ -119,7 +119,9 @@ func (in *RecoveryInput) checkAllowed(voters, alive []string) error {
 	}
 	if !slices.Contains(voters, in.Node) {
 		if len(alive) == 0 {
-			return fmt.Errorf("node %s is not a voter, and no voter (%s) is reachable: only a voter can decrypt the cluster's secrets; start a voter, or create a new cluster",
+			return fmt.Errorf("node %s is not a voter, and no voter (%s) is reachable: only a voter can decrypt the cluster's secrets; start a voter, "+
+				"or restore a backup of the cluster's state on a new machine with `jaco bootstrap restore --target FILE`; "+
+				"without a backup, create a new cluster (see docs/operate/disaster-recovery.md#no-voter-is-left)",
 				in.Node, strings.Join(voters, ", "))
 		}
 		return fmt.Errorf("node %s is not a voter: run this on %s", in.Node, strings.Join(alive, " or "))

@@ -182,6 +182,8 @@ func noLeaderWarning(in Input) string {
 		until, in.Soft.Node, asOf, in.Snapshot.Index())
 	if len(all) > 1 {
 		text += "\nIf the voters are permanently lost, run `jaco bootstrap recover` to continue without them."
+	} else if len(others) == 1 {
+		text += "\nIf the voter is permanently lost, see docs/operate/disaster-recovery.md#no-voter-is-left."
 	}
 	return text
 }
