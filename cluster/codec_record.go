@@ -181,7 +181,7 @@ func (w *encoder) service(v Service) *jacov1.Service {
 		GateData: each(v.GateData, func(d DataBranch) *jacov1.DataBranch {
 			return &jacov1.DataBranch{Engine: d.DockerName, Branch: d.Branch}
 		}),
-		ReplaceBefore: v.ReplaceBefore, Completes: v.Completes, Request: w.digest(v.Request), Depth: v.Depth,
+		ReplaceBefore: v.ReplaceBefore, Completes: v.Completes, Request: w.digest(v.Request), Depth: v.Depth, Heals: v.Heals,
 		Dependencies: each(v.Dependencies, func(d DependencyDigest) *jacov1.DependencyDigest {
 			return &jacov1.DependencyDigest{Service: d.Service, Digest: d.Digest}
 		}),
@@ -202,7 +202,7 @@ func (r *decoder) service(m *jacov1.Service) Service {
 		GateData: each(m.GetGateData(), func(d *jacov1.DataBranch) DataBranch {
 			return DataBranch{DockerName: d.GetEngine(), Branch: d.GetBranch()}
 		}),
-		ReplaceBefore: m.GetReplaceBefore(), Completes: m.GetCompletes(), Request: r.digest(m.GetRequest()), Depth: m.GetDepth(),
+		ReplaceBefore: m.GetReplaceBefore(), Completes: m.GetCompletes(), Request: r.digest(m.GetRequest()), Depth: m.GetDepth(), Heals: m.GetHeals(),
 		Dependencies: each(m.GetDependencies(), func(d *jacov1.DependencyDigest) DependencyDigest {
 			return DependencyDigest{Service: d.GetService(), Digest: d.GetDigest()}
 		}),

@@ -47,6 +47,9 @@ const (
 	// ReplicaPullFailed means that the node could not pull the replica's image. It is written from
 	// formatServing on.
 	ReplicaPullFailed ReplicaReason = "pull-failed"
+	// ReplicaStaysUnhealthy means that the replica was healthy, and has used up its time to recover. The replica
+	// keeps the reason if it is stopped. It is written from FormatRelease5 on.
+	ReplicaStaysUnhealthy ReplicaReason = "stays-unhealthy"
 	// ReplicaOther is any reason that code does not act on.
 	ReplicaOther ReplicaReason = "other"
 )

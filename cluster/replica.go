@@ -203,6 +203,18 @@ func (c *ReportReplicas) apply(t *applier) error {
 	return nil
 }
 
+// WithReports returns a copy of a snapshot in which the replicas are updated with reports that are not in the log.
+func WithReports(s *Snapshot, reports []ReplicaReport, now time.Time) *Snapshot {
+	t := s.tables.begin()
+	t.changes = nil
+	for _, report := range reports {
+		if r, found := s.Replica(report.ID); found && !r.Phase.Final() {
+			_ = replicas().put(t, WithReport(r, report, now)) // fails only for a read-only transaction or a record without a key
+		}
+	}
+	return s.withTables(t)
+}
+
 // WithReport returns r updated with a node's report. The parameter now is the time at which the
 // report is applied.
 func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {

@@ -12,12 +12,21 @@ const (
 	maxRecoveryDelay  = 10 * time.Minute
 )
 
+// AttemptResetDelay is how long a replica must have been healthy for its slot's attempt count to be reset.
+const AttemptResetDelay = 10 * time.Minute
+
+// RestartBackoff returns the delay before a restart that follows the given number of attempts. It doubles from a
+// second up to a minute.
+func RestartBackoff(attempts int) time.Duration {
+	return min(time.Second<<min(max(attempts, 0), 6), time.Minute)
+}
+
 // EventReplicaCrashed reports that a container exited although it should have kept running or
 // succeeded. Nodes record it from formatServing on.
 const EventReplicaCrashed EventType = "replica-crashed"
 
-// Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited on
-// their own or were lost with their node. It is stored from formatServing on.
+// Restarts summarizes the earlier replicas in a slot that ran the same spec and exited on their own,
+// stayed unhealthy or were lost with their node. It is stored from formatServing on.
 type Restarts struct {
 	Count int
 	Since time.Time // when the first of those replicas ended
@@ -60,6 +69,9 @@ func (s CrashStreak) RecoveryDelay() time.Duration {
 func (r *Replica) Crashed() bool {
 	return r.Phase == Failed && !r.Stop && !r.Drift && r.Code() != ReplicaShutdown && (!r.StartedAt.IsZero() || r.ExitCode != 0)
 }
+
+// StoppedAsUnhealthy reports whether the replica was stopped after it had stayed unhealthy.
+func (r *Replica) StoppedAsUnhealthy() bool { return r.Stop && r.ReasonCode == ReplicaStaysUnhealthy }
 
 // RestartsAfter returns the restart history for the replacement of a replica that has ended.
 func RestartsAfter(ended *Replica) Restarts {

@@ -305,6 +305,9 @@ type Service struct {
 	// Depth is desired.Service.Depth, which orders the stops once the service is removed. It is written
 	// from FormatRelease4 on.
 	Depth uint32
+	// Heals is set once the service has been created or changed at FormatRelease5 or later. Only then are its
+	// unhealthy replicas replaced by default, so that an upgrade restarts nothing.
+	Heals bool
 
 	CreateIndex uint64
 	ModifyIndex uint64

@@ -270,7 +270,7 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	s.DependsOn = b.dependencies(svc)
 	b.applyPlacement(&s, svc, over)
 	b.applyUpdateConfig(&s, svc)
-	s.Restart, s.Drain = b.restart(svc), b.drain(svc)
+	s.Restart, s.Drain, s.ReplaceUnhealthy = b.restart(svc), b.drain(svc), readReplaceUnhealthy(b, svc)
 	if triggers := b.triggers[svc.Name]; triggers != nil {
 		b.applyTriggers(&s, triggers, over)
 	}

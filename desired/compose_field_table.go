@@ -134,6 +134,8 @@ func processFields() []field {
 		{path: s + ".stop_signal", verdict: honoured},
 		{path: s + ".stop_grace_period", verdict: honoured, note: "default 10s", check: checkDuration},
 		{path: s + ".x-jaco-drain", verdict: honoured, note: "how long a replica keeps serving after it stops receiving new clients; at most 10m", check: checkDrain},
+		{path: s + "." + replaceUnhealthyField, verdict: honoured,
+			note: "`true`, `false`, or how long a replica may stay unhealthy before it is replaced; 30s by default, and `false` for a service with data"},
 		{path: s + ".x-jaco-timeout", verdict: honoured,
 			note: "the [time limit](../deploy/jobs.md#limit-the-time-of-a-run) for each run of a job or one-shot service, such as `10m`"},
 		{path: s + ".x-jaco-update", verdict: honoured,

@@ -227,7 +227,7 @@ func unknownExtension(key string) string {
 	switch key {
 	case "x-jaco-exclusive":
 		return refused(planned, "not implemented yet; remove it")
-	case "x-jaco-drain", timeoutField, "x-jaco-update":
+	case "x-jaco-drain", replaceUnhealthyField, timeoutField, "x-jaco-update":
 		return "only allowed on a service"
 	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-backup", "x-jaco-restore",
 		"x-jaco-ignore-backups", "x-jaco-failover":

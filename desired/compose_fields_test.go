@@ -50,17 +50,18 @@ func decided(table *fieldTable, path string) error {
 // TestNoFieldIsInvented fails if the table has a row for a field that Compose does not have.
 func TestNoFieldIsInvented(t *testing.T) {
 	known := map[string]bool{
-		"volumes.*.x-jaco-prune":       true,
-		"volumes.*.x-jaco-from":        true,
-		"volumes.*.x-jaco-shared":      true,
-		"volumes.*.x-jaco-home":        true,
-		"volumes.*.x-jaco-node":        true,
-		"services.*.x-jaco-drain":      true,
-		"services.*.x-jaco-timeout":    true,
-		"services.*.x-jaco-update":     true,
-		"services.*.x-jaco-update.tag": true,
-		"services.*.ports.[]":          true, // the short syntax
-		"services.*.volumes.[]":        true,
+		"volumes.*.x-jaco-prune":              true,
+		"volumes.*.x-jaco-from":               true,
+		"volumes.*.x-jaco-shared":             true,
+		"volumes.*.x-jaco-home":               true,
+		"volumes.*.x-jaco-node":               true,
+		"services.*.x-jaco-replace-unhealthy": true,
+		"services.*.x-jaco-drain":             true,
+		"services.*.x-jaco-timeout":           true,
+		"services.*.x-jaco-update":            true,
+		"services.*.x-jaco-update.tag":        true,
+		"services.*.ports.[]":                 true, // the short syntax
+		"services.*.volumes.[]":               true,
 
 		"jobs.*.triggers.schedule.[]": true,
 	}

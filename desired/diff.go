@@ -86,6 +86,7 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"restart_policy":        {a.Restart, b.Restart},
 		"depends_on":            {a.DependsOn, b.DependsOn},
 		"x-jaco-drain":          {a.Drain, b.Drain},
+		replaceUnhealthyField:   {a.ReplaceUnhealthy, b.ReplaceUnhealthy},
 		"x-jaco-timeout":        {a.Timeout, b.Timeout},
 		"x-jaco-backup":         {backupsOf(old, &a.Container), backupsOf(new, &b.Container)},
 		"rebalance":             {!a.NoRebalance, !b.NoRebalance},

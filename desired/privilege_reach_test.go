@@ -93,6 +93,7 @@ var attempts = map[string][][2]string{
 	"routes: listen: 80/tcp":                  {{"80/tcp", "the ingress"}},
 	"routes: service: blog":                   nil, // only the file's own services are accepted; see TestWrongRoutes
 	"services.*.depends_on.*":                 nil, // only the file's own services
+	"services.*.x-jaco-replace-unhealthy":     nil,
 	"services.*.x-jaco-drain":                 nil,
 	"services.*.deploy.placement.constraints": nil,
 }

@@ -29,7 +29,7 @@ func (s *Service) GoingBack() *Service {
 // Update is deploy.update_config with the defaults filled in: start-first, one replica at a time,
 // no delay, a monitor period of 5 s, a failure ratio of 0, and rollback on failure. The default
 // order is stop-first for a service with a fixed host port, a named volume or a writable bind
-// mount.
+// mount. See also Service.StopsFirst and Service.IsExclusive.
 type Update struct {
 	Order           Order
 	OrderGiven      bool `json:",omitempty"` // the file sets order explicitly

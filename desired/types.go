@@ -131,6 +131,8 @@ type Service struct {
 	// Drain is how long a replica keeps serving after it stops receiving new clients. If it is nil,
 	// the replica serves while clients may have cached its address, up to DefaultDrain.
 	Drain *time.Duration
+	// ReplaceUnhealthy is nil unless the compose file sets x-jaco-replace-unhealthy.
+	ReplaceUnhealthy *ReplaceUnhealthy `json:",omitempty"`
 	// TemplateLabels are the values of .Service.Labels in templates. The map is nil if the service
 	// uses no templates; see Expand.
 	TemplateLabels map[string]string `json:",omitempty"`

@@ -218,6 +218,9 @@ func (p *pass) reconcile(s *service) bool {
 	p.rollOut(s)
 	p.pruneRecords(s)
 	p.finishRollout(s)
+	if sl, r := p.healer.next(s); r != nil {
+		p.stopReplica(s, sl, r, "the replica stays unhealthy")
+	}
 	s.addCrashLoopReason(p.in, p.out)
 	return true
 }

@@ -215,7 +215,7 @@ func (p *pass) degradedReason(s *service) reason {
 		sl := &s.slots[i]
 		for _, r := range []*cluster.Replica{sl.current, sl.old} {
 			if r != nil && r.Phase == cluster.Unhealthy {
-				return reasonf(cluster.ServiceOther, "slot %d on node %s is unhealthy%s", sl.number, r.Node, causeSuffix(r))
+				return reasonf(cluster.ServiceOther, "slot %d on node %s is unhealthy%s%s", sl.number, r.Node, causeSuffix(r), p.healer.advice(s, sl, r))
 			}
 		}
 		if r := sl.last; sl.current == nil && r != nil && !r.Stop && r.Phase != cluster.Lost && r.SpecHash == s.spec.SpecHash && !s.completed(sl) {

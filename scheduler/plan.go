@@ -299,7 +299,8 @@ func sameRecord(a, b cluster.Service) bool {
 	times = times && a.Decided.Equal(b.Decided) && a.Schedule == b.Schedule
 	gate := a.RerunFrom == b.RerunFrom && slices.Equal(a.GateData, b.GateData)
 	restart := a.Request == b.Request && a.ReplaceBefore == b.ReplaceBefore && slices.Equal(a.Dependencies, b.Dependencies)
-	return times && gate && restart && a.Completes == b.Completes && a.Depth == b.Depth && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason && a.Code() == b.Code()
+	kind := a.Completes == b.Completes && a.Depth == b.Depth && a.Heals == b.Heals
+	return times && gate && restart && kind && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason && a.Code() == b.Code()
 }
 
 func moveOrZero(ro *cluster.Rollout) cluster.SlotMove {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // quarantine limits the damage of a scheduler bug that produces an invalid plan. If the state
@@ -93,7 +94,7 @@ func (q *quarantine) search(in Input) {
 			refused[name] = err
 		}
 	}
-	q.errors, q.view, q.retryAt = refused, in.View, in.Now.Add(backOff(q.searches))
+	q.errors, q.view, q.retryAt = refused, in.View, in.Now.Add(wait.Backoff{Min: time.Second, Max: time.Minute}.Delay(q.searches))
 	q.searches++
 }
 

@@ -6,21 +6,13 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// The back-off between restarts in one slot.
-const (
-	firstBackOff = time.Second
-	maxBackOff   = time.Minute
-	// healthyReset is how long a replica must have been healthy for the attempt count to be reset.
-	healthyReset = 10 * time.Minute
-	// clockBackOff is the delay after a node has rejected a replica because of a wrong clock. The
-	// rejection does not use up a restart attempt. The delay gives the leader time to learn that
-	// the node has refused the revision.
-	clockBackOff = 10 * time.Second
-)
+// clockBackOff is the delay after a node has rejected a replica because of a wrong clock. The
+// rejection does not use up a restart attempt. The delay gives the leader time to learn that
+// the node has refused the revision.
+const clockBackOff = 10 * time.Second
 
 // startDecision is the decision on whether and when a slot gets its next replica.
 type startDecision struct {
@@ -104,7 +96,8 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 //
 // The next replica starts at once if the previous replica was stopped, ran another spec, predates
 // the rollout in progress, or was lost. None of these uses up an attempt. Neither does a rejection
-// for a wrong clock, which is retried after clockBackOff.
+// for a wrong clock, which is retried after clockBackOff. A replica that was stopped as unhealthy
+// counts as failed.
 //
 // Otherwise the restart policy decides whether to restart. If it allows a restart, the first of
 // these rules that applies sets the time:
@@ -120,7 +113,7 @@ func (s *service) decideRestart(spec *desired.Service, last *cluster.Replica) st
 	switch {
 	case last == nil:
 		return startDecision{why: "slot is empty"}
-	case last.Stop:
+	case last.Stop && !last.StoppedAsUnhealthy():
 		return startDecision{why: "the previous replica was stopped"}
 	case last.SpecHash != spec.SpecHash:
 		return startDecision{why: "new spec"}
@@ -133,14 +126,17 @@ func (s *service) decideRestart(spec *desired.Service, last *cluster.Replica) st
 	}
 	policy := spec.Restart
 	attempt := last.Attempt + 1
-	if !spec.Job && healthyFor(last) >= healthyReset || policy.Window > 0 && upFor(last) >= policy.Window {
+	if last.Code() == cluster.ReplicaShutdown && wasStable(last, spec) {
+		attempt = last.Attempt // as under Compose, reboots do not use up max_attempts
+	}
+	if !spec.Job && healthyFor(last) >= cluster.AttemptResetDelay || policy.Window > 0 && upFor(last) >= policy.Window {
 		attempt = 0
 	}
 	switch {
 	case policy.Condition == desired.RestartNone && last.Phase != cluster.Rejected,
 		policy.Condition == desired.RestartOnFailure && last.Succeeded(),
 		policy.MaxAttempts > 0 && attempt > policy.MaxAttempts:
-		return startDecision{never: true}
+		return startDecision{never: !last.Stop, why: "the previous replica was stopped"} // for example, for a volume move
 	}
 	v := startDecision{attempt: attempt, isRestart: true, why: "the previous replica ended" + causeSuffix(last)}
 	switch {
@@ -150,16 +146,11 @@ func (s *service) decideRestart(spec *desired.Service, last *cluster.Replica) st
 		v.at = last.FinishedAt.Add(policy.Delay)
 	case attempt == 0:
 	case last.HealthyAt.IsZero(), spec.Job:
-		v.at = last.FinishedAt.Add(backOff(last.Attempt))
+		v.at = last.FinishedAt.Add(cluster.RestartBackoff(last.Attempt))
 	case last.Attempt > 0:
-		v.at = last.HealthyAt.Add(backOff(last.Attempt - 1))
+		v.at = last.HealthyAt.Add(cluster.RestartBackoff(last.Attempt - 1))
 	}
 	return v
-}
-
-// backOff returns the delay for an attempt. It doubles from firstBackOff up to maxBackOff.
-func backOff(attempt int) time.Duration {
-	return wait.Backoff{Min: firstBackOff, Max: maxBackOff}.Delay(attempt)
 }
 
 // healthyFor returns the time from when a final replica became healthy until it ended, or 0 if it

@@ -176,3 +176,15 @@ func TestRestartHistoryWaits(t *testing.T) {
 		t.Errorf("with an older node: %+v", got)
 	}
 }
+
+func TestRebootsUseNoAttempts(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.commit("", svc("web", "v1", 1, restarts(desired.Restart{Condition: desired.RestartOnFailure, MaxAttempts: 1})))
+	m.run()
+	for reboot := range 3 {
+		m.sendReport(m.get(t, "shop", "web", 1), cluster.ReplicaReport{Phase: cluster.Failed, ExitCode: 255, Reason: "shutdown", ReasonCode: cluster.ReplicaShutdown})
+		if m.rounds(20); Health(m.input())[0].Services[0].Healthy != 1 {
+			t.Fatalf("the service is down after reboot %d:\n%s", reboot, tail(m.log.String()))
+		}
+	}
+}

@@ -62,6 +62,7 @@ func (p *pass) beginRollout(s *service) {
 	state := cluster.RolloutNone
 	switch {
 	case ro.SpecHash != hash:
+		s.rec.Heals = p.in.Format >= cluster.FormatRelease5
 		if len(s.slots) > 0 {
 			state = cluster.RolloutProgressing
 		}
@@ -303,14 +304,13 @@ func (s *service) lastStep(now time.Time) time.Time {
 	return last
 }
 
-// order returns the effective update order. The order is stop-first if the spec requests it. It is
-// also stop-first if two replicas cannot run at once, because the service has a fixed host port,
-// has a volume, is a job, or leaves the node of a writable host path. A start-first slot may still
-// stop first if there is no room for both replicas (see handleUnplaced).
+// order returns the effective update order. It is stop-first if the spec requires that, if the service
+// has data that the spec does not show, or if an exclusive replica is replaced on its own node. A
+// start-first slot may still stop first if there is no room for both replicas (see handleUnplaced).
 func (s *service) order() desired.Order {
-	fixed := slices.ContainsFunc(s.spec.Container.Ports, func(p desired.Port) bool { return p.Host != 0 })
-	volume := slices.ContainsFunc(s.spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount })
-	if s.spec.Update.Order == desired.StopFirst || fixed || volume || s.unnamed || s.spec.Job || s.paths != nil && s.paths.leaves {
+	leavesHostPath := s.paths != nil && s.paths.leaves
+	staysOnNode := func(sl slot) bool { return sl.old != nil && !sl.drains && !s.isMoving(&sl) }
+	if s.spec.StopsFirst() || s.unnamed || leavesHostPath || s.spec.IsExclusive() && slices.ContainsFunc(s.slots, staysOnNode) {
 		return desired.StopFirst
 	}
 	return desired.StartFirst

@@ -97,6 +97,14 @@ func newOldestSim(t failer, nodes ...string) *sim {
 	return m
 }
 
+// lowerFormat makes a running cluster look as if it had always used the first log format.
+func (m *sim) lowerFormat() {
+	m.volumes.format = cluster.FormatRelease1
+	for _, s := range m.services {
+		s.Heals = false
+	}
+}
+
 // newSim returns a cluster with the log format cluster.FormatRelease2. In that format, stored reasons
 // have their legacy prefixes.
 func newSim(t failer, nodes ...string) *sim {
@@ -200,9 +208,12 @@ func (m *sim) advance(r *cluster.Replica) bool {
 		return false
 	}
 	if r.Stop {
-		if r.Phase == cluster.Stopping {
+		switch {
+		case r.StoppedAsUnhealthy():
+			m.sendReport(r, cluster.ReplicaReport{Phase: cluster.Stopped, Reason: r.Reason, ReasonCode: r.ReasonCode})
+		case r.Phase == cluster.Stopping:
 			m.report(r, cluster.Stopped, "", 0)
-		} else {
+		default:
 			m.report(r, cluster.Stopping, "", 0)
 		}
 		return true

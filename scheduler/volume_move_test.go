@@ -166,7 +166,7 @@ func TestDataDoesNotMove(t *testing.T) {
 		want   string
 	}{
 		"no such node":                 {func(m *sim) { m.options("shop", desired.Volume{Name: "data", Node: "n9"}) }, "volume jaco_shop_data cannot move to node n9: that node is not a cluster member"},
-		"a node runs an older version": {func(m *sim) { m.volumes.format = cluster.FormatRelease1 }, "not all nodes run a version of jacod that can copy volumes"},
+		"a node runs an older version": {(*sim).lowerFormat, "not all nodes run a version of jacod that can copy volumes"},
 		"the target node is down":      {func(m *sim) { m.node("n2", cluster.NodeDown) }, "that node is down"},
 		"placement": {func(m *sim) {
 			m.view.Deployments["shop"].Desired.Services[0].Placement.Constraints = []desired.Constraint{{Key: "node.hostname", Value: "n2"}}

@@ -6789,7 +6789,10 @@ type Service struct {
 	// From format 13 on: the id of the RunRequest of an unfinished restart.
 	Request []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
 	// From format 14 on: the length of the longest chain of dependencies below the service.
-	Depth         uint32 `protobuf:"varint,17,opt,name=depth,proto3" json:"depth,omitempty"`
+	Depth uint32 `protobuf:"varint,17,opt,name=depth,proto3" json:"depth,omitempty"`
+	// From format 15 on: the service was created or changed at that format, so its unhealthy replicas
+	// are replaced by default.
+	Heals         bool `protobuf:"varint,18,opt,name=heals,proto3" json:"heals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6941,6 +6944,13 @@ func (x *Service) GetDepth() uint32 {
 		return x.Depth
 	}
 	return 0
+}
+
+func (x *Service) GetHeals() bool {
+	if x != nil {
+		return x.Heals
+	}
+	return false
 }
 
 type DependencyDigest struct {
@@ -9370,7 +9380,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
 	"formerName\x12\x16\n" +
-	"\x06engine\x18\t \x01(\tR\x06engine\"\xe0\x04\n" +
+	"\x06engine\x18\t \x01(\tR\x06engine\"\xf6\x04\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -9394,7 +9404,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0ereplace_before\x18\x0e \x01(\x04R\rreplaceBefore\x12\x1c\n" +
 	"\tcompletes\x18\x0f \x01(\bR\tcompletes\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\fR\arequest\x12\x14\n" +
-	"\x05depth\x18\x11 \x01(\rR\x05depth\"D\n" +
+	"\x05depth\x18\x11 \x01(\rR\x05depth\x12\x14\n" +
+	"\x05heals\x18\x12 \x01(\bR\x05heals\"D\n" +
 	"\x10DependencyDigest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x04R\x06digest\"<\n" +

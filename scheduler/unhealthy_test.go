@@ -1,0 +1,121 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// hangAll lets every replica stay unhealthy. The result counts those that have been stopped since.
+func (m *rollbackSim) hangAll() (stopped func() int) {
+	ids := m.byAge()
+	for _, id := range ids {
+		m.fate[id] = turnsUnhealthy
+		m.sendReport(m.replicas[id], cluster.ReplicaReport{Phase: cluster.Unhealthy, Reason: "hangs", ReasonCode: cluster.ReplicaStaysUnhealthy})
+	}
+	return func() (count int) {
+		for _, id := range ids {
+			if r := m.replicas[id]; r == nil || r.Stop {
+				count++
+			}
+		}
+		return count
+	}
+}
+
+func TestUnhealthyReplicaIsReplaced(t *testing.T) {
+	type changes = []func(*desired.Service)
+	setting := func(enabled bool) func(*desired.Service) {
+		return func(s *desired.Service) { s.ReplaceUnhealthy = &desired.ReplaceUnhealthy{Enabled: enabled} }
+	}
+	for name, tt := range map[string]struct {
+		changes  changes
+		replaced bool
+	}{
+		"default":       {nil, true},
+		"host port":     {changes{hostPort(8083)}, true},
+		"global":        {changes{global}, true},
+		"disabled":      {changes{setting(false)}, false},
+		"data":          {changes{volume("data")}, false},
+		"data, enabled": {changes{volume("data"), setting(true)}, true},
+		"restart: no":   {changes{restarts(desired.Restart{Condition: desired.RestartNone})}, false},
+		"on-failure":    {changes{restarts(desired.Restart{Condition: desired.RestartOnFailure})}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newRollbackSim(t, "n1")
+			m.commit("", svc("web", "v1", 1, tt.changes...))
+			m.run()
+			stopped := m.hangAll()
+			reason := Health(m.input())[0].Reason
+			if !strings.Contains(reason, "git tag -s -m Restart restart/shop/web/") || strings.Contains(reason, "are replaced") != tt.replaced {
+				t.Errorf("status: %s", reason)
+			}
+			if m.run(); (stopped() == 1) != tt.replaced {
+				t.Fatalf("%d replicas were stopped:\n%s", stopped(), tail(m.log.String()))
+			}
+			if r := m.get(t, "shop", "web", 1); !tt.replaced {
+				m.pushTag(signing.ActionRestart, "web")
+				m.run()
+			} else if r.Attempt != 1 || r.Restarts.Count != 1 || r.Restarts.Reason != "hangs" {
+				t.Errorf("the replacement has attempt %d and restarts %+v", r.Attempt, r.Restarts)
+			}
+			if h := Health(m.input())[0]; h.State != status.HealthHealthy {
+				t.Errorf("shop is %s: %s", h.State, h.Reason)
+			}
+		})
+	}
+}
+
+func TestUnhealthyReplicasAreReplacedOneAtATime(t *testing.T) {
+	m := newRollbackSim(t, "n1", "n2")
+	m.commit("", svc("web", "v1", 3))
+	m.run()
+	m.fate["v1-web"] = turnsUnhealthy
+	stopped := m.hangAll()
+	if m.rounds(120); stopped() != 1 {
+		t.Fatalf("%d replicas were stopped before a replacement was healthy", stopped())
+	}
+	delete(m.fate, "v1-web")
+	if m.run(); stopped() != 3 {
+		t.Errorf("%d replicas were replaced, want 3", stopped())
+	}
+}
+
+func TestUnhealthyReplicaStaysIfNoneWouldFollow(t *testing.T) {
+	for name, prepare := range map[string]func(*rollbackSim){
+		"no attempt is left": func(m *rollbackSim) { m.hangAll() },
+		"the node is paused": func(m *rollbackSim) { m.setAvailability("n1", desired.NodePause) },
+	} {
+		m := newRollbackSim(t, "n1")
+		m.commit("", svc("web", "v1", 1, restarts(desired.Restart{Condition: desired.RestartAny, MaxAttempts: 1})))
+		m.run()
+		prepare(m)
+		m.rounds(20)
+		stopped := m.hangAll()
+		if m.rounds(20); stopped() != 0 {
+			t.Errorf("%s: the replica was stopped", name)
+		}
+	}
+}
+
+func TestUpgradeReplacesNoUnhealthyReplica(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.volumes.format = cluster.FormatRelease4
+	m.commit("", svc("web", "v1", 1))
+	m.run()
+	m.volumes.format = cluster.FormatRelease5
+	stopped := m.hangAll()
+	if m.run(); stopped() != 0 {
+		t.Fatal("the upgrade replaced a replica")
+	}
+	m.commit("", svc("web", "v2", 1))
+	m.run()
+	stopped = m.hangAll()
+	if m.run(); stopped() != 1 {
+		t.Error("the replica was not replaced after the service's next change")
+	}
+}
