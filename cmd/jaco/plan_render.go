@@ -127,6 +127,9 @@ func renderChanges(out io.Writer, p *preview.Plan, wide bool) error {
 				}
 				t.add(textCell(name), textCell(s.Service), textCell(string(s.Kind)), textCell(value.String()))
 			}
+			if s.StopFirst {
+				t.add(textCell(name), textCell(s.Service), textCell("stop-first"), textCell("each replica is down until its replacement is ready"))
+			}
 		}
 	}
 	return t.flush()

@@ -112,6 +112,8 @@ type ServiceChange struct {
 	Fields  []string           `json:"fields"`
 	// Values has the old and new values of the fields, without anything that looks like a secret.
 	Values []desired.FieldChange `json:"values,omitempty"`
+	// StopFirst is set if replicas are replaced, and each stops before its replacement starts.
+	StopFirst bool `json:"stop_first,omitempty"`
 }
 
 // Withheld replaces an old value that is free text, such as a variable. A node does not reveal such values,

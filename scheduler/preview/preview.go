@@ -536,7 +536,7 @@ func (p *planner) addDeployments() {
 					values[i].Old, d.Base = Withheld, base
 				}
 			}
-			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields), Values: values})
+			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields), Values: values, StopFirst: stopsFirst(c, after)})
 		}
 		p.warnOfUnpinnedImages(name, after)
 		p.warnOfReturns(name, running, after)
@@ -594,7 +594,9 @@ func (p *planner) simulate(ctx context.Context) {
 	p.addVolumeData(view)
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
+	w.order = updateOrder{}
 	p.plan.Settled = w.run(ctx, view) && settled
+	w.order.mark(p.plan.Deployments)
 	p.emptyVolumes(view, volumes, w.volumes())
 	p.movedVolumes(volumes, w.volumes(), w.moved)
 	p.hiddenWrites(view, live, w)

@@ -28,7 +28,8 @@ type simulation struct {
 	state *cluster.Snapshot
 	ready map[string]bool // by node name
 	moved map[string]bool // the copies that a move has read completely, by VolumeKey
-	err   error           // why the state machine refused a change; the simulation then stands still
+	order updateOrder
+	err   error // why the state machine refused a change; the simulation then stands still
 }
 
 // newSimulation returns a simulation that starts with the records of the input. Every node is in its
@@ -118,6 +119,7 @@ func (w *simulation) apply(p *cluster.ApplyPlan) {
 			}
 		}
 	}
+	w.order.observe(w.state, p)
 	w.advance(w.state.WithPlan(p, w.now))
 }
 
@@ -216,7 +218,7 @@ func (w *simulation) running() map[slot]cluster.Replica {
 		if r.Phase.Final() && !r.Succeeded() || r.Stop || !r.Due.IsZero() {
 			continue
 		}
-		at := slot{cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}, r.Slot}
+		at := slotOf(&r)
 		if other, ok := held[at]; !ok || r.Serial > other.Serial {
 			held[at] = r
 		}
