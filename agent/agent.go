@@ -207,10 +207,14 @@ type Deps struct {
 	// Ready is closed once this node's copy of the cluster state is up to date. With an older
 	// state, the agent would start outdated assignments and remove new containers as unassigned.
 	Ready <-chan struct{}
-	// Alone is closed if there is no leader, and the state is the one that this node had before it
-	// restarted. Until Ready is closed, the agent then only resumes replicas; see diffAlone. It may be nil.
-	Alone <-chan struct{}
-	Log   *slog.Logger
+	// Isolation, if set, lets the agent resume replicas while there is no leader, even before Ready is closed.
+	Isolation Isolation
+	// RouteLocally receives the result of LocalReports while the node is alone, and nil afterwards, for this
+	// node's DNS and routes. It must not block, and is required with Isolation.
+	RouteLocally func([]cluster.ReplicaReport)
+	// HostNames, if set, keeps the host names of slots through a restart of jacod.
+	HostNames HostNames
+	Log       *slog.Logger
 	// Jitter randomizes retry delays; see wait.Backoff.Random. It may be nil.
 	Jitter func() float64
 	// Misbehaviour is called when the agent rejects an assignment that an honest leader would not
@@ -297,8 +301,8 @@ type Agent struct {
 
 	Deps
 	cfg      Config
-	clean    atomic.Uint64            // the index that CleanIndex returns
-	stopped  atomic.Pointer[[]string] // the result of NotResumed
+	clean    atomic.Uint64                           // the index that CleanIndex returns
+	local    atomic.Pointer[[]cluster.ReplicaReport] // the result of LocalReports
 	volumes  volumeLocks
 	foreign  foreignWriters
 	commands commandHistory
@@ -341,6 +345,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.foreign.run(ctx) })
 	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put), ports: newPortWatcher(a, in.put)}
 	l.reset()
+	g.Go(func() error { return l.hostNames.persist(ctx) })
 	if l.exec.fence = newFence(a, in.put); l.exec.fence != nil {
 		g.Go(func() error { return l.exec.fence.run(ctx) })
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"strconv"
@@ -57,7 +58,7 @@ func (x *executor) expandTemplates(a *action, spec *engine.ContainerSpec) error 
 	if err != nil {
 		return &finalError{fmt.Errorf("cannot expand the templates of service %s: %w", a.service.Name, err)}
 	}
-	spec.Container.Hostname, spec.Container.Environment = hostname, environment
+	spec.Container.Hostname, spec.Container.Environment = cmp.Or(hostname, a.hostname), environment
 	return nil
 }
 

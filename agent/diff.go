@@ -26,6 +26,7 @@ func diff(in *input) *plan {
 		before := d.plan.size()
 		if d.planReplica(r); d.plan.size() > before || !d.isSettled(r) {
 			d.plan.unsettled[r.Deployment] = true
+			d.addLocalReport(r)
 		}
 	}
 	for _, c := range strays {
@@ -112,7 +113,9 @@ func (d *differ) planReplica(r cluster.Replica) {
 			d.planRemoval(r, c, "ended as "+string(r.Phase))
 		}
 	case m.outcome != nil:
-		d.reportOutcome(r, c, *m.outcome)
+		if !d.planResume(r, c) {
+			d.report(r, d.outcomeReport(r, c, *m.outcome))
+		}
 	case r.Stop:
 		d.planStop(r, c)
 	case m.busy == actSaveExitLogs || m.busy == actRemove || m.busy == actRecheck:
@@ -138,6 +141,7 @@ func (d *differ) planReplica(r cluster.Replica) {
 // planStop handles a replica that the scheduler has asked to stop.
 func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 	m := d.memory[r.ID]
+	reason, code := stopCause(r)
 	switch {
 	case m.busy == actStart, m.busy == actCheck, m.busy == actDrain && (c == nil || c.Status != engine.StatusRunning):
 		d.plan.cancel = append(d.plan.cancel, r.ID)
@@ -145,7 +149,7 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 	case c == nil && m.busy == "" && m.uninspected != "":
 		return // a cancelled start may have left a container
 	case c == nil && m.busy == "":
-		d.setOutcome(r, c, outcome{phase: cluster.Stopped, exitCode: m.events.exitCode})
+		d.setOutcome(r, c, outcome{phase: cluster.Stopped, reason: reason, code: code, exitCode: m.events.exitCode})
 		return
 	case c != nil:
 		d.planRemoval(r, c, "stop requested")
@@ -157,7 +161,7 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 		}
 	}
 	if d.view != nil {
-		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Stopping})
+		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Stopping, Reason: reason, ReasonCode: code})
 	}
 }
 
@@ -165,10 +169,6 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 func (d *differ) planWithoutContainer(r cluster.Replica) {
 	if o, ok := d.timeoutOutcome(r); ok {
 		d.setOutcome(r, nil, o)
-		return
-	}
-	if m := d.memory[r.ID]; m.resumes != nil && m.failed == actStart { // the start has removed the old container
-		d.setOutcome(r, nil, exitOutcome(engine.Container{ExitCode: exitPowerLost}, eventSummary{}, true))
 		return
 	}
 	if r.Phase.Live() || !d.memory[r.ID].events.diedAt.IsZero() {
@@ -191,11 +191,11 @@ func (d *differ) planStart(r cluster.Replica, c *engine.Container) {
 	m := d.memory[r.ID]
 	s, a := specOf(d.view, r)
 	joins, missing := d.networkOwner(r, s)
-	if missing != "" {
+	if missing = cmp.Or(missing, d.exclusiveWait(r, s, a)); missing != "" {
 		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: missing})
 		return
 	}
-	verified, unnamed := d.verified[r.ID], d.slotUnnamed[slotKey{r.Deployment, r.Service, r.Slot}]
+	verified, unnamed := d.verified[r.ID], d.slotUnnamed[replicaSlot(&r)]
 	if cluster.IsExecService(r.Service) {
 		if verified.command == nil {
 			return // another action on the replica is in progress, so its tags were not checked
@@ -407,6 +407,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 	if rep.ImageDigest == "" && r.ImageDigest == "" {
 		rep.ImageDigest = c.ImageID
 	}
+	s, a := specOf(d.view, r)
 	switch c.Health {
 	case engine.HealthNone:
 	case engine.HealthStarting:
@@ -418,12 +419,15 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 	case engine.HealthUnhealthy:
 		rep.Phase = cluster.Unhealthy
 		rep.Reason = "healthcheck failed"
+		if d.staysUnhealthy(r, c, s) {
+			rep.Reason, rep.ReasonCode = "healthcheck keeps failing", cluster.ReplicaStaysUnhealthy
+		}
 		if c.HealthOutput != "" {
 			rep.Reason += "; " + logsHint(d.view, r)
 		}
 	}
 	first := ""
-	if s, a := specOf(d.view, r); s != nil {
+	if s != nil {
 		attachments := attachmentsOf(d.mesh, a.Desired, s)
 		rep.Addresses = addresses(attachments, c.Networks)
 		if len(attachments) > 0 {
@@ -451,11 +455,15 @@ func (d *differ) planStrayRemoval(c *engine.Container) {
 // setOutcome records a replica's final outcome and reports it.
 func (d *differ) setOutcome(r cluster.Replica, c *engine.Container, o outcome) {
 	d.plan.outcomes[r.ID] = o
-	d.reportOutcome(r, c, o)
+	if d.alone {
+		d.wakeAt(d.now) // the next pass may resume the replica
+		return
+	}
+	d.report(r, d.outcomeReport(r, c, o))
 }
 
-// reportOutcome reports a final outcome.
-func (d *differ) reportOutcome(r cluster.Replica, c *engine.Container, o outcome) {
+// outcomeReport returns the report of a final outcome.
+func (d *differ) outcomeReport(r cluster.Replica, c *engine.Container, o outcome) cluster.ReplicaReport {
 	rep := cluster.ReplicaReport{
 		ID: r.ID, Phase: o.phase, Reason: o.reason, ReasonCode: o.code, ExitCode: o.exitCode,
 		Drift: o.blameless || o.event == cluster.EventDriftCorrected, StartedAt: d.memory[r.ID].startedAt,
@@ -468,7 +476,7 @@ func (d *differ) reportOutcome(r cluster.Replica, c *engine.Container, o outcome
 		rep.ImageDigest = d.memory[r.ID].digest
 		rep.StartedAt = c.StartedAt
 	}
-	d.report(r, rep)
+	return rep
 }
 
 // report adds rep to the plan, unless the state already reflects it.

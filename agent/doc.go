@@ -22,7 +22,8 @@
 //     crash, the next process finds containers by their labels and names. Each replica has a unique
 //     container name, so it never has two containers.
 //   - A replica is started once. When its container exits for any reason, the replica has ended,
-//     and the scheduler creates a new replica.
+//     and the scheduler creates a new replica. Only without a leader does the agent give the same
+//     replica a new container (see planResume).
 //   - An exited container is removed only after the state has the replica's final phase, so that
 //     the exit reason cannot be lost. If the scheduler requested the stop, the container is removed
 //     as soon as its traffic has drained.

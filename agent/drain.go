@@ -51,7 +51,7 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 		// The scheduler starts a replacement immediately, and the replacement may need resources
 		// that only one replica can hold. So drain only after drift, and only if two replicas may
 		// overlap.
-		if !r.Drift || spec == nil || verified.LimitOf(spec).Slot < 2 {
+		if !r.Drift || spec == nil || verified.LimitOf(spec).Slot < 2 || spec.IsExclusive() {
 			return drainPolicy{}, false
 		}
 		// Use a fixed delay. The scheduler's next plan deletes the replica's record, and the

@@ -145,17 +145,7 @@ func (x *executor) wait() {
 // step, because the next start finds the container by name.
 func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing}})
-	key := x.history.imageKey(a.replica.Deployment, a.accepted.Revision, a.service)
-	if a.keepImage {
-		key.pinned = x.history.pinned(a.replica.Deployment, a.service)
-	}
-	img, err := x.prep.image(ctx, run, key)
-	if _, failed := errors.AsType[*pullError](err); failed {
-		if pinned, ran, found := x.history.imageThatRan(ctx, a.replica.Deployment, a.service); found {
-			x.log.Warn("cannot pull an image; starting the image that the service ran before", "replica", a.replica.ID, "error", err)
-			key.pinned, img, err = pinned, ran, nil
-		}
-	}
+	key, img, err := x.chooseImage(ctx, run, &a)
 	if err == nil {
 		err = x.checkReplacedProject(ctx, &a) // after the pull, which would add to the downtime
 	}
@@ -182,7 +172,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	if err == nil {
 		err = x.checkSources(ctx, spec, desired.VolumeMount)
 	}
-	if err == nil && (a.retry && a.container == nil || a.resumes != nil) { // a retry may have to keep waiting, so check before creating a container
+	if err == nil && (a.retry && a.container == nil || a.resumes) { // a retry may have to keep waiting, so check before creating a container
 		err = x.checkSoleWriter(ctx, &a, &spec, "")
 	}
 	if err == nil {
@@ -233,6 +223,29 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		d.digest = d.container.ImageID // the tag was changed manually after the image was resolved
 	}
 	return d
+}
+
+// chooseImage returns the image of a start. As under Compose, a restart runs the image that ran before, even if its
+// tag has moved. So does any other start whose pull fails.
+func (x *executor) chooseImage(ctx, run context.Context, a *action) (imageKey, engine.Image, error) {
+	key := x.history.imageKey(a.replica.Deployment, a.accepted.Revision, a.service)
+	if isRestart := a.resumes || a.replica.Restarts.Count > 0; isRestart && !a.service.Job {
+		if pinned, ran, found := x.history.imageThatRan(ctx, a.replica.Deployment, a.service); found {
+			key.pinned = pinned
+			return key, ran, nil
+		}
+	}
+	if a.keepImage {
+		key.pinned = x.history.pinned(a.replica.Deployment, a.service)
+	}
+	img, err := x.prep.image(ctx, run, key)
+	if _, failed := errors.AsType[*pullError](err); failed {
+		if pinned, ran, found := x.history.imageThatRan(ctx, a.replica.Deployment, a.service); found {
+			x.log.Warn("cannot pull an image; starting the image that the service ran before", "replica", a.replica.ID, "error", err)
+			key.pinned, img, err = pinned, ran, nil
+		}
+	}
+	return key, img, err
 }
 
 // resetUDPFlows lets the clients of a published UDP port reach a container that has just started.
@@ -310,7 +323,7 @@ func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpe
 		whole = whole && ok
 	}
 	switch {
-	case a.resumes != nil && c.ID == a.resumes.ended && c.Status == engine.StatusExited:
+	case a.resumes && c.Status == engine.StatusExited:
 		x.saveLog(ctx, ctx, &c)
 	case c.Status != engine.StatusCreated && c.Status != engine.StatusRemoving:
 		return c.ID, true, nil

@@ -28,9 +28,6 @@ const exitInterrupted = 137
 // machine lost power.
 const exitPowerLost = 255
 
-// exitedWithZero is the reason of a replica that has ended successfully.
-const exitedWithZero = "exited with code 0"
-
 // exitOutcome determines why a replica's container exited. It distinguishes a crash from a manual
 // stop by the preceding engine events, because a crash produces no signal event. byShutdown is true
 // if the container ended because the engine or the machine shut down.
@@ -54,7 +51,7 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 	case c.Error != "":
 		o.reason = "cannot start the container: " + c.Error
 	default:
-		o.reason = fmt.Sprintf("exited with code %d", code)
+		o.reason, o.succeeded = fmt.Sprintf("exited with code %d", code), code == 0
 	}
 	if (byShutdown || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
 		o.exitCode = exitInterrupted

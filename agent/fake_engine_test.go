@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -312,6 +313,7 @@ func (f *fakeEngine) createLocked(spec engine.ContainerSpec) (string, error) {
 	c := &fakeContainer{image: spec.Container.Image, Container: engine.Container{
 		ID:        fmt.Sprintf("%s-c", spec.Labels[engine.LabelReplica]),
 		Name:      spec.Name,
+		Hostname:  cmp.Or(spec.Container.Hostname, "id-of-"+spec.Labels[engine.LabelReplica]),
 		Labels:    maps.Clone(spec.Labels),
 		Status:    engine.StatusCreated,
 		ImageID:   img.ID,

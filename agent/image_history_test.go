@@ -293,3 +293,20 @@ func TestPrunedLocalBuildFallsBackToItsTag(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartKeepsImageAfterTagMoved(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		r := newMovingRegistry(w)
+		r.release(1)
+		r.expect("first", 1, 1)
+		w.state.converge(signing.Hash{1})
+		r.set(func() { r.latest = 2 })
+		r.restartAgent()
+		next := replica("next", cluster.Assigned)
+		next.Restarts.Count = 1
+		w.state.assign(next)
+		if w.advance(10 * time.Second); w.state.get("next").ImageDigest != build(1).Digest {
+			t.Errorf("the restart runs %q", w.state.get("next").ImageDigest)
+		}
+	})
+}

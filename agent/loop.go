@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,8 @@ type loop struct {
 	statuses        statusCache
 	memory          map[string]memory // change it only with update
 	settled         settledSet
+	health          healthHistory
+	hostNames       *hostNameKeeper
 	cancels         map[string]context.CancelFunc
 	events          []cluster.Event // audit events to send with the next reports
 	blamed          map[string]bool // replica and reason pairs already passed to Misbehaviour
@@ -59,6 +62,7 @@ func (l *loop) reset() {
 	l.prefetches = prefetcher{wanted: map[imageKey]*prefetch{}}
 	l.lastConverged, l.statuses = convergedClaims{}, statusCache{}
 	l.memory = map[string]memory{}
+	l.health, l.hostNames = healthHistory{}, newHostNameKeeper(l.HostNames, l.Log)
 	l.blamed = map[string]bool{}
 	l.cancels = map[string]context.CancelFunc{}
 }
@@ -68,17 +72,21 @@ func (l *loop) run(ctx context.Context) error {
 	defer l.exec.wait()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	ready, alone := l.Ready, l.Alone
+	ready := l.Ready
 	for {
 		state, views := l.State.Changed(), l.Views.Changed()
+		var isolation <-chan struct{}
+		if l.Isolation != nil {
+			isolation = l.Isolation.Changed()
+		}
 		for _, m := range l.in.drain() {
 			l.receive(m)
 		}
 		var wake <-chan time.Time
-		if l.observed && (ready == nil || isClosed(l.Alone)) {
+		if l.observed && (ready == nil || l.isAlone()) {
 			pass := l.reconcile
 			if ready != nil {
-				pass = l.resume
+				pass = l.reconcileStale
 			}
 			if at := pass(ctx); !at.IsZero() {
 				timer.Reset(time.Until(at))
@@ -94,8 +102,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-wake:
 		case <-ready:
 			ready = nil
-		case <-alone:
-			alone = nil
+		case <-isolation:
 		}
 	}
 }
@@ -114,26 +121,55 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	assigned := make(map[string]bool, len(in.assigned))
 	for _, r := range in.assigned {
 		assigned[r.ID] = true
-		if o, ok := p.outcomes[r.ID]; ok {
-			l.recordOutcome(r, o)
-		}
 	}
 	l.forget(in, assigned, p.waiting)
-	l.ports.setTargets(p.portTargets, l.settled.hasContainer)
-	for _, key := range p.cancel {
-		l.cancels[key]()
-	}
-	l.begin(ctx, p.actions)
+	l.execute(ctx, in, p)
 	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
 	l.events = nil
 	l.settled.add(snapshot, in, p)
 	return p.wake
 }
 
-// begin starts the actions of a plan.
-func (l *loop) begin(ctx context.Context, actions []action) {
+// reconcileStale is like reconcile, for a node that has had no leader since jacod started. It sends no reports.
+func (l *loop) reconcileStale(ctx context.Context) time.Time {
+	in, _ := l.gatherInput(time.Now())
+	p := diffStale(in)
+	l.execute(ctx, in, p)
+	return p.wake
+}
+
+func (l *loop) isAlone() bool { return l.Isolation != nil && l.Isolation.Alone() }
+
+// execute carries out the parts of a plan that need no leader.
+func (l *loop) execute(ctx context.Context, in *input, p *plan) {
+	for _, r := range in.assigned {
+		if o, ok := p.outcomes[r.ID]; ok {
+			l.recordOutcome(r, o)
+		}
+	}
+	l.local.Store(new(p.local))
+	if in.alone {
+		l.RouteLocally(p.local)
+	} else if l.Isolation != nil {
+		l.RouteLocally(nil)
+	}
+	l.ports.setTargets(p.portTargets, l.settled.hasContainer)
+	for _, key := range p.cancel {
+		l.cancels[key]()
+	}
+	l.hostNames.observe(in)
 	l.exec.bridges.update(slices.Collect(maps.Values(l.containers)), func(replica string) bool { return l.memory[replica].busy == actStart })
-	for _, a := range actions {
+	for _, a := range p.actions {
+		if a.kind == actStart {
+			a.hostname = l.hostNames.choose(in, &a)
+		}
+		if a.resumes {
+			l.update(a.key, func(m *memory) {
+				if m.events = (eventSummary{}); !m.resumed.began {
+					m.resumed.began, m.resumed.attempts = true, a.replica.Attempt
+				}
+			})
+		}
 		l.Log.Debug("starting an action", append(a.logAttrs(), "why", a.why)...)
 		l.update(a.key, func(m *memory) { m.busy, m.reached = a.kind, progress{} })
 		l.cancels[a.key] = l.exec.begin(ctx, a)
@@ -158,12 +194,15 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		lastConverged: l.lastConverged,
 		history:       l.exec.history,
 		ports:         l.portStates,
+		health:        l.health,
+		alone:         l.isAlone(),
 	}
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), l.statuses.read(snapshot)
 	in.records, in.inventoryComplete = l.disk.recordsIn(snapshot, l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
 	in.arriving = snapshot.MovesTo(l.cfg.Node)
 	l.addUnsettled(in, snapshot)
+	l.health.observe(in)
 	in.covered = covered(snapshot, in.assigned)
 	l.trackAnonymousVolumes(in.containers)
 	l.setStaleReason(newerContainer(snapshot, in.containers))
@@ -221,9 +260,9 @@ func (l *loop) addUnsettled(in *input, snapshot Snapshot) {
 // recordOutcome stores a replica's final outcome and queues its audit event. A misbehaviour event
 // is sent only once per replica and reason.
 func (l *loop) recordOutcome(r cluster.Replica, o outcome) {
-	l.update(r.ID, func(m *memory) { m.outcome = &o })
+	l.update(r.ID, func(m *memory) { m.outcome, m.resumed.endedAt = &o, time.Now() })
 	phase := string(o.phase)
-	if o.phase == cluster.Failed && o.exitCode == 0 && o.reason == exitedWithZero {
+	if o.succeeded {
 		phase = "Completed" // the log has no such phase, and stores the exit code instead
 	}
 	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service, "phase", phase, "reason", o.reason)
@@ -391,6 +430,11 @@ func (l *loop) onActionResult(d actionResult) {
 	switch d.action.kind {
 	case actStart:
 		m.checks, m.passed, m.uninspected = 0, "", d.touched
+		if d.action.resumes && d.err == nil {
+			m.outcome, m.resumed = nil, resumption{began: true, attempts: d.action.attempts}
+		}
+	case actSaveExitLogs:
+		m.resumed.ranFor = cmp.Or(d.action.container.EndedAt, time.Now()).Sub(d.action.container.StartedAt)
 	case actRemove:
 		if d.gone != "" {
 			m.startedAt = d.action.container.StartedAt
@@ -434,7 +478,9 @@ func (l *loop) onActionResult(d actionResult) {
 			o.reason += "; " + logsHint(l.Views.View(), d.action.replica)
 		}
 		l.recordOutcome(d.action.replica, o)
-		l.auditCrash(d.action.replica, o)
+		if !m.resumed.began || !l.isAlone() { // a crash loop without a leader would fill the queue of events
+			l.auditCrash(d.action.replica, o)
+		}
 	}
 }
 

@@ -205,13 +205,13 @@ func (x *executor) attach(ctx context.Context, a *action, spec *engine.Container
 	if err != nil {
 		return err
 	}
-	bridges, err := x.bridges.reserve(a.replica.ID, a.attachments, a.resumes.keepBridges(open))
+	if a.resumes {
+		open, spec.Addresses = keepAddresses(open, a.replica.Addresses.All())
+	}
+	bridges, err := x.bridges.reserve(a.replica.ID, a.attachments, open)
 	if err != nil {
 		// The leader will allocate more addresses, or other replicas will end.
 		return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
-	}
-	if a.resumes != nil {
-		spec.Addresses = a.resumes.addresses
 	}
 	for i, b := range bridges {
 		spec.Networks = append(spec.Networks, desired.Attachment{Network: b.Network, Aliases: a.attachments[i].aliases})
@@ -239,7 +239,8 @@ type Gate interface {
 
 // Bridge is one of a network's bridges on this node.
 type Bridge struct {
-	Network  string     // the engine's network name; see cluster.SliceNetwork
+	Network  string // the engine's network name; see cluster.SliceNetwork
+	Subnet   netip.Prefix
 	Gateway  netip.Addr // the address of the mesh's DNS server
 	Capacity int        // the maximum number of containers
 }

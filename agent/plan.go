@@ -59,6 +59,8 @@ type input struct {
 	// format is the cluster's log format.
 	format uint32
 	memory map[string]memory // by action key
+	health healthHistory
+	alone  bool // see Isolation
 }
 
 // memory is the state that the loop keeps between passes for a replica or another action key. It is
@@ -98,7 +100,7 @@ type memory struct {
 	uninspected string
 	outcome     *outcome // the final outcome, kept until the cluster state records it
 	events      eventSummary
-	resumes     *resumption // set once the replica has been resumed
+	resumed     resumption
 }
 
 // progress describes how far a start has got.
@@ -134,6 +136,7 @@ type outcome struct {
 	code      cluster.ReplicaReason // the kind of reason; may be empty
 	exitCode  int
 	event     cluster.EventType // the audit event to record, or ""
+	succeeded bool              // the container exited on its own with code 0
 	blameless bool              // the replica was not at fault; reported as ReplicaReport.Drift
 }
 
@@ -144,10 +147,10 @@ type plan struct {
 	outcomes map[string]outcome   // new final outcomes, by replica ID
 	waiting  map[string]time.Time // when each assignment above the replica limit started to wait
 	reports  []cluster.ReplicaReport
-	volumes  *cluster.ReportVolumes // nil if the volume records are up to date
-	wake     time.Time              // when the next pass is due if nothing changes, or zero
-	stopped  []string               // see Agent.NotResumed; set only by diffAlone
-	wakes    int                    // the number of calls to wakeAt
+	volumes  *cluster.ReportVolumes  // nil if the volume records are up to date
+	wake     time.Time               // when the next pass is due if nothing changes, or zero
+	local    []cluster.ReplicaReport // see Agent.LocalReports
+	wakes    int                     // the number of calls to wakeAt
 	// unsettled holds the deployments that the next pass must plan again. See settledSet.
 	unsettled map[string]bool
 	// portTargets holds the containers whose routed ports must be checked, by container ID.
@@ -186,7 +189,9 @@ type action struct {
 	accepted  *verified.Accepted
 	container *engine.Container // the existing container, if any
 	retry     bool              // for actStart: an earlier attempt failed
-	resumes   *resumption       // for actStart: set if the replica has run before
+	resumes   bool              // for actStart: the replica has run before
+	attempts  int               // with resumes: the new value of resumption.attempts
+	hostname  string            // for actStart: the default host name, or ""
 	// attachments lists the service's networks, for actStart.
 	attachments []attachment
 	// joins is the ID of the container whose network to share (network_mode: service:NAME).

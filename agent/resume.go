@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"context"
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -10,83 +10,142 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Normally the leader replaces a replica whose container ended with the machine. Without a leader, the node gives
-// the same replica a new container instead. That container gets the addresses of the old one, because the other
-// nodes cannot learn new addresses.
+// Normally the leader replaces a replica whose container has ended. Without a leader, the node resumes the replica:
+// it gives the same replica a new container. That container gets the addresses of the old one, because the other
+// nodes cannot learn new addresses. The replica keeps its outcome until the new container runs, so a leader that
+// returns earlier replaces it as usual.
 
-// resume is like reconcile, for a node without a leader. It only resumes replicas, and reports nothing.
-func (l *loop) resume(ctx context.Context) time.Time {
-	in, _ := l.gatherInput(time.Now())
-	p := diffAlone(in, l.endedByShutdown)
-	for _, a := range p.actions {
-		l.update(a.key, func(m *memory) { m.resumes, m.events = a.resumes, eventSummary{} })
-	}
-	l.stopped.Store(&p.stopped)
-	l.begin(ctx, p.actions)
-	return p.wake
+// Isolation reports whether this node has to work without a leader. It is safe for concurrent use.
+type Isolation interface {
+	// Alone reports whether no leader can exist, and the state is the newest that this node has had.
+	Alone() bool
+	// Changed returns a channel that is closed when the result of Alone changes.
+	Changed() <-chan struct{}
 }
 
-// NotResumed returns the IDs of the replicas that should run and have no running container. It returns nil
-// unless the node has started without a leader, and has not reached one since.
-func (a *Agent) NotResumed() []string {
-	if ids := a.stopped.Load(); ids != nil && !isClosed(a.Ready) {
-		return *ids
+// LocalReports describes the replicas whose containers differ from the cluster state. Without a leader, the state
+// cannot record those differences.
+func (a *Agent) LocalReports() []cluster.ReplicaReport {
+	if reports := a.local.Load(); reports != nil {
+		return *reports
 	}
 	return nil
 }
 
-// diffAlone plans a start for each replica whose container ended before this agent started, if its restart policy
-// allows that. The map has the IDs of the containers that are known to have ended with the machine.
-func diffAlone(in *input, endedByShutdown map[string]bool) *plan {
+// resumption is the part of a replica's memory that decides when the replica is resumed.
+type resumption struct {
+	began    bool          // the agent has tried to resume the replica
+	attempts int           // continues Replica.Attempt, once began is set
+	endedAt  time.Time     // when the replica's outcome was recorded
+	ranFor   time.Duration // how long its container had run by then
+}
+
+// next applies a restart policy to a replica's outcome, like the scheduler. It returns the attempt count and the
+// start time of the next container, or false if the policy allows none.
+func (m resumption) next(r cluster.Replica, policy desired.Restart, o *outcome) (attempts int, at time.Time, allowed bool) {
+	attempts = r.Attempt
+	if m.began {
+		attempts = m.attempts
+	}
+	blameless := o.blameless || o.code == cluster.ReplicaShutdown || o.event == cluster.EventDriftCorrected
+	delay := policy.Delay
+	switch {
+	case blameless:
+		delay = 0
+	case m.ranFor >= cluster.AttemptResetDelay, policy.Window > 0 && m.ranFor >= policy.Window:
+		attempts = 0
+	default:
+		delay = cmp.Or(delay, cluster.RestartBackoff(attempts))
+		attempts++
+	}
+	completed := policy.Condition == desired.RestartOnFailure && o.succeeded
+	exhausted := policy.MaxAttempts > 0 && attempts > policy.MaxAttempts
+	return attempts, m.endedAt.Add(delay), policy.Condition != desired.RestartNone && !completed && !exhausted
+}
+
+// planResume plans a new container for a replica that has an outcome. It returns false if the replica is not
+// resumed. The start has the usual checks, such as fencing and the one-writer rule.
+func (d *differ) planResume(r cluster.Replica, c *engine.Container) bool {
+	m := d.memory[r.ID]
+	if m.busy == actStart && m.resumed.began && !r.Stop {
+		return true // the result decides whether the outcome still holds
+	}
+	if !d.alone || r.Stop || m.outcome.phase != cluster.Failed || m.events.fenced {
+		return false
+	}
+	s, _ := specOf(d.view, r)
+	hasRun := r.Phase.Live() || m.resumed.began || c != nil && !c.StartedAt.IsZero()
+	if s == nil || s.Job || !hasRun || d.superseded(r) != "" {
+		return false
+	}
+	attempts, at, allowed := m.resumed.next(r, s.Restart, m.outcome)
+	runs := c != nil && (c.Status == engine.StatusRunning || c.Status == engine.StatusPaused)
+	switch planned := len(d.plan.actions); {
+	case !allowed, runs && d.lostSharedNetwork(c) == "": // a manually changed container is better than none
+		return false
+	case runs:
+		d.addAction(action{kind: actRemove, key: r.ID, container: c, view: d.view, why: "its shared network is gone"})
+	case d.now.Before(at):
+		d.wakeAt(at)
+	default:
+		if d.planStart(r, c); len(d.plan.actions) > planned {
+			d.plan.actions[planned].resumes, d.plan.actions[planned].attempts = true, attempts
+		}
+	}
+	return true
+}
+
+// diffStale is diff for a node that has had no leader since jacod started. The state may lack its last entries, so
+// the plan covers only the replicas that should run and have had a container here.
+func diffStale(in *input) *plan {
 	d, _ := newDiffer(in)
 	for _, r := range in.assigned {
-		m, c := d.memory[r.ID], d.own[r.ID]
 		s, _ := specOf(d.view, r)
-		if s != nil && !s.Job && r.Phase.Live() && !r.Stop && (c == nil || c.Status != engine.StatusRunning) {
-			d.plan.stopped = append(d.plan.stopped, r.ID)
-		}
-		if s == nil || !r.Phase.Live() || r.Stop || m.outcome != nil || s.Job || s.Restart.Condition == desired.RestartNone || cluster.IsExecService(r.Service) {
+		if s == nil || s.Job || cluster.IsExecService(r.Service) || !r.Phase.Live() || r.Stop {
 			continue
 		}
-		resumes := m.resumes
-		switch {
-		case c != nil && c.Status == engine.StatusExited && !m.events.dieReceived &&
-			(endedByShutdown[c.ID] || c.ExitCode != 0 || s.Restart.Condition == desired.RestartAny):
-			resumes = &resumption{ended: c.ID, addresses: map[string]netip.Addr{}}
-			recorded := r.Addresses.All()
-			for bridge := range c.Networks {
-				resumes.addresses[bridge] = recorded[cluster.NetworkOfSlice(bridge)]
-			}
-		case resumes == nil || m.failed != actStart:
-			continue
+		if m := d.memory[r.ID]; d.own[r.ID] != nil || m.outcome != nil || m.resumed.began {
+			d.planReplica(r)
 		}
-		planned := len(d.plan.actions)
-		if d.planStart(r, c); len(d.plan.actions) > planned {
-			d.plan.actions[planned].resumes = resumes
-		}
+		d.addLocalReport(r)
 	}
 	return d.plan
 }
 
-// resumption describes the container that a resumed replica had.
-type resumption struct {
-	ended string // its ID
-	// addresses holds its address in each of the engine's networks. The address is invalid outside the mesh.
-	addresses map[string]netip.Addr
+// addLocalReport adds the state of a replica's container to the plan; see Agent.LocalReports.
+func (d *differ) addLocalReport(r cluster.Replica) {
+	m, c := d.memory[r.ID], d.own[r.ID]
+	rep := cluster.ReplicaReport{ID: r.ID, Phase: cluster.Failed, Reason: "the container is not running", ExitCode: exitInterrupted}
+	switch {
+	case !shouldRun(&r), m.frozen:
+		return
+	case c != nil && c.Status == engine.StatusRunning:
+		rep = d.runningReport(r, c)
+		rep.Ports = d.planPortChecks(r, c, rep.Addresses)
+		if c.ID == r.ContainerID && !changesRecord(r, rep) {
+			return
+		}
+	case m.outcome != nil:
+		if rep = d.outcomeReport(r, c, *m.outcome); m.failed == actStart {
+			rep.Reason = cluster.JoinReasons(rep.Reason, m.lastError)
+		}
+	case !r.Phase.Live():
+		return
+	}
+	d.plan.local = append(d.plan.local, rep)
 }
 
-// keepBridges removes the bridges that the ended container did not use. The receiver may be nil.
-func (r *resumption) keepBridges(open map[string][]Bridge) map[string][]Bridge {
-	if r == nil {
-		return open
-	}
-	kept := map[string][]Bridge{}
+// keepAddresses limits each mesh network to the bridge that has a replica's recorded address. It also returns those
+// addresses by bridge. A network without a recorded address keeps all its bridges.
+func keepAddresses(open map[string][]Bridge, recorded map[string]netip.Addr) (map[string][]Bridge, map[string]netip.Addr) {
+	kept, addresses := map[string][]Bridge{}, map[string]netip.Addr{}
 	for network, bridges := range open {
+		kept[network] = bridges
 		for _, b := range bridges {
-			if r.addresses[b.Network].IsValid() {
-				kept[network] = append(kept[network], b)
+			if b.Subnet.Contains(recorded[network]) {
+				kept[network], addresses[b.Network] = []Bridge{b}, recorded[network]
 			}
 		}
 	}
-	return kept
+	return kept, addresses
 }

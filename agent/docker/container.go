@@ -336,6 +336,7 @@ func containerFromInspect(in container.InspectResponse) engine.Container {
 	if in.Config != nil {
 		host := cmp.Or(in.HostConfig, &container.HostConfig{})
 		c.Labels = engine.TrustedLabels(c.Name, string(host.NetworkMode), in.Config.Labels)
+		c.Hostname = in.Config.Hostname
 		if t := in.Config.StopTimeout; t != nil {
 			c.StopGrace = time.Duration(*t) * time.Second
 		}

@@ -160,13 +160,14 @@ const (
 
 // Container is the result of inspecting a container.
 type Container struct {
-	ID     string
-	Name   string // without the leading slash
-	Labels map[string]string
-	Status Status
-	PID    int  // of the main process; 0 if the container is not running
-	Dead   bool // the engine failed to remove the container, which cannot start again
-	Health Health
+	ID       string
+	Name     string // without the leading slash
+	Hostname string
+	Labels   map[string]string
+	Status   Status
+	PID      int  // of the main process; 0 if the container is not running
+	Dead     bool // the engine failed to remove the container, which cannot start again
+	Health   Health
 	// HealthOutput is the output of the last failed check. It is set only with HealthUnhealthy.
 	HealthOutput string
 	// HealthDue is when the next healthcheck result is due, or zero if there is no healthcheck.

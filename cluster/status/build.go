@@ -78,8 +78,6 @@ type Soft struct {
 	RefusedCutOff string
 	// Mesh is the latest report from the answering node's edge, or nil if there is none.
 	Mesh *edgestate.MeshStatus
-	// Stopped lists the IDs of the answering node's replicas that do not run, while that node cannot report it to a leader.
-	Stopped []string
 	// Misled describes the last data that the answering node received from a leader and refused. It
 	// is "" if the node has not refused any data recently.
 	Misled string
@@ -123,7 +121,6 @@ func Build(in Input) *Status {
 	addLoginGaps(in, status)
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)
-	addStoppedReplicas(in, status)
 	addIngressFailures(in, status)
 	if meta := in.Snapshot.Meta(); meta != nil {
 		status.Cluster.ID, status.Cluster.Name, status.Cluster.Environments = meta.ID, meta.Name, meta.Environments

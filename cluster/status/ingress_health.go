@@ -144,23 +144,3 @@ func unconfirmedReplicas(in Input, n *Node, r *edgestate.Route) string {
 	}
 	return fmt.Sprintf("ingress node %s has no leader and no replica of its own, so it may send requests to replicas that have been replaced", n.Name)
 }
-
-// addStoppedReplicas degrades the deployments of Soft.Stopped. Without a leader, the records of those replicas still
-// say that they run.
-func addStoppedReplicas(in Input, status *Status) {
-	reasons := map[cluster.ServiceKey]string{}
-	for _, id := range in.Soft.Stopped {
-		if r, found := in.Snapshot.Replica(id); found {
-			reasons[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}] = fmt.Sprintf(
-				"slot %d of %s is not running on node %s, which has had no leader since it started", r.Slot, r.Service, r.Node)
-		}
-	}
-	for i := range status.Deployments {
-		d := &status.Deployments[i]
-		for _, s := range d.Services {
-			if reason := reasons[cluster.ServiceKey{Deployment: d.Name, Service: s.Name}]; reason != "" && d.Health == HealthHealthy {
-				d.Health, d.Reason = HealthDegraded, cluster.JoinReasons(d.Reason, reason)
-			}
-		}
-	}
-}

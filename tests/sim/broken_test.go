@@ -206,7 +206,7 @@ func TestStartWithoutLeader(t *testing.T) {
 		if p.holder() != nil {
 			p.fail("%s started a database that may have failed over", m.name)
 		}
-		if d := m.node.Load().Status().Deployments[0]; d.Health == status.HealthHealthy || !strings.Contains(d.Reason, "slot 1 of db is not running") {
+		if d := m.node.Load().Status().Deployments[0]; d.Health == status.HealthHealthy || !strings.Contains(d.Reason, "may have failed over") {
 			p.fail("%s shows %s as %s: %s", m.name, d.Name, d.Health, d.Reason)
 		}
 	})

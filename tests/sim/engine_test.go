@@ -290,7 +290,7 @@ func (c *client) Create(ctx context.Context, spec engine.ContainerSpec) (id stri
 		}
 		c.serial++
 		one := &container{spec: spec, Container: engine.Container{
-			ID: c.containerID(), Name: spec.Name, Labels: maps.Clone(spec.Labels), Status: engine.StatusCreated,
+			ID: c.containerID(), Hostname: cmp.Or(spec.Container.Hostname, c.containerID()), Name: spec.Name, Labels: maps.Clone(spec.Labels), Status: engine.StatusCreated,
 			ImageID: "sha256:" + spec.Container.Image, StopGrace: spec.Container.StopGrace, Networks: map[string]netip.Addr{},
 		}}
 		for _, m := range spec.Container.Mounts {

@@ -154,7 +154,7 @@ func (d *deployment) keepBehaviour(service *types.ServiceConfig) {
 	}
 	if managerImage.MatchString(service.Image) {
 		d.todof("service %s manages containers, but JACO's containers have generated names and no Compose labels, and JACO undoes changes to them; "+
-			"remove the service (for image updates, see docs/deploy/image-updates.md)", service.Name)
+			"remove the service (for image updates, see docs/deploy/image-updates.md; for unhealthy containers, docs/deploy/rollouts.md)", service.Name)
 	}
 }
 

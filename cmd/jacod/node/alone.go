@@ -2,42 +2,96 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// aloneAfter is how long a starting node waits for a leader before it uses the state on its own disk, and the time
-// between later checks.
+// aloneAfter is how long a node waits for a leader before it restarts its replicas itself, and the time between
+// later checks.
 const aloneAfter = 10 * time.Second
 
-// awaitAlone closes member.alone if no leader can exist, and the node has loaded the state that it had before it
-// restarted. The agent then starts the replicas that the node was running.
-func (m *member) awaitAlone(ctx context.Context) error {
-	for warned := false; wait.Sleep(ctx, aloneAfter) && !m.isCurrent(); {
-		leader, _ := m.consensus.Leader()
-		if leader != "" || m.addressChange.Load() != nil || mayHaveQuorum(ctx, m.machine.Dial, m.info.Node, m.consensus.Servers()) {
-			continue
+// leaderSource reports the leader that this node follows.
+type leaderSource interface {
+	Leader() (name, address string)
+	LeaderChanged() <-chan struct{}
+}
+
+// isolation tracks whether this node has to work without a leader.
+type isolation struct {
+	first   chan struct{} // closed when the node is alone for the first time
+	alone   atomic.Bool
+	changed wait.Signal
+}
+
+var _ agent.Isolation = (*isolation)(nil)
+
+// Alone implements agent.Isolation.
+func (i *isolation) Alone() bool { return i.alone.Load() }
+
+// Changed implements agent.Isolation.
+func (i *isolation) Changed() <-chan struct{} { return i.changed.Changed() }
+
+// run follows the leadership until ctx ends. The node is alone from the time that prepare returns true until it has
+// a leader again.
+func (i *isolation) run(ctx context.Context, leaders leaderSource, prepare func(context.Context) (bool, error), logger *slog.Logger) error {
+	closeFirst, warned := sync.OnceFunc(func() { close(i.first) }), false
+	var check <-chan time.Time
+	for {
+		changed := leaders.LeaderChanged()
+		if leader, _ := leaders.Leader(); leader != "" {
+			check, warned = nil, false
+			i.set(false)
+		} else if check == nil && !i.Alone() {
+			check = time.After(aloneAfter)
 		}
-		err := m.consensus.Replay()
-		if err == nil {
-			err = m.guard.problem(m.state.Read())
-		}
-		if err == nil && !m.verifier.View().Removes(m.info.Node, m.state.Read().Nodes()) {
-			m.logger.Warn("too few voters are reachable; starting the replicas that this node ran before")
-			close(m.alone)
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-changed:
+			continue
+		case <-check:
+			check = nil
 		}
-		if !warned && err != nil {
+		switch alone, err := prepare(ctx); {
+		case alone:
+			logger.Warn("too few voters are reachable; this node restarts its own replicas until it has a leader")
+			closeFirst()
+			i.set(true)
+		case err != nil && !warned:
 			warned = true
-			m.logger.Warn("cannot start replicas without a leader", "error", err)
+			logger.Warn("cannot start replicas without a leader", "error", err)
 		}
 	}
-	return nil
+}
+
+func (i *isolation) set(alone bool) {
+	if i.alone.Swap(alone) != alone {
+		i.changed.Broadcast()
+	}
+}
+
+// prepareAlone reports whether no leader can exist, and this node may act on its own state. After a restart, it
+// first loads the state that the node had before.
+func (m *member) prepareAlone(ctx context.Context) (bool, error) {
+	if m.addressChange.Load() != nil || mayHaveQuorum(ctx, m.machine.Dial, m.info.Node, m.consensus.Servers()) {
+		return false, nil
+	}
+	if !m.isCurrent() {
+		if err := m.consensus.Replay(); err != nil {
+			return false, err
+		}
+	}
+	if err := m.guard.problem(m.state.Read()); err != nil {
+		return false, err
+	}
+	return !m.verifier.View().Removes(m.info.Node, m.state.Read().Nodes()), nil
 }
 
 // mayHaveQuorum reports whether a majority of the voters accepts connections, or the voters are unknown. A node that

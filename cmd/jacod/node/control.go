@@ -40,11 +40,14 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 	m := a.member
 	snapshot, view := m.state.Read(), m.verifier.View()
 	leader, _ := m.consensus.Leader()
+	if leader == "" {
+		snapshot = cluster.WithReports(snapshot, m.agent.LocalReports(), m.clock())
+	}
 	input := status.Input{
 		Snapshot: snapshot, View: view, Now: m.clock(),
 		Soft: status.Soft{Node: m.info.Node, Version: m.config.Version, Leader: leader, Term: m.consensus.Term()},
 	}
-	input.Soft.Misled, input.Soft.Mesh, input.Soft.Stopped = m.verifier.Misled(), m.feed.Mesh(), m.agent.NotResumed()
+	input.Soft.Misled, input.Soft.Mesh = m.verifier.Misled(), m.feed.Mesh()
 	input.Soft.Quorum, input.Soft.Voters = m.consensus.Quorum(), map[string]bool{}
 	for _, server := range m.consensus.Servers() {
 		input.Soft.Voters[server.Name] = server.Voter

@@ -32,7 +32,7 @@ func (m *member) openFeed() error {
 func (m *member) feedDeps() edgefeed.Deps {
 	var cache edgestate.Cache // the feed calls Build from one goroutine
 	return edgefeed.Deps{
-		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current, Alone: m.alone,
+		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current, Alone: m.isolation.first,
 		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), guardedViews{m.guard}.Changed() },
 		Index:   func() uint64 { return m.state.Read().Index() },
 		Build: func(overlay []cluster.ReplicaReport, before *edgestate.State) (edgestate.State, bool) {

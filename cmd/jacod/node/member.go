@@ -115,7 +115,7 @@ type member struct {
 	// stray.
 	current      chan struct{}
 	original     chan struct{} // closed by watchAddress unless this machine is a copy of the node
-	alone        chan struct{} // closed by awaitAlone
+	isolation    isolation
 	misbehaved   chan struct{}
 	planning     chan struct{} // semaphore that allows one plan preview at a time
 	admitting    chan struct{} // semaphore; see lockAdmission
@@ -137,7 +137,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
 		usage: logs.NewUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
 		planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
-		admitting: make(chan struct{}, 1), leaderBack: make(chan struct{}, 1), alone: make(chan struct{}), original: make(chan struct{}),
+		admitting: make(chan struct{}, 1), leaderBack: make(chan struct{}, 1), isolation: isolation{first: make(chan struct{})}, original: make(chan struct{}),
 		metricsSources: d.metricsSources(), instance: uint32(d.machine.Random()*math.MaxUint32) | 1,
 	}
 	m.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
@@ -256,7 +256,8 @@ func (m *member) openAgent() (err error) {
 		LastLines: m.machine.Memory(m.runtimeDirectory("lines")), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current,
-		Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
+		Isolation: &m.isolation, RouteLocally: m.feed.SetLocal, HostNames: agentstore.HostNames{DataDir: m.config.DataDir},
+		Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
 		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir},
 		ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
 		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir},
@@ -309,7 +310,8 @@ func (m *member) Run(ctx context.Context) error {
 		m.watchMembers, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.feed.Run, m.certificates.Serve, m.certificates.MaintainRecipients,
 		m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress, m.auditExecs, m.serveMetrics, m.reserve.Run,
 		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
-		after(m.original, m.awaitCurrent), after(m.original, m.awaitAlone),
+		after(m.original, m.awaitCurrent),
+		after(m.original, func(ctx context.Context) error { return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger) }),
 		after(m.current, m.repo.SyncOwn), after(m.current, m.reportMisbehaviour), after(m.current, m.tokens.Run),
 		after(m.reopen, func(context.Context) error { return errReopen }),
 	} {

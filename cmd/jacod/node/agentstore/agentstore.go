@@ -54,3 +54,25 @@ func (c ConfirmedCopies) Load() (map[string]time.Time, error) {
 func (c ConfirmedCopies) Save(volumes map[string]time.Time) error {
 	return datadir.SaveNote(c.DataDir, confirmedCopiesFile, confirmedCopiesList{volumes})
 }
+
+// hostNamesFile holds the host names of the slots that have run on this node.
+const hostNamesFile = "host-names.json"
+
+// HostNames reads and writes hostNamesFile.
+type HostNames struct{ DataDir string }
+
+// hostNameList is the content of hostNamesFile.
+type hostNameList struct {
+	Slots []agent.HostName `json:"slots"`
+}
+
+// Load implements agent.HostNames.
+func (h HostNames) Load() ([]agent.HostName, error) {
+	list, err := datadir.LoadNote[hostNameList](h.DataDir, hostNamesFile)
+	return list.Slots, err
+}
+
+// Save implements agent.HostNames.
+func (h HostNames) Save(names []agent.HostName) error {
+	return datadir.SaveNote(h.DataDir, hostNamesFile, hostNameList{names})
+}

@@ -138,6 +138,10 @@ func (f *Feed) AddPending(reports []cluster.ReplicaReport) (forget func()) {
 	return f.overlay.add(reports)
 }
 
+// SetLocal shows the edge the state of this node's replicas while there is no leader. The reports replace those of
+// the previous call, and take precedence over those of AddPending.
+func (f *Feed) SetLocal(reports []cluster.ReplicaReport) { f.overlay.setLocal(reports) }
+
 // update passes the tracker to the callback with f.mu held, and wakes all waiters.
 func (f *Feed) update(change func(t *edgestate.Tracker, now time.Time)) {
 	now := f.deps.Clock()
@@ -385,7 +389,7 @@ func bridgesOf(open map[string][]cluster.Slice) map[string][]agent.Bridge {
 	for name, slices := range open {
 		for _, s := range slices {
 			bridges[name] = append(bridges[name], agent.Bridge{
-				Network: cluster.SliceNetwork(name, s.Serial), Gateway: s.Gateway(), Capacity: s.Capacity(),
+				Network: cluster.SliceNetwork(name, s.Serial), Subnet: s.Prefix, Gateway: s.Gateway(), Capacity: s.Capacity(),
 			})
 		}
 	}

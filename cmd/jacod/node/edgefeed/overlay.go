@@ -12,11 +12,12 @@ import (
 // overlay holds this node's replica reports that are not applied to the cluster state yet, so that
 // the local DNS server can reflect them immediately.
 type overlay struct {
-	updated wait.Signal // broadcast whenever the map pending changes
+	updated wait.Signal // broadcast whenever the reports change
 
 	mu      sync.Mutex // guards the fields below
 	next    uint64     // sequence number of the next add
 	pending map[string]pendingReport
+	local   []cluster.ReplicaReport // see Feed.SetLocal
 }
 
 // pendingReport is the merged report for one replica, with the sequence number of its last update.
@@ -52,13 +53,30 @@ func (o *overlay) add(reports []cluster.ReplicaReport) (forget func()) {
 	}
 }
 
-// reports returns the pending reports, sorted by replica ID.
+// setLocal replaces the local reports. It drops the pending reports that they have overridden, because those may
+// describe a container that has been replaced since.
+func (o *overlay) setLocal(reports []cluster.ReplicaReport) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if slices.Equal(o.local, reports) {
+		return
+	}
+	for _, r := range o.local {
+		delete(o.pending, r.ID)
+	}
+	o.local = reports
+	o.updated.Broadcast()
+}
+
+// reports returns the local and pending reports, sorted by replica ID.
 func (o *overlay) reports() []cluster.ReplicaReport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	out := make([]cluster.ReplicaReport, 0, len(o.pending))
-	for _, s := range o.pending {
-		out = append(out, s.report)
+	out := slices.Clone(o.local)
+	for id, s := range o.pending {
+		if !slices.ContainsFunc(o.local, func(r cluster.ReplicaReport) bool { return r.ID == id }) {
+			out = append(out, s.report)
+		}
 	}
 	slices.SortFunc(out, func(a, b cluster.ReplicaReport) int { return strings.Compare(a.ID, b.ID) })
 	return out
