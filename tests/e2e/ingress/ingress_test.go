@@ -38,7 +38,7 @@ const (
 //   - nobody has no replicas.
 func compose() string {
 	text := stage.PeerCompose(
-		stage.Peers{Name: "one", Replicas: 1, Networks: []string{"alone"}, Check: checkEvery},
+		stage.Peers{Name: "one", Replicas: 1, Networks: []string{"alone"}, Check: checkEvery, Extra: "    x-jaco-replace-unhealthy: false\n"},
 		stage.Peers{Name: "web", Replicas: 3, Networks: []string{"back", "front"}, Check: checkEvery},
 		stage.Peers{Name: "vault", Replicas: 1, Networks: []string{"inner"}},
 		stage.Peers{Name: "nobody", Replicas: 0, Networks: []string{"front"}},
