@@ -35,7 +35,7 @@ services:
   web:
     image: ` + stage.PeerImage + `
     pull_policy: never
-    environment: {ROUND: "%d"}
+    hostname: round-%d
     volumes: ["data:/data"]
     healthcheck: {test: [CMD, /peer, -probe, "http://127.0.0.1:8080/healthz"], interval: 1s}
 `

@@ -247,6 +247,7 @@ func (f *trial) expectNoFileWith(directory string, secret []byte) {
 func checkStoppedAuthService(f *trial) {
 	f.Commit(map[string]string{stage.Path("sso"): ssoCompose(0)})
 	f.Push()
+	f.Any().JacoFails(3, "status", "--wait", "unknown") // only triggers a fetch
 	f.expectAdmin(f.Members(), "forward.example.com", sessionHeader(), http.StatusServiceUnavailable)
 	f.expectWarning("route forward.example.com/admin responds with 503: no replica of the auth service check of deployment sso is ready")
 }

@@ -82,7 +82,7 @@ func stopFirst(t *testing.T, f *trial) {
 // requests in flight on the stop signal.
 func (s *soleReplica) push() {
 	extra := fmt.Sprintf("    volumes: [\"data:/data\"]\n    environment: {ROUND: \"%d\", GRACE: 0s, %s}\n", s.round, s.environment)
-	compose := stage.PeerCompose(stage.Peers{Name: "web", Replicas: 1, Networks: []string{"front"}, Check: s.check, Extra: extra})
+	compose := stage.PeerCompose(stage.Peers{Name: "web", Replicas: 1, Networks: []string{"front"}, Check: s.check, Extra: extra + uniqueName})
 	s.Commit(map[string]string{stage.Path("notes"): compose + routeSecret + "volumes: {data: {x-jaco-node: " + s.node + "}}\n"})
 	s.Push()
 }

@@ -40,6 +40,8 @@ const (
 	slack    = 8 * time.Second
 	// unconfirmed is the type of the audit event for a node that did not confirm a stop.
 	unconfirmed = "stop-unconfirmed"
+	// uniqueName gives each replica its own host name, by which the load distinguishes replicas.
+	uniqueName = "    hostname: \"{{.Task.ID}}\"\n"
 )
 
 // updates returns the number of consecutive updates to run. The parameter full is the default without -short.
@@ -107,7 +109,7 @@ func (f *trial) compose() string {
 	// With GRACE set to 0, a replica drops its in-flight requests on the stop signal.
 	round := fmt.Sprintf("    environment: {ROUND: \"%d\", GRACE: 0s}\n", f.round)
 	return stage.PeerCompose(
-		stage.Peers{Name: "web", Replicas: f.replicas, Networks: []string{"front"}, Check: seldom, Extra: round},
+		stage.Peers{Name: "web", Replicas: f.replicas, Networks: []string{"front"}, Check: seldom, Extra: round + uniqueName},
 		stage.Peers{Name: "client", Replicas: f.clients, Networks: []string{"front"}},
 	) + f.extra
 }
