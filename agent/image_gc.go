@@ -265,7 +265,11 @@ func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[stri
 		keep(a.Previous)
 	}
 	for _, status := range k.State.Read().DeploymentStatuses() {
-		keep(view.Deployments[status.Name].RollbackTarget(status))
+		a := view.Deployments[status.Name]
+		keep(a.RollbackTarget(status))
+		if len(status.Releases) > 0 {
+			keep(a.Find(status.Releases[0]))
+		}
 	}
 	delete(references, "")
 	for reference := range references {

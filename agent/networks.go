@@ -37,6 +37,9 @@ func attachmentsOf(mesh verified.Networks, d *desired.Deployment, s *desired.Ser
 		network, declared := mesh[a.network]
 		a.managed = declared || !isExternal(d, at.Network)
 		a.internal = network.Definition.Internal
+		if !declared { // only an old revision, to which the deployment was rolled back, has the network
+			a.internal = slices.ContainsFunc(d.Networks, func(n desired.Network) bool { return n.Name == at.Network && n.Internal })
+		}
 		if !a.managed {
 			a.aliases = at.Aliases
 		}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
@@ -48,20 +49,18 @@ func (l *loop) isRequested(snapshot Snapshot, view *verified.View, s cluster.Dep
 }
 
 // superseded checks whether r's spec, which this node once accepted, is too old to start. It
-// returns the reason if so, and "" otherwise.
-func (in *input) superseded(r cluster.Replica) string {
-	newest := in.view.Deployments[r.Deployment]
-	_, a := in.view.Spec(r.Deployment, cluster.DeclaredService(r.Service), r.SpecHash)
-	var why string
-	switch {
-	case a == nil, a == newest, a == newest.Previous:
-		return ""
-	case a.NoReturn != "":
-		why = a.NoReturn
-	case a.Claim < in.lastConverged[r.Deployment]:
-		why = "a later revision has converged"
-	default:
-		return ""
+// returns the reason if so, and "" if any revision with that spec may start.
+func (in *input) superseded(r cluster.Replica) (reason string) {
+	newest, service := in.view.Deployments[r.Deployment], cluster.DeclaredService(r.Service)
+	for a := newest.WithSpec(service, r.SpecHash); a != nil; a = a.Previous.WithSpec(service, r.SpecHash) {
+		why := a.NoReturn
+		if why == "" && a.Claim < in.lastConverged[r.Deployment] {
+			why = "a later revision has converged"
+		}
+		if why == "" || a == newest || a == newest.Previous {
+			return ""
+		}
+		reason = cmp.Or(reason, fmt.Sprintf("%s/%s cannot be rolled back to revision %s: %s", r.Deployment, r.Service, a.Revision.Short(), why))
 	}
-	return fmt.Sprintf("%s/%s cannot be rolled back to revision %s: %s", r.Deployment, r.Service, a.Revision.Short(), why)
+	return reason
 }

@@ -225,23 +225,31 @@ func (r *decoder) slotMove(m *jacov1.SlotMove) SlotMove {
 }
 
 func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
-	return &jacov1.DeploymentStatus{
+	m := &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.RolledBack), Failure: w.text(v.Failure),
 		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
-		ConvergedBefore: w.hash(v.ConvergedBefore), OnRequest: v.OnRequest, FailedReplica: v.FailedReplica,
+		OnRequest: v.OnRequest, FailedReplica: v.FailedReplica,
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
 		}),
 	}
+	if len(v.Releases) > 0 {
+		m.ConvergedBefore, m.ConvergedEarlier = w.hash(v.Releases[0]), each(v.Releases[1:], w.hash)
+	}
+	return m
 }
 
 func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
+	var releases []signing.Hash
+	if last := r.hash(m.GetConvergedBefore()); !last.IsZero() || len(m.GetConvergedEarlier()) > 0 {
+		releases = append([]signing.Hash{last}, each(m.GetConvergedEarlier(), r.hash)...)
+	}
 	return DeploymentStatus{
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), RolledBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
 		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(), Request: r.digest(m.GetRequest()),
-		ConvergedBefore: r.hash(m.GetConvergedBefore()), OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(),
+		Releases: releases, OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 		}),

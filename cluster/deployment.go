@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -57,6 +58,11 @@ func (t *applier) dropDeployment(name string) error {
 	}
 	t.changed = true
 	return deployments().drop(t.tables, name)
+}
+
+// FallsBackTo reports whether an automatic rollback would run services of the given revision.
+func (d DeploymentStatus) FallsBackTo(revision signing.Hash) bool {
+	return revision == d.Converged || slices.ContainsFunc(d.Kept, func(k KeptService) bool { return k.Healthy == revision || k.Starting == revision })
 }
 
 // KeptService is a service that is exempt from a rollback, because the older spec may no longer fit

@@ -1,7 +1,5 @@
 package cluster
 
-import "github.com/jaco-sh/jaco/signing"
-
 // Downgrade returns c in a form that every member can read. Before FormatRelease3, it returns a copy
 // without the fields that only add detail, such as reason codes. The texts then carry the same facts.
 // Every proposal passes through Downgrade, except for the records that have a method ForFormat.
@@ -47,8 +45,11 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 
 // ForFormat is like Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatRelease5 {
+		d.Releases = d.Releases[:min(len(d.Releases), 1)]
+	}
 	if format < FormatRelease4 {
-		d.ConvergedBefore, d.FailedReplica = signing.Hash{}, ""
+		d.Releases, d.FailedReplica = nil, ""
 	}
 	if format >= FormatRelease3 {
 		return d

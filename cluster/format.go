@@ -29,7 +29,7 @@ const (
 	FormatRelease3 uint32 = 13
 	// FormatRelease4 adds signing.RulesChanges, listings of backup targets and the records of host paths.
 	FormatRelease4 uint32 = 14
-	// FormatRelease5 adds the earlier releases of a deployment, which the nodes retain for rollbacks.
+	// FormatRelease5 adds signing.RulesRelease5, and the earlier releases of a deployment.
 	FormatRelease5 uint32 = 15
 	// FormatNewest is the newest format that this version can read.
 	FormatNewest = FormatRelease5

@@ -127,6 +127,11 @@ func (s *Snapshot) Service(deployment, name string) (Service, bool) {
 // Services lists all service records.
 func (s *Snapshot) Services() []Service { return services().list(s.tables, allRecords()) }
 
+// ServicesOf lists the service records of a deployment.
+func (s *Snapshot) ServicesOf(deployment string) []Service {
+	return services().list(s.tables, keyPrefix(serviceKey(deployment, "")))
+}
+
 // DeploymentStatus returns the record of a deployment.
 func (s *Snapshot) DeploymentStatus(name string) (DeploymentStatus, bool) {
 	return find(s, deployments(), name)

@@ -353,12 +353,12 @@ type DeploymentStatus struct {
 	// revision has converged.
 	Converged   signing.Hash
 	ConvergedAt time.Time
-	// ConvergedBefore is the previous value of Converged, to which a rollback tag can return. It is
-	// written from FormatRelease4 on.
-	ConvergedBefore signing.Hash
+	// Releases lists the earlier values of Converged to which a rollback tag can return, newest first.
+	// The first is written from FormatRelease4 on, and the others from FormatRelease5 on.
+	Releases []signing.Hash
 	// RolledBack is the last revision that was rolled back, and Failure is the reason. While
-	// RolledBack is the newest revision, its RollbackTarget runs instead. Both are written from
-	// formatRollback on.
+	// RolledBack is the newest revision, its RollbackTarget runs instead. A requested rollback can
+	// also outlast newer revisions. Both are written from formatRollback on.
 	RolledBack signing.Hash
 	Failure    string
 	// OnRequest is set if a tag requested that rollback, and FailedReplica is the replica that failed

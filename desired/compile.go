@@ -103,6 +103,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	}
 	d.Ignored, d.Size = rep.sortedNotes(), c.size
 	d.NearLimits, d.Settings = b.nearLimits(d), c.settingsFile(c.listed)
+	d.SharedTags = c.sharedTags()
 	return d, nil
 }
 

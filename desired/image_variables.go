@@ -57,6 +57,18 @@ func (c *compilation) usesImagesFileAsEnv() bool {
 	return read
 }
 
+// sharedTags returns the value of Deployment.SharedTags.
+func (c *compilation) sharedTags() map[string]string {
+	if !c.usesImagesFileAsEnv() {
+		return nil
+	}
+	tags := map[string]string{}
+	for name, variable := range c.imageVariables() {
+		tags[name] = variable.value
+	}
+	return tags
+}
+
 // imageVariable is an assignment in ImagesFile.
 type imageVariable struct {
 	value string

@@ -198,3 +198,22 @@ func (b *builder) plainRestart(svc types.ServiceConfig) Restart {
 	}
 	return r
 }
+
+// Allows reports whether the constraints and the list of hosts allow a node with the given name and labels.
+func (p *Placement) Allows(node string, labels map[string]string) bool {
+	listed := p.Strategy != Hosts || slices.Contains(p.Hosts, node)
+	return listed && !slices.ContainsFunc(p.Constraints, func(c Constraint) bool { return !c.Allows(node, labels) })
+}
+
+// Allows reports whether a node with the given name and labels satisfies the constraint.
+func (c Constraint) Allows(node string, labels map[string]string) bool {
+	if c.Key == "node.hostname" {
+		return (node == c.Value) == c.Equal
+	}
+	label, ok := strings.CutPrefix(c.Key, "node.labels.")
+	if !ok {
+		return false // Compile rejects other keys
+	}
+	value, has := labels[label]
+	return (has && value == c.Value) == c.Equal
+}

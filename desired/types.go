@@ -25,6 +25,8 @@ type Deployment struct {
 	Project string `json:"-"`
 	// Legacy is the Options.Legacy that the deployment was compiled with.
 	Legacy bool `json:"-"`
+	// SharedTags holds the assignments of ImagesFile if the deployment also reads it as an env file.
+	SharedTags map[string]string `json:"-"`
 	// Replaces names a Compose project or Swarm stack. No replica starts on a node until that project is gone from it.
 	Replaces string `json:",omitempty"`
 

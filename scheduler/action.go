@@ -91,7 +91,7 @@ func (as *actions) retryRequested() {
 			continue
 		}
 		if a.RolledBack(st) {
-			st = a.Retried(st)
+			st = verified.Retried(st)
 		}
 		st.Request = q.ID
 		as.out.status(st)
@@ -112,8 +112,11 @@ func (as *actions) rollBackRequested() {
 		if !met {
 			continue
 		}
-		st, err := as.accepted.RequestedRollback(as.in.statusOf(q.Deployment), as.in.Volumes)
-		if err != nil || st.Converged != q.Revision {
+		rollbacks := verified.Rollbacks{
+			View: as.accepted, Status: as.in.statusOf(q.Deployment), Nodes: as.in.Nodes, Volumes: as.in.Volumes, HostPaths: as.in.HostPaths,
+		}
+		st, err := rollbacks.To(q.Revision)
+		if err != nil {
 			continue // status shows the reason
 		}
 		st.Request, st.Failure = q.ID, fmt.Sprintf("%s requested it with the tag %s", strings.Join(signers, " and "), q.Tag)

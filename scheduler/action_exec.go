@@ -50,7 +50,7 @@ func (ss *serviceSet) indexCommandSpecs(s *service) {
 	}
 	s.spec = verified.ExecSpec(s.accepted.Desired, declared.spec)
 	if previous := previousSpec(s.accepted, declared.key.Service, declared.spec); previous != nil {
-		s.previous = verified.ExecSpec(s.accepted.Previous.Desired, previous)
+		s.previous = verified.ExecSpec(s.accepted.Fallback().Desired, previous)
 	}
 }
 

@@ -26,7 +26,7 @@ func activeHolds(in Input) map[string]*verified.BackupHold {
 }
 
 // freezeHeld handles a deployment that waits for a backup and cannot be scheduled from its running
-// revision, because that revision is no longer in the view or may not start again. Services that
+// revision, because that revision is unknown or may not start again. Services that
 // the new revision does not change are scheduled as usual. All other services are marked
 // untouchable.
 func (p *pass) freezeHeld() {

@@ -35,7 +35,8 @@ func (p *pass) converge() {
 		}
 		if a := p.in.View.Deployments[name]; p.allStable(a) {
 			st := *cmp.Or(statuses[name], new(cluster.DeploymentStatus))
-			st.Name, st.ConvergedBefore, st.Converged, st.ConvergedAt, st.Kept = a.Name, st.Converged, a.Revision, p.now, nil
+			st.Releases = a.ReleasesBefore(st)
+			st.Name, st.Converged, st.ConvergedAt, st.Kept = a.Name, a.Revision, p.now, nil
 			p.out.status(st.ForFormat(p.in.Format))
 			p.out.event(cluster.EventConverged, a, fmt.Sprintf("all services of %s run revision %s and are healthy", p.accepted.DisplayName(a.Name), a.Revision.Short()))
 		}

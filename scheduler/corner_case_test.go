@@ -283,10 +283,8 @@ func TestUnknownSpecHoldsItsPort(t *testing.T) {
 // TestResumeDoesNotWait checks that a commit that retries a rollout skips the slot's back-off.
 func TestResumeDoesNotWait(t *testing.T) {
 	m := newOldestSim(t, "n1")
-	m.accept("shop", svc("web", "v1", 1, stopFirst))
-	m.settled(t)
 	m.fate["v2-web"] = crashes
-	for range 2 { // the second try has no spec to fall back to
+	for range 2 { // there is no spec to fall back to
 		m.accept("shop", svc("web", "v2", 1, stopFirst))
 		m.settle(60)
 	}

@@ -24,7 +24,7 @@ type dependencies struct {
 // revisionOf returns the revision that contains spec, which must be s.spec or s.previous.
 func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 	if spec == s.previous {
-		return s.accepted.Previous.RevisionOf(s.key.Service)
+		return s.accepted.Fallback().RevisionOf(s.key.Service)
 	}
 	return s.accepted.RevisionOf(s.key.Service)
 }

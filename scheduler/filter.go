@@ -93,7 +93,7 @@ func (pl *placer) filterNode(q *request, i int) refusal {
 // commit can change the result.
 func fixedRefusal(spec *desired.Service, n *node) refusal {
 	for i, c := range spec.Placement.Constraints {
-		if !satisfies(c, n) {
+		if !c.Allows(n.name, n.labels) {
 			return refusal{kind: refusedConstraint, at: i}
 		}
 	}
@@ -101,18 +101,6 @@ func fixedRefusal(spec *desired.Service, n *node) refusal {
 		return refusal{kind: refusedHosts}
 	}
 	return refusal{}
-}
-
-func satisfies(c desired.Constraint, n *node) bool {
-	if c.Key == "node.hostname" {
-		return (n.name == c.Value) == c.Equal
-	}
-	label, ok := strings.CutPrefix(c.Key, "node.labels.")
-	if !ok {
-		return false // package desired rejects other keys; if one gets through, no node matches
-	}
-	value, has := n.labels[label]
-	return (has && value == c.Value) == c.Equal
 }
 
 func portsClash(a, b desired.Port) bool {

@@ -200,11 +200,7 @@ func (h *hostPaths) occupy(s *service, slot int, spec *desired.Service, node str
 	if s.paths == nil && spec == s.spec {
 		return
 	}
-	d := s.accepted.Desired
-	if spec != s.spec {
-		d = s.accepted.Previous.Desired
-	}
-	for _, path := range d.HostPaths(spec, &h.in.View.Cluster) {
+	for _, path := range s.deploymentOf(spec).HostPaths(spec, &h.in.View.Cluster) {
 		if own := h.find(node, path.Path); path.ReadOnly || own != nil && own.hasWriter(s.key, slot) {
 			continue
 		}

@@ -244,7 +244,7 @@ func revisionOfReplica(newest *verified.Accepted, r *cluster.Replica) *verified.
 //   - s is exempt from rollbacks, and the previous spec would undo its change of image or volume;
 //   - s would use a different copy of a volume than another service that is exempt from rollbacks.
 func (rs *rollbacks) previousEndangersData(s *service) bool {
-	before := s.accepted.Previous
+	before := s.accepted.Fallback()
 	return slices.ContainsFunc(rs.kept[s.key.Deployment], func(k cluster.KeptService) bool {
 		source := rs.accepted.Deployments[s.key.Deployment].Find(k.Revision())
 		switch {

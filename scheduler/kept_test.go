@@ -44,15 +44,21 @@ func (m *rollbackSim) commit(engine string, services ...desired.Service) signing
 	if engine != "" {
 		a.Desired.Volumes[0].Restore = &desired.VolumeRestore{At: epoch}
 	}
-	for range 3 { // a node keeps four revisions
-		if a != nil {
+	a.Rules, a.RequestedAt = cluster.RulesOf(m.volumes.format), m.now
+	m.dropUnusedRevisions(a)
+	return revision
+}
+
+// dropUnusedRevisions unlinks the revisions that a node would not retain.
+func (m *rollbackSim) dropUnusedRevisions(newest *verified.Accepted) {
+	used := newest.Previous.InUse(verified.UsageOf(m.state.Read(), "shop"))
+	for a, n := newest, 1; a.Previous != nil; n++ {
+		if n < verified.RecentRevisions || slices.Contains(used, a.Previous.Revision) {
 			a = a.Previous
+		} else {
+			a.Previous = a.Previous.Previous
 		}
 	}
-	if a != nil {
-		a.Previous = nil
-	}
-	return revision
 }
 
 // step runs one round, and checks that each replica names a revision that contains its spec.
@@ -354,19 +360,6 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 			t.Error("the revision was rolled back")
 		}
 	})
-	t.Run("the view has dropped the old revision", func(t *testing.T) {
-		m := newShop(t)
-		m.commit("restored", dbService("v1"), frontend("v2"))
-		m.run()
-		for _, version := range []string{"v3", "v4", "v5", "v6", "v7"} {
-			m.fate[version+"-db"] = turnsUnhealthy
-			m.commit("", dbService(version), frontend("v1"))
-			m.run()
-		}
-		m.wantStarts("v1-db", 1)
-		m.wantRunning("v1-web:1 v7-db:1")
-		m.wantStatus("rollout paused")
-	})
 	t.Run("an older node cannot read the record", func(t *testing.T) {
 		m := newRollbackSim(t, "n1")
 		m.volumes.format = cluster.FormatRelease2
@@ -380,6 +373,20 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 			t.Errorf("recorded %+v", st)
 		}
 	})
+}
+
+func TestKeptSpecOutlastsFailures(t *testing.T) {
+	m := newShop(t)
+	m.commit("restored", dbService("v1"), frontend("v2"))
+	m.run()
+	for _, version := range []string{"v3", "v4", "v5", "v6", "v7"} {
+		m.fate[version+"-db"] = turnsUnhealthy
+		m.commit("", dbService(version), frontend("v1"))
+		m.run()
+	}
+	m.wantStarts("v1-db", 1)
+	m.wantRunning("v1-db@restored:1 v1-web:1")
+	m.wantStatus("db is not rolled back")
 }
 
 // TestDatabaseFailsAfterServing fails db within monitor, after it was healthy on the new image.

@@ -60,7 +60,10 @@ func (m *meshPass) index() {
 		}
 		s.networks = m.numbersOf(s.accepted.Desired, s.spec)
 		if s.previous != nil {
-			s.previousNetworks = m.numbersOf(s.accepted.Previous.Desired, s.previous)
+			s.previousNetworks = m.numbersOf(s.accepted.Fallback().Desired, s.previous)
+		}
+		for i, other := range s.others {
+			s.others[i].networks = m.numbersOf(other.deployment, other.spec)
 		}
 	}
 	if len(m.in.Slices) > 0 {
@@ -98,6 +101,9 @@ func (s *service) networksFor(spec *desired.Service) []int32 {
 		return nil
 	case s.previous:
 		return s.previousNetworks
+	}
+	if other := s.other(spec.SpecHash); other != nil {
+		return other.networks
 	}
 	return s.networks
 }

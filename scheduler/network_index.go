@@ -61,18 +61,12 @@ func sameNetworkNames(a, b *verified.View) bool {
 	return maps.EqualFunc(changedPart(a, b).Networks(), changedPart(b, a).Networks(), func(_, _ verified.DeclaredNetwork) bool { return true })
 }
 
-// changedPart returns a view with the cluster settings of v, and the deployments of v whose current
-// or previous revision is different in other.
+// changedPart returns a view with the cluster settings of v, and the deployments of v whose networks
+// come from different revisions in other.
 func changedPart(v, other *verified.View) *verified.View {
-	revisions := func(a *verified.Accepted) (both [2]*desired.Deployment) {
-		for i := 0; i < len(both) && a != nil; i, a = i+1, a.Previous {
-			both[i] = a.Desired
-		}
-		return both
-	}
 	part := &verified.View{Cluster: v.Cluster, Deployments: map[string]*verified.Accepted{}}
 	for name, a := range v.Deployments {
-		if revisions(a) != revisions(other.Deployments[name]) {
+		if a.NetworkSources() != other.Deployments[name].NetworkSources() {
 			part.Deployments[name] = a
 		}
 	}

@@ -158,6 +158,7 @@ func (p *pass) indexServices(indexed bool) {
 			p.services.indexCommandSpecs(s)
 		} else if s.accepted != nil {
 			s.previous = previousSpec(s.accepted, s.key.Service, s.spec)
+			s.indexOtherSpecs(p.accepted)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (as *actions) retryPulls() {
 			continue
 		}
 		a := as.accepted.Deployments[status.Name]
-		as.out.status(a.Retried(status))
+		as.out.status(verified.Retried(status))
 		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed",
 			a.Revision.Short(), as.accepted.DisplayName(a.Name), status.FailedService))
 	}
@@ -89,7 +89,7 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
 	case d.OnRequest:
-		advice := "The next approved change of the deployment ends the rollback, so revert or fix the faulty commit first."
+		advice := a.HoldAdvice(d)
 		if len(a.RollbackTarget(d).Kept) > 0 {
 			advice += " Keep the images and volumes of the services that were not rolled back."
 		}

@@ -57,10 +57,18 @@ func (p *pass) fillSlots(s *service) {
 			}
 		case p.out.waitUntil(v.at):
 			p.out.addDecision(newDecision(ActionWait, sl.last, v.why))
-		default:
-			p.create(s, sl, spec, v)
+		case !p.create(s, sl, spec, v) && spec == s.spec && s.lostPreviousReplica(sl) && !p.skipsFallback(s):
+			if again := s.decideRestart(s.previous, sl.last); !again.never && !p.out.waitUntil(again.at) {
+				p.create(s, sl, s.previous, again)
+			}
 		}
 	}
+}
+
+// lostPreviousReplica reports whether a slot's replica has crashed or was lost while the update waits for a
+// node that fits the new spec. The previous spec then starts again, because that wait has no time limit.
+func (s *service) lostPreviousReplica(sl *slot) bool {
+	return sl.unplaced && sl.last != nil && !sl.last.Stop && s.rollbackSpec() != nil && sl.last.SpecHash != s.spec.SpecHash
 }
 
 // awaitStop adds a reason to s if the slot waits for a replica to stop on a node that is not Ready.

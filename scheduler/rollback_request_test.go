@@ -20,15 +20,15 @@ func (m *rollbackSim) requestRollback(signer string, to signing.Hash, need int) 
 
 func TestRollbackByTag(t *testing.T) {
 	m := newRollbackSim(t, "n1")
-	first := m.commit("", svc("web", "v1", 1), dbService("v1"))
+	m.commit("", svc("web", "v1", 1), dbService("v1"))
 	m.run()
 	second := m.commit("", svc("web", "v2", 1), dbService("v1"))
 	m.run()
 	m.commit("", svc("web", "v3", 1), dbService("v3"))
 	m.run()
 
-	m.requestRollback("alice", first, 1)
-	m.wantAction(status.TagFailed, "the tag must point to the previous revision")
+	m.requestRollback("alice", signing.Hash{0xff}, 1)
+	m.wantAction(status.TagFailed, "the tag must point to an earlier release")
 	for range 2 {
 		m.requestRollback("alice", second, 2)
 	}
@@ -36,7 +36,7 @@ func TestRollbackByTag(t *testing.T) {
 	m.wantRunning("v3-db:1 v3-web:1")
 
 	m.requestRollback("bob", second, 2)
-	m.wantAction(status.TagDone, "runs until the next approved change")
+	m.wantAction(status.TagDone, "runs until an approved change")
 	m.wantRunning("v2-web:1 v3-db:1") // the database has written with its new image
 	m.wantStatus("alice and bob requested it")
 	if h := Health(m.input())[0]; h.State != status.HealthHealthy {
@@ -44,7 +44,7 @@ func TestRollbackByTag(t *testing.T) {
 	}
 
 	m.pushTag(signing.ActionRetry, "")
-	m.requestRollback("alice", first, 1)
+	m.requestRollback("alice", second, 1)
 	m.wantAction(status.TagFailed, "already rolled back")
 	m.wantRunning("v2-web:1 v3-db:1")
 

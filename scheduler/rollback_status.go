@@ -21,7 +21,10 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			continue
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
-		parts[0] = fmt.Sprintf("revision %s was rolled back to %s: %s", a.Revision.Short(), back.Revision.Short(), parts[0])
+		parts[0] = fmt.Sprintf("revision %s was rolled back to %s: %s", d.RolledBack.Short(), back.Revision.Short(), parts[0])
+		if d.RolledBack != a.Revision {
+			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because it would bring the withdrawn change back.", a.Revision.Short()))
+		}
 		running := fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(),
 			changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason))
 		h.Reason = strings.Join(slices.Concat(parts[:1], []string{running}, parts[1:], []string{rs.retryAdvice(a, d)}), "\n")

@@ -41,7 +41,8 @@ type service struct {
 	key      cluster.ServiceKey
 	accepted *verified.Accepted // nil if the deployment was removed
 	spec     *desired.Service   // nil if the service was removed or is untouchable
-	previous *desired.Service   // the spec in the previous revision, if it differs from spec
+	previous *desired.Service   // the spec in accepted.Fallback, if it differs from spec
+	others   []otherSpec        // the remaining specs that replicas have
 	// untouchable is set if the pass must not change the service. The possible causes are:
 	//   - the deployment has never compiled;
 	//   - the deployment is quarantined;
@@ -172,13 +173,14 @@ func (ss *serviceSet) add(key cluster.ServiceKey, a *verified.Accepted) *service
 	return s
 }
 
-// previousSpec returns a service's spec in the previous accepted revision. It returns nil if the
+// previousSpec returns a service's spec in the fallback of revision a. It returns nil if the
 // service did not exist then, or if its spec is unchanged.
 func previousSpec(a *verified.Accepted, name string, spec *desired.Service) *desired.Service {
-	if a.Previous == nil || a.Previous.Desired == nil {
+	before := a.Fallback()
+	if before == nil || before.Desired == nil {
 		return nil
 	}
-	services := a.Previous.Desired.Services
+	services := before.Desired.Services
 	i := sort.Search(len(services), func(i int) bool { return services[i].Name >= name })
 	if i == len(services) || services[i].Name != name || spec != nil && services[i].SpecHash == spec.SpecHash {
 		return nil
@@ -186,13 +188,57 @@ func previousSpec(a *verified.Accepted, name string, spec *desired.Service) *des
 	return &services[i]
 }
 
-// specOf returns the spec that r runs, or nil if that is neither the current nor the previous spec.
+// otherSpec is a spec that a replica has, and that no new replica gets.
+type otherSpec struct {
+	spec       *desired.Service
+	deployment *desired.Deployment
+	networks   []int32
+}
+
+// indexOtherSpecs looks up the specs of the replicas that have neither the current nor the previous spec. The
+// view must be as the node accepted it.
+func (s *service) indexOtherSpecs(accepted *verified.View) {
+	for _, r := range s.replicas {
+		if s.specOf(r) != nil {
+			continue
+		}
+		if spec, a := accepted.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil {
+			s.others = append(s.others, otherSpec{spec: spec, deployment: a.Desired})
+		}
+	}
+}
+
+// other returns the entry of s.others with the given spec hash, or nil.
+func (s *service) other(specHash string) *otherSpec {
+	for i := range s.others {
+		if s.others[i].spec.SpecHash == specHash {
+			return &s.others[i]
+		}
+	}
+	return nil
+}
+
+// deploymentOf returns the revision that declares a spec of s.
+func (s *service) deploymentOf(spec *desired.Service) *desired.Deployment {
+	if spec == s.previous {
+		return s.accepted.Fallback().Desired
+	}
+	if other := s.other(spec.SpecHash); other != nil {
+		return other.deployment
+	}
+	return s.accepted.Desired
+}
+
+// specOf returns the spec that r runs, or nil if the view no longer has it.
 func (s *service) specOf(r *cluster.Replica) *desired.Service {
 	switch {
 	case s.spec != nil && s.spec.SpecHash == r.SpecHash:
 		return s.spec
 	case s.previous != nil && s.previous.SpecHash == r.SpecHash:
 		return s.previous
+	}
+	if other := s.other(r.SpecHash); other != nil {
+		return other.spec
 	}
 	return nil
 }

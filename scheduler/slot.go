@@ -155,7 +155,7 @@ func (s *service) fallback() *desired.Service {
 //   - the previous revision may not run again;
 //   - the previous spec would endanger data.
 func (s *service) rollbackSpec() *desired.Service {
-	if s.previous == nil || s.converged || s.noFallback || s.previous.Mode != desired.Global && s.previous.Replicas == 0 || s.accepted.Previous.NoReturn != "" {
+	if s.previous == nil || s.converged || s.noFallback || s.previous.Mode != desired.Global && s.previous.Replicas == 0 || s.accepted.Fallback().NoReturn != "" {
 		return nil
 	}
 	return s.previous

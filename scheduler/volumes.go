@@ -158,12 +158,8 @@ func (s *service) usesOf(spec *desired.Service) []volumeUse {
 	if spec == nil || s.accepted == nil || !hasVolume(spec) {
 		return nil
 	}
-	d := s.accepted.Desired
-	if spec != s.spec && s.accepted.Previous != nil && s.accepted.Previous.Desired != nil {
-		d = s.accepted.Previous.Desired
-	}
 	var uses []volumeUse
-	for _, u := range verified.VolumesOf(d, spec) {
+	for _, u := range verified.VolumesOf(s.deploymentOf(spec), spec) {
 		uses = append(uses, volumeUse{VolumeUse: u, shared: u.ReadOnly || u.Shared})
 	}
 	return uses
@@ -177,7 +173,7 @@ func (p *pass) indexVolumeUse(s *service) {
 		return
 	}
 	s.unnamed = len(p.volumes.unnamed[s.key]) > 0
-	if !s.unnamed && !hasVolume(s.spec) && !hasVolume(s.previous) {
+	if !s.unnamed && !hasVolume(s.spec) && !hasVolume(s.previous) && len(s.others) == 0 {
 		return
 	}
 	for _, r := range slices.Backward(s.replicas) {
@@ -206,8 +202,8 @@ func (p *pass) indexVolumeUse(s *service) {
 	}
 }
 
-// usesOfReplica returns the volumes that a replica mounts. The replica's spec can be unknown after
-// several failed or refused commits in a row. The volumes are then inferred from the current spec
+// usesOfReplica returns the volumes that a replica mounts. The replica's spec is unknown if an
+// earlier version of JACO has dropped its revision. The volumes are then inferred from the current spec
 // and the volume records.
 func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	uses := s.usesOf(s.likelySpecOf(r))

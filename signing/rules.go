@@ -17,6 +17,9 @@ const (
 	// RulesChanges approves changes, where earlier rules approve the resulting files; see Change. A
 	// problem of one unit, or of the trust policy, no longer stops the other units.
 	RulesChanges
+	// RulesRelease5 exempts from a rollback floor the content that each deployment had at the floor's
+	// commit. A revision also no longer ends a requested rollback unless it changes what would run.
+	RulesRelease5
 )
 
 // checkPolicy returns an error if the policy has a field that releases with older rules refuse.

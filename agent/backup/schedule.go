@@ -84,28 +84,46 @@ func Due(in Input) (due []Run, wake time.Time) {
 		add(r, time.Unix(0, 0)) // the first backup is due immediately
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.View.Deployments)) {
-		a := in.View.Deployments[name]
-		if a.Desired == nil {
-			continue
-		}
-		for i := range a.Desired.Volumes {
-			v := &a.Desired.Volumes[i]
-			if v.Backup == nil {
-				continue
-			}
-			r := in.volumeRun(name, a, v)
-			if r == nil {
-				continue // jaco status explains why there is no backup
-			}
+		for _, r := range in.deploymentRuns(name) {
 			r.unchecked = in.IsUnchecked != nil && in.IsUnchecked(r.DockerName)
-			if hold := in.Holds[name]; hold != nil && hold.Running != nil {
-				r.useRunning(hold.Running)
-			}
 			add(*r, r.created)
 		}
 	}
 	slices.SortStableFunc(scheduled, func(a, b Run) int { return a.due.Compare(b.due) })
 	return append(due, scheduled...), wake
+}
+
+// deploymentRuns returns a backup for each volume of a deployment that this node backs up. While the newest
+// revision waits for a backup, that includes the volumes that only the running revision has.
+func (in *Input) deploymentRuns(name string) []*Run {
+	a := in.View.Deployments[name]
+	runs, hold := in.revisionRuns(name, a), in.Holds[name]
+	if hold == nil || hold.Running == nil {
+		return runs
+	}
+	for _, r := range runs {
+		r.useRunning(hold.Running)
+	}
+	for _, r := range in.revisionRuns(name, hold.Running) {
+		if a.VolumeOf(r.DockerName) == nil && a.Desired.Volume(r.Volume.Name) == nil {
+			runs = append(runs, r)
+		}
+	}
+	return runs
+}
+
+// revisionRuns returns the results of volumeRun for a revision. If a volume gets no backup, status explains why.
+func (in *Input) revisionRuns(name string, a *verified.Accepted) (runs []*Run) {
+	for i := 0; a.Desired != nil && i < len(a.Desired.Volumes); i++ {
+		v := &a.Desired.Volumes[i]
+		if v.Backup == nil {
+			continue
+		}
+		if r := in.volumeRun(name, a, v); r != nil {
+			runs = append(runs, r)
+		}
+	}
+	return runs
 }
 
 // volumeRun returns a backup of the volume v of an accepted revision. It returns nil unless the volume has a

@@ -183,6 +183,7 @@ func (b *builder) services(deployment string) []Service {
 	found := map[string]*Service{}
 	if a := b.view.Deployments[deployment]; a != nil {
 		b.attachAll(found, a)
+		b.attachAll(found, a.RollsBackTo)
 		b.attachAll(found, a.Previous)
 	}
 	kept := b.keepServices(deployment, found)

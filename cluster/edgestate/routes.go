@@ -181,12 +181,14 @@ func (b *builder) pools(a *verified.Accepted) *pools {
 }
 
 // backendsFor returns the backends of a route. A replica with an earlier spec uses the route's port
-// and scheme from the previous revision, so both ports serve during a rollout.
+// and scheme from the revision with that spec, so both ports serve during a rollout.
 func (p *pools) backendsFor(route *desired.Route) []Backend {
 	list := p.candidates[route.Service]
 	key := poolKey{route.Service, route.Port, route.Port, route.HTTPS, route.HTTPS}
-	if slices.ContainsFunc(list, func(c candidate) bool { return c.outdated }) {
-		if before := p.routeIn(p.accepted.Previous, route); before != nil {
+	if i := slices.IndexFunc(list, func(c candidate) bool { return c.outdated }); i >= 0 {
+		earlier := p.accepted.Fallback()
+		earlier = cmp.Or(earlier.WithSpec(route.Service, list[i].specHash), p.accepted.WithSpec(route.Service, list[i].specHash), earlier)
+		if before := p.routeIn(earlier, route); before != nil {
 			key.previousPort, key.previousHTTPS = before.Port, before.HTTPS
 		}
 	}

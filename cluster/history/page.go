@@ -109,7 +109,7 @@ func (x *Index) Page(ctx context.Context, in Sources, q Query) *Page {
 }
 
 // merge combines the revisions in the view with the logged revisions, newest first. For the period
-// that the view covers, the view decides which valid revisions exist: the log may also mention a
+// of its recent revisions, the view decides which valid revisions exist: the log may also mention a
 // commit that this node has not accepted.
 func merge(in Sources, newest *verified.Accepted, logged []entry) []entry {
 	var held []entry
@@ -127,11 +127,12 @@ func merge(in Sources, newest *verified.Accepted, logged []entry) []entry {
 		held = append(held, e)
 	}
 	var all []entry
+	older := max(0, len(held)-verified.RecentRevisions) // the view has gaps between these revisions
 	for _, e := range slices.Backward(logged) {
 		for len(held) > 0 && held[0].index > e.index {
 			all, held = append(all, held[0]), held[1:]
 		}
-		if len(held) == 0 || e.outcome == Invalid {
+		if len(held) <= older || e.outcome == Invalid {
 			all = append(all, e)
 		}
 	}

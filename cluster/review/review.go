@@ -124,6 +124,12 @@ func Before(c *signing.Comparison) *desired.Deployment {
 	return d
 }
 
+// After is like Before, for the new content.
+func After(c *signing.Comparison) *desired.Deployment {
+	d, _ := compile(c, c.To, signing.NewTreeFS(c.Source, c.To.Tree))
+	return d
+}
+
 // compile returns the deployment with the given content, or nil if the content is zero or invalid.
 func compile(c *signing.Comparison, content signing.Content, files fs.FS) (*desired.Deployment, error) {
 	if content.Tree.IsZero() {

@@ -115,6 +115,10 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 	if d.Rollback != nil {
 		d.Rollback = new(*d.Rollback)
 		texts = append(texts, &d.Rollback.Reason)
+		d.Rollback.Releases = slices.Clone(d.Rollback.Releases)
+		for i := range d.Rollback.Releases {
+			texts = append(texts, &d.Rollback.Releases[i].Reason)
+		}
 	}
 	return d.Name, texts
 }

@@ -7,16 +7,26 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// Rollback describes the rollback that a tag can request.
+// Rollback describes the rollbacks that a tag can request. All fields except Releases are about the newest release.
 type Rollback struct {
 	// Revision is the revision to which the deployment would return. It is "" if that is not possible.
 	Revision string `json:"revision"`
 	// Kept lists the services that would stay on the newer revision, to protect their data.
 	Kept    []string `json:"kept,omitempty"`
-	Command string   `json:"command"` // "" without a Revision
+	Command string   `json:"command"` // "" without a Revision, and if a rollback would not help
 	Reason  string   `json:"reason"`  // why there is no Revision
+	// Releases lists the earlier releases that a tag can name, newest first.
+	Releases []Release `json:"releases,omitempty"`
+}
+
+// Release is an earlier revision that has converged.
+type Release struct {
+	Revision string   `json:"revision"`
+	Kept     []string `json:"kept,omitempty"`   // see Rollback.Kept
+	Reason   string   `json:"reason,omitempty"` // why the deployment cannot return to the release
 }
 
 // FailedReplica identifies the log of a replica that has failed.
@@ -34,6 +44,7 @@ func addRollbacks(in Input, deployments []Deployment) {
 	for _, v := range in.Snapshot.Volumes() {
 		volumes[v.Deployment] = append(volumes[v.Deployment], v)
 	}
+	nodes, paths := in.Snapshot.Nodes(), in.Snapshot.HostPaths()
 	for i := range deployments {
 		d := &deployments[i]
 		a := in.View.Deployments[d.Name]
@@ -43,24 +54,55 @@ func addRollbacks(in Input, deployments []Deployment) {
 			if d.RolledBackOnRequest = recorded.OnRequest; recorded.FailedReplica != "" {
 				d.FailedReplica = &FailedReplica{recorded.FailedService, recorded.FailedReplica}
 			}
+			if recorded.OnRequest && in.View.Rules >= signing.RulesRelease5 {
+				d.Withdrawn = recorded.RolledBack.String()
+			}
+		} else {
+			d.FailedReplica = pausedReplica(in, d)
+		}
+		if a == nil || a.Previous == nil || recorded.Converged.IsZero() || in.Snapshot.Format() < cluster.FormatRelease4 {
 			continue
 		}
-		d.FailedReplica = pausedReplica(in, d)
-		if a != nil && a.Previous != nil && !recorded.Converged.IsZero() && in.Snapshot.Format() >= cluster.FormatRelease4 {
-			d.Rollback = rollbackStatus(in.View, recorded, volumes[d.Name])
+		d.Rollback = rollbackStatus(&verified.Rollbacks{View: in.View, Status: recorded, Nodes: nodes, Volumes: volumes[d.Name], HostPaths: paths})
+		if d.Rollback.Revision != "" && rollbackHelps(in.Snapshot, a, recorded, d.Rollback.Revision) {
+			d.Rollback.Command = verified.RollbackCommand(in.View.DisplayName(d.Name))
 		}
 	}
 }
 
-func rollbackStatus(view *verified.View, recorded cluster.DeploymentStatus, volumes []cluster.Volume) *Rollback {
-	back, err := view.RequestedRollback(recorded, volumes)
-	if err != nil {
-		return &Rollback{Reason: err.Error() + "; " + verified.RevertAdvice}
+func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {
+	var releases []Release
+	for _, commit := range rollbacks.Releases() {
+		release := Release{Revision: commit.String()}
+		if back, err := rollbacks.To(commit); err != nil {
+			release.Reason = err.Error()
+		} else {
+			release.Kept = slices.Sorted(maps.Keys(rollbacks.View.Deployments[back.Name].RollbackTarget(back).Kept))
+		}
+		releases = append(releases, release)
 	}
-	return &Rollback{
-		Revision: back.Converged.String(), Command: verified.RollbackCommand(view.DisplayName(recorded.Name)),
-		Kept: slices.Sorted(maps.Keys(view.Deployments[recorded.Name].RollbackTarget(back).Kept)),
+	switch {
+	case len(releases) == 0:
+		return &Rollback{Reason: verified.ErrNoRelease.Error() + "; " + verified.RevertAdvice}
+	case releases[0].Reason != "":
+		return &Rollback{Reason: releases[0].Reason + "; " + verified.RevertAdvice, Releases: releases}
 	}
+	return &Rollback{Revision: releases[0].Revision, Kept: releases[0].Kept, Releases: releases}
+}
+
+// rollbackHelps reports whether a rollback from the newest revision a to a release would undo the change that
+// may be the deployment's problem.
+func rollbackHelps(s *cluster.Snapshot, a *verified.Accepted, recorded cluster.DeploymentStatus, release string) bool {
+	switch {
+	case a.RolledBack(recorded):
+		return false
+	case a.Revision != recorded.Converged:
+		return release == recorded.Converged.String()
+	case a.Invalid != nil: // the newest commit has changed nothing
+		return false
+	}
+	lacksData := func(service cluster.Service) bool { return service.Code() == cluster.ServiceVolumeUnavailable }
+	return !slices.ContainsFunc(s.ServicesOf(a.Name), lacksData)
 }
 
 // pausedReplica returns the last replica that has failed in a paused rollout of the deployment, or nil.
@@ -95,17 +137,21 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 		case met:
 			a.State, a.Reason = TagPending, "the rollback is about to begin"
 		default:
-			a.State, a.Reason, a.Approve = TagPending, describeApprovals("the rollback", signers, q), verified.RollbackCommand(in.View.DisplayName(q.Deployment))
+			a.State, a.Reason = TagPending, describeApprovals("the rollback", signers, q)
+			a.Approve = verified.RollbackToCommand(in.View.DisplayName(q.Deployment), q.Revision)
 		}
 		return
 	}
+	holds := recorded.OnRequest && in.View.Deployments[q.Deployment].RolledBack(recorded)
 	switch health := in.Health[q.Deployment].Health; {
-	case verified.Overtaken(q, in.View):
+	case holds && recorded.Converged != q.Revision:
+		a.State, a.Reason = TagDone, "a later tag has rolled back to revision "+recorded.Converged.Short()
+	case !holds && verified.Overtaken(q, in.View), !holds && recorded.Converged != q.Revision:
 		a.State, a.Reason = TagDone, "a later commit has ended the rollback"
-	case !in.View.Deployments[q.Deployment].RolledBack(recorded):
+	case !holds:
 		a.State, a.Reason = TagFailed, fmt.Sprintf("revision %s may no longer run, so the rollback has ended", q.Revision.Short())
 	case health == HealthHealthy || health == HealthSuspended:
-		a.State, a.Reason = TagDone, fmt.Sprintf("revision %s runs until the next approved change", q.Revision.Short())
+		a.State, a.Reason = TagDone, fmt.Sprintf("revision %s runs until an approved change ends the rollback", q.Revision.Short())
 	default:
 		a.State, a.Reason = TagPending, fmt.Sprintf("revision %s is being rolled out", q.Revision.Short())
 	}

@@ -174,11 +174,14 @@ type Deployment struct {
 	Ignored []IgnoredField `json:"ignored"`
 	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.
 	RolledBackOnRequest bool `json:"rolled_back_on_request,omitempty"`
+	// Withdrawn is the revision that the tag has rolled back. Target can be newer. It is "" during an
+	// upgrade from a version in which every commit ends a rollback.
+	Withdrawn string `json:"withdrawn,omitempty"`
 	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
 	KeptServices []string `json:"kept_services,omitempty"`
 	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
 	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
-	// Rollback is set if an earlier revision has run, and the newest revision is not rolled back.
+	// Rollback is set if an earlier revision has run.
 	Rollback *Rollback `json:"rollback,omitempty"`
 	// Actions lists the exec, restart, retry and rollback tags that are pending or from the last day, newest
 	// first.

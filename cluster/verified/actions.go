@@ -53,7 +53,7 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
 	case !a.RolledBack(status) && !HasPausedRollout(s, a):
 		return errors.New("the deployment has no revision that was rolled back or paused")
 	case a.RolledBack(status) && status.OnRequest:
-		return fmt.Errorf("revision %s was rolled back on request, which holds until the next approved change: push a commit that changes the deployment",
+		return fmt.Errorf("revision %s was rolled back on request, which a retry cannot undo: push a commit that changes a setting of the deployment",
 			a.Revision.Short())
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
@@ -96,10 +96,18 @@ func (v *View) WaitingRetries(requests []cluster.TagRequest, now time.Time) map[
 }
 
 // Overtaken reports whether the deployment was changed or removed after the request was recorded.
-// A command, retry or rollback then never begins. Pass the view as the node accepted it.
+// A command, retry or rollback then never begins. A change that would not end a rollback does not
+// overtake its tag either. Pass the view as the node accepted it.
 func Overtaken(q *cluster.TagRequest, v *View) bool {
 	a := v.Deployments[q.Deployment]
-	return a == nil || a.Desired == nil || a.ClaimIndex > q.CreateIndex
+	if a == nil || a.Desired == nil {
+		return true
+	}
+	seen := a // the newest revision when the request was recorded
+	for seen != nil && seen.ClaimIndex > q.CreateIndex {
+		seen = seen.Previous
+	}
+	return seen != a && (q.Action() != signing.ActionRollback || !a.staysRolledBack(seen, q.Revision))
 }
 
 // The one-off commands of a service run as the replicas of a separate service, which no compose

@@ -68,17 +68,23 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 			continue // an automatic rollback never waits
 		}
 		if deployed == nil {
-			deployed = make(map[cluster.ServiceKey]string, len(s.Services))
-			for i := range s.Services {
-				record := &s.Services[i]
-				deployed[cluster.ServiceKey{Deployment: record.Deployment, Service: record.Name}] = record.Rollout.SpecHash
-			}
+			deployed = deployedSpecs(s.Services)
 		}
 		if hold := s.backupHold(a, deployed); hold != nil {
 			holds[name] = hold
 		}
 	}
 	return holds
+}
+
+// deployedSpecs returns, for each service, the hash of the spec that the scheduler last started to roll out.
+func deployedSpecs(services []cluster.Service) map[cluster.ServiceKey]string {
+	deployed := make(map[cluster.ServiceKey]string, len(services))
+	for i := range services {
+		record := &services[i]
+		deployed[cluster.ServiceKey{Deployment: record.Deployment, Service: record.Name}] = record.Rollout.SpecHash
+	}
+	return deployed
 }
 
 // CanRestart reports whether new replicas of the earlier revision (h.Running) may start during the
@@ -142,9 +148,8 @@ func (v *View) BacksUpBeforeUpdate() bool {
 
 func backsUpBeforeUpdate(v desired.Volume) bool { return v.Backup != nil && v.Backup.BeforeUpdate }
 
-// backupHold returns the hold on revision a, or nil. The map deployed holds, for each service, the
-// hash of the spec that the scheduler last started to roll out. A revision whose rollout has
-// started is therefore never held again.
+// backupHold returns the hold on revision a, or nil. The map deployed is the result of
+// deployedSpecs, so a revision whose rollout has started is never held again.
 func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]string) *BackupHold {
 	changed := changedServices(a, deployed)
 	if len(changed) == 0 {

@@ -79,7 +79,7 @@ func (v *View) KnownFrom(deployment string) uint64 {
 	if a == nil { // the last claim may have removed the deployment
 		return v.ClaimIndex
 	}
-	for a.Previous != nil {
+	for n := 1; n < RecentRevisions && a.Previous != nil; n++ {
 		a = a.Previous
 	}
 	return a.ClaimIndex

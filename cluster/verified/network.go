@@ -20,7 +20,7 @@ type DeclaredNetwork struct {
 }
 
 // Networks returns the networks declared by cluster.yaml, by the accepted revisions, and by the
-// previous revision of each deployment, whose replicas may still be running.
+// previous and the last good revision of each deployment, whose replicas may still be running.
 //
 // A declaration with external: true does not add a network to the mesh. A network that has only
 // such declarations belongs to the host, and JACO neither creates nor isolates it.
@@ -43,9 +43,28 @@ func (v *View) Networks() Networks {
 		all.declare(v.Deployments[name])
 	}
 	for _, name := range names {
-		all.declare(v.Deployments[name].Previous)
+		all.declareEarlier(v.Deployments[name])
 	}
 	return all
+}
+
+// NetworkSources returns the revisions of a deployment that View.Networks reads. The receiver and the
+// entries may be nil.
+func (a *Accepted) NetworkSources() (sources [3]*desired.Deployment) {
+	if a == nil {
+		return sources
+	}
+	for i, r := range []*Accepted{a, a.RollsBackTo, a.Previous} {
+		if r != nil {
+			sources[i] = r.Desired
+		}
+	}
+	return sources
+}
+
+func (n Networks) declareEarlier(a *Accepted) {
+	n.declare(a.RollsBackTo)
+	n.declare(a.Previous)
 }
 
 func (n Networks) declare(a *Accepted) {
@@ -116,13 +135,7 @@ func (v *View) NetworksAfter(earlier *View, networks Networks) Networks {
 // sameDeclarations reports whether two revisions of a deployment contribute the same networks to
 // View.Networks, with the same precedence.
 func sameDeclarations(a, b *Accepted) bool {
-	previous := func(a *Accepted) *desired.Deployment {
-		if a.Previous == nil {
-			return nil
-		}
-		return a.Previous.Desired
-	}
-	if a.Desired == b.Desired && previous(a) == previous(b) {
+	if a.NetworkSources() == b.NetworkSources() {
 		return true
 	}
 	x, y := Networks{}, Networks{}
@@ -131,7 +144,7 @@ func sameDeclarations(a, b *Accepted) bool {
 	if !reflect.DeepEqual(x, y) {
 		return false
 	}
-	x.declare(a.Previous)
-	y.declare(b.Previous)
+	x.declareEarlier(a)
+	y.declareEarlier(b)
 	return reflect.DeepEqual(x, y)
 }

@@ -54,18 +54,15 @@ func (v *View) WithRetries(statuses []cluster.DeploymentStatus, requested map[st
 	statuses = slices.Clone(statuses)
 	for i, s := range statuses {
 		if due(s) {
-			statuses[i] = v.Deployments[s.Name].Retried(s)
+			statuses[i] = Retried(s)
 		}
 	}
 	return statuses
 }
 
-// Retried returns the status with which revision a, which was rolled back, rolls out again.
-func (a *Accepted) Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus {
+// Retried returns the status with which a revision that was rolled back rolls out again.
+func Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus {
 	s.RolledBack, s.Failure, s.FailedService, s.FailedReplica, s.PullCredentials = signing.Hash{}, "", "", "", ""
-	if a.Previous.Revision != s.Converged {
-		s.RolledBack = a.Previous.Revision // so that the rollback target stays the fallback; see inForce
-	}
 	return s
 }
 

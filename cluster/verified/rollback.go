@@ -1,6 +1,8 @@
 package verified
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -40,11 +42,43 @@ func (a *Accepted) CanRollBack(s cluster.DeploymentStatus) bool {
 	return a.LastConverged(s) != nil && !slices.ContainsFunc(s.Kept, func(k cluster.KeptService) bool { return a.Runnable(k.Revision()) == nil })
 }
 
+// WhyNoRollback explains why revision a cannot be rolled back automatically. It returns "" if it can,
+// and if no earlier revision has run.
+func (a *Accepted) WhyNoRollback(s cluster.DeploymentStatus) string {
+	if s.Converged.IsZero() || s.Converged == a.Revision {
+		return ""
+	}
+	good := a.Previous.Find(s.Converged)
+	if good == nil { // an earlier version of JACO has dropped it
+		return "this node no longer has revision " + s.Converged.Short()
+	}
+	if err := good.checkReturn(); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// checkReturn returns an error if the earlier revision a is not allowed to run again.
+func (a *Accepted) checkReturn() error {
+	if a.NoReturn != "" {
+		return fmt.Errorf("revision %s may not run again: %s", a.Revision.Short(), a.NoReturn)
+	}
+	return nil
+}
+
 // RolledBack reports whether revision a was rolled back, so that its RollbackTarget runs in its
 // place.
 func (a *Accepted) RolledBack(s cluster.DeploymentStatus) bool {
-	return a != nil && !s.RolledBack.IsZero() && s.RolledBack == a.Revision && a.CanRollBack(s)
+	if a == nil || s.RolledBack.IsZero() || !a.CanRollBack(s) {
+		return false
+	}
+	return s.RolledBack == a.Revision || s.OnRequest && a.staysRolledBack(a.withdrawn(s), s.Converged)
 }
+
+// Fallback returns the revision whose specs restart while the rollout of revision a is paused, or nil. That
+// is the last good revision if there is one, and otherwise the previous revision. Call it on a result
+// of View.InForce.
+func (a *Accepted) Fallback() *Accepted { return cmp.Or(a.RollsBackTo, a.Previous) }
 
 // RevisionOf returns the revision that contains the spec of a service.
 func (a *Accepted) RevisionOf(service string) signing.Hash {
@@ -59,8 +93,8 @@ func (a *Accepted) RevisionOf(service string) signing.Hash {
 const rolledBackReason = "the revision failed and was rolled back"
 
 // InForce returns the view with rollbacks applied: each rolled-back revision is replaced by its
-// RollbackTarget. If a newer revision follows the rolled-back revision, the target becomes that
-// newer revision's Previous. A revision that waits for a backup is not replaced; see BackupHolds.
+// RollbackTarget. Each other revision that has not converged gets its Fallback. A revision that
+// waits for a backup is not replaced; see BackupHolds.
 func (v *View) InForce(statuses []cluster.DeploymentStatus) *View {
 	if v == nil {
 		return nil
@@ -95,12 +129,9 @@ func (a *Accepted) inForce(s cluster.DeploymentStatus) *Accepted {
 		target.Previous, target.Desired = &newest, target.withRollbackConfig()
 		return target
 	}
-	if !s.RolledBack.IsZero() && s.RolledBack == a.Previous.Revision {
-		if newest.Previous = a.RollbackTarget(withoutStarting(s, a.Revision)); newest.Previous != nil {
-			return &newest
-		}
+	if newest.RollsBackTo = a.RollbackTarget(withoutStarting(s, a.Revision)); newest.RollsBackTo != nil {
+		return &newest
 	}
-	// A paused rollout falls back to the specs of the previous revision.
 	previous := *a.Previous
 	if previous.Desired = a.withoutOldPlacement(previous.Desired, func(string) *Accepted { return a.Previous }); previous.Desired == a.Previous.Desired {
 		return a

@@ -154,15 +154,15 @@ func TestRollbackRecordsNeedFormat(t *testing.T) {
 
 // TestNoRollbackToRevisionThatNeverRan covers a deployment whose first revision failed.
 func TestNoRollbackToRevisionThatNeverRan(t *testing.T) {
-	first := &Accepted{Name: "shop", Revision: signing.Hash{1}, Desired: &desired.Deployment{Name: "shop"}}
-	second := &Accepted{Name: "shop", Revision: signing.Hash{2}, Desired: first.Desired, Previous: first, RequestedAt: time.Unix(1, 0)}
-	view := &View{Deployments: map[string]*Accepted{"shop": second}}
-	recorded := cluster.DeploymentStatus{Name: "shop", Converged: second.Revision}
-	if back, err := view.RequestedRollback(recorded, nil); err == nil {
-		t.Errorf("a rollback would return to revision %s", back.Converged.Short())
+	first := shopRevision(1, nil, nil)
+	second := shopRevision(2, first, nil)
+	second.RequestedAt = time.Unix(1, 0)
+	r := Rollbacks{View: &View{Deployments: map[string]*Accepted{"shop": second}}, Status: cluster.DeploymentStatus{Name: "shop", Converged: second.Revision}}
+	if _, err := r.To(first.Revision); !errors.Is(err, ErrNoRelease) {
+		t.Errorf("the error is %v, want %v", err, ErrNoRelease)
 	}
-	recorded.ConvergedBefore = first.Revision
-	if back, err := view.RequestedRollback(recorded, nil); err != nil || back.Converged != first.Revision {
+	r.Status.Releases = []signing.Hash{first.Revision}
+	if back, err := r.To(first.Revision); err != nil || back.Converged != first.Revision {
 		t.Errorf("after the first revision has converged, a rollback returns to %s: %v", back.Converged.Short(), err)
 	}
 }

@@ -30,15 +30,15 @@ func TestInForce(t *testing.T) {
 	if v.Deployments["shop"].Revision != (signing.Hash{2}) || in.Deployments["blog"] != v.Deployments["blog"] {
 		t.Error("the view itself changed, or more than the one deployment")
 	}
-	// For the commit after a rollback, Previous is the last converged revision.
+	// For the commit after a rollback, the fallback is the last converged revision.
 	next := view(revision(3, revision(2, revision(1, nil)))).InForce(taken(2)).Deployments["shop"]
-	if next.Revision != (signing.Hash{3}) || next.Previous.Revision != (signing.Hash{1}) || next.Previous.Previous != nil {
-		t.Errorf("the next commit is %+v, behind %+v", next, next.Previous)
+	if next.Revision != (signing.Hash{3}) || next.Fallback().Revision != (signing.Hash{1}) {
+		t.Errorf("the next commit is %+v, with the fallback %+v", next, next.Fallback())
 	}
 	forbidden := revision(1, nil)
 	forbidden.NoReturn = "a rollback floor"
 	for name, same := range map[string]*View{
-		"another revision": view(revision(4, revision(3, revision(1, nil)))), "nothing before": view(revision(2, nil)), "not to be run again": view(revision(2, forbidden)),
+		"none has converged": view(revision(4, revision(3, nil))), "nothing before": view(revision(2, nil)), "not to be run again": view(revision(2, forbidden)),
 	} {
 		if got := same.InForce(taken(2)); got != same {
 			t.Errorf("%s: %+v", name, got.Deployments["shop"])

@@ -29,6 +29,9 @@ func (a *Accepted) ClosedPort(r *cluster.Replica) uint16 {
 	if r.Ports.Closed == "" || a == nil || a.Desired == nil {
 		return 0
 	}
+	if good := a.RollsBackTo; good != nil && !a.HasSpec(r.Service, r.SpecHash) && good.HasSpec(r.Service, r.SpecHash) {
+		a = good
+	}
 	for a.Previous != nil && !a.HasSpec(r.Service, r.SpecHash) {
 		a = a.Previous
 	}

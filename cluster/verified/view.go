@@ -167,9 +167,6 @@ type LeftVolume struct {
 	BeganEmpty bool `json:"began_empty,omitempty"`
 }
 
-// MaxRevisions is the number of revisions of one deployment that a View retains.
-const MaxRevisions = 4
-
 // Accepted is one revision of a deployment, as a node accepted it.
 type Accepted struct {
 	Name     string
@@ -179,6 +176,8 @@ type Accepted struct {
 	// ClaimIndex is that claim's raft index.
 	ClaimIndex uint64
 	Signers    []signing.Approval
+	// Rules is the version of the rules that accepted Revision, or 0 before signing.RulesChanges.
+	Rules signing.Rules
 	// RequestedAt is the date of the commit, or the time of its approval if that needed a later claim.
 	// It is zero for a revision from before signing.RulesChanges.
 	RequestedAt time.Time
@@ -206,6 +205,10 @@ type Accepted struct {
 	// policy would not approve it, or it precedes a rollback floor. It is "" if a rollback is
 	// allowed.
 	NoReturn string
+	// BelowFloor names the rollback floor that this earlier revision precedes, or is "". If NoReturn is empty
+	// nevertheless, the revision was running when the floor was set. It may then run until a later
+	// revision converges, but a tag cannot return to it afterwards.
+	BelowFloor string
 	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
 	// describe the last revision that does.
 	Invalid *Invalid
@@ -217,9 +220,12 @@ type Accepted struct {
 	// PathDates is nil for revisions that were accepted before signing.RulesChanges.
 	PathDates PathDates
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
-	// replicas may have to be restarted during a rollout. A few older revisions are linked in the
-	// same way.
+	// replicas may have to be restarted during a rollout. The other retained revisions are linked in
+	// the same way; see InUse.
 	Previous *Accepted
+	// RollsBackTo is the RollbackTarget of a revision that is being rolled out. It is set only in the result
+	// of View.InForce. Read it with Fallback.
+	RollsBackTo *Accepted
 	// Kept maps each service that is exempt from a rollback to the later revision that supplies its
 	// spec. It is set only in the result of RollbackTarget.
 	Kept map[string]signing.Hash
@@ -271,15 +277,11 @@ func (v *View) Spec(deployment, service, specHash string) (*desired.Service, *Ac
 	if v == nil {
 		return nil, nil
 	}
-	for a := v.Deployments[deployment]; a != nil; a = a.Previous {
-		if a.Desired == nil {
-			continue
-		}
-		if s := a.Desired.Service(service); s != nil && s.SpecHash == specHash {
-			return s, a
-		}
+	a := v.Deployments[deployment].WithSpec(service, specHash)
+	if a == nil {
+		return nil, nil
 	}
-	return nil, nil
+	return a.Desired.Service(service), a
 }
 
 // Untimely reports whether the view refuses the newest claim because of its timestamp.
@@ -296,14 +298,12 @@ func (v *View) RefusalText() string {
 	return string(v.Refusal.Reason) + ": " + v.Refusal.Detail
 }
 
-// Newest returns a copy of a that retains at most n revisions, including a itself.
-func (a *Accepted) Newest(n int) *Accepted {
-	if a == nil || n == 0 {
-		return nil
+// WithSpec returns the newest of a and its predecessors that has the given spec of a service, or nil.
+func (a *Accepted) WithSpec(service, specHash string) *Accepted {
+	for a != nil && !a.HasSpec(service, specHash) {
+		a = a.Previous
 	}
-	kept := *a
-	kept.Previous = a.Previous.Newest(n - 1)
-	return &kept
+	return a
 }
 
 // Find returns a or its predecessor with the given revision, or nil.

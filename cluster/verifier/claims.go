@@ -41,7 +41,7 @@ func (v *Verifier) verifyClaim(snapshot *claimLog, claim cluster.Claim) error {
 
 // verifyClaimAt accepts or refuses a claim, checking its signatures as of the given time.
 func (v *Verifier) verifyClaimAt(snapshot *claimLog, record Record, claim cluster.Claim, at time.Time) error {
-	record.Rules = max(record.Rules, claim.Rules)
+	record.raiseRules(claim.Rules)
 	evaluation, err := v.evaluateClaim(snapshot, &record, claim.Commit, v.options(record.Rules, at, claim.Tags))
 	if errors.Is(err, signing.ErrNotFound) {
 		return v.refuse(record, claim, &signing.Refusal{Commit: claim.Commit, Reason: ReasonEvidence, Detail: err.Error()})
@@ -169,12 +169,13 @@ func (v *Verifier) activate(record *Record, e *Evaluation, claim cluster.Claim, 
 	v.updateVolumes(record, e, claim, at)
 	before := record.Units
 	record.Units = e.Units
-	for _, unit := range record.Units { // check all units, because a new policy can activate a revision that was approved earlier but invalid
+	for name, unit := range record.Units { // check all units, because a new policy can activate a revision that was approved earlier but invalid
 		if unit.Active != nil && unit.Active.Claim == 0 {
 			unit.Active.Claim, unit.Active.Index = claim.Number, claim.Index
+			record.Units[name] = unit.retain(v.revisionsInUse(name))
 		}
 	}
-	if err := record.updateFloors(v.config.Objects, before, e, claim.Number, at); err != nil {
+	if err := record.updateFloors(v.config.Objects, v.config.State.Read(), before, e, claim.Number, at); err != nil {
 		return err
 	}
 	if newTrust {

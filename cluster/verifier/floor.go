@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,13 +9,44 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // maxFloorChanges limits WaitingFloor.Changes.
 const maxFloorChanges = 100
 
-// UnitFloor holds the rollback floors of one deployment on a cluster with environments.
+// Floor identifies the newest commit with the signed trailer "Rollback-Floor: true", and the revisions
+// that it forbids.
+type Floor struct {
+	// Claim is the number of the oldest claim to whose revisions a rollback may return.
+	Claim  uint64       `json:"claim"`
+	Commit signing.Hash `json:"commit"`
+	// Before lists the revisions of the floor's own claim that may be older than Commit. They are forbidden too.
+	Before []signing.Hash `json:"before,omitempty"`
+	// Running lists the older revisions that were in use when the floor was set, for example after a
+	// rollback; see verified.Accepted.BelowFloor. It is set from signing.RulesRelease5 on.
+	Running []signing.Hash `json:"running,omitempty"`
+}
+
+// isAbove reports whether a revision is older than the floor, which may be nil.
+func (f *Floor) isAbove(p *Pin) bool {
+	return f != nil && (p.Claim < f.Claim || slices.Contains(f.Before, p.Revision))
+}
+
+// forbids reports whether the floor, which may be nil, keeps a revision from starting.
+func (f *Floor) forbids(p *Pin) bool { return f.isAbove(p) && !slices.Contains(f.Running, p.Revision) }
+
+func (f *Floor) reason() string {
+	return "commit " + f.Commit.Short() + " is a rollback floor, which forbids rollbacks to earlier revisions"
+}
+
+// floorOf returns the floor of a deployment, or nil.
+func (r *Record) floorOf(deployment string) *Floor {
+	return cmp.Or(r.UnitFloors[deployment].Active, r.Floor)
+}
+
+// UnitFloor holds the rollback floors of one deployment.
 type UnitFloor struct {
 	// Active is the floor in force, or nil.
 	Active *Floor `json:"active,omitempty"`
@@ -32,10 +64,7 @@ type WaitingFloor struct {
 
 // updateFloors applies the Rollback-Floor trailers of an accepted claim. r.Units must already hold
 // the claim's revisions, and "before" holds the revisions that they replace.
-//
-// On a cluster without environments, a floor applies to every deployment. With environments, that
-// would let a staging signer disable the rollbacks of production.
-func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, e *Evaluation, claim uint64, at time.Time) error {
+func (r *Record) updateFloors(src signing.Source, state *cluster.Snapshot, before map[string]UnitRecord, e *Evaluation, claim uint64, at time.Time) error {
 	if len(r.UnitFloors) == 0 && !slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.RollbackFloor }) {
 		return nil
 	}
@@ -44,6 +73,7 @@ func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, 
 	for name := range r.Units {
 		floors[name] = r.UnitFloors[name]
 	}
+	exemptions := floorExemptions{src: src, state: state, from: e.From.Commit, to: position.Commit, before: before, after: r.Units}
 	for i, commit := range e.Verdict.Commits {
 		if !commit.RollbackFloor {
 			continue
@@ -52,17 +82,18 @@ func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, 
 		if e.Rules >= signing.RulesChanges {
 			floor.Before = r.revisionsBefore(e.Verdict.Commits[i:], position, claim)
 		}
-		if len(position.Environments) == 0 {
+		if len(position.Environments) == 0 && e.Rules < signing.RulesRelease5 {
 			r.Floor = floor
 			continue
 		}
 		for name, f := range floors {
-			folder, environment := position.Locate(name)
-			file := "deployments/" + folder + "/compose.yaml"
-			if slices.Contains(e.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, at).Eligible, commit.Signer) {
-				f.Active = floor
-			} else {
+			switch {
+			case !e.maySetFloor(commit.Signer, name, at):
 				f.Waiting = append(slices.Clip(f.Waiting), WaitingFloor{Floor: *floor, Changes: commit.FloorChanges})
+			case e.Rules < signing.RulesRelease5:
+				f.Active = floor
+			default:
+				f.Active = exemptions.apply(name, *floor, cmp.Or(f.Active, r.Floor))
 			}
 			floors[name] = f
 		}
@@ -82,6 +113,18 @@ func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, 
 		r.UnitFloors[name] = f
 	}
 	return files.err
+}
+
+// maySetFloor reports whether a signer's floor applies to a deployment at once. On a cluster without
+// environments, it always does. With environments, that would let a staging signer disable the rollbacks
+// of production.
+func (e *Evaluation) maySetFloor(signer, deployment string, at time.Time) bool {
+	if len(e.Verdict.Position.Environments) == 0 {
+		return true
+	}
+	folder, environment := e.Verdict.Position.Locate(deployment)
+	file := "deployments/" + folder + "/compose.yaml"
+	return slices.Contains(e.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, at).Eligible, signer)
 }
 
 // revisionsBefore returns the revisions that a claim activates while a later change of their deployment waits, except

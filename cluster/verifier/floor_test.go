@@ -1,8 +1,12 @@
 package verifier
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -85,4 +89,74 @@ func TestRollbackFloorInTheSameClaim(t *testing.T) {
 	if before := b.View().Deployments["shop"].Previous; b.image("shop") != "fixed:prod" || before.NoReturn == "" {
 		t.Errorf("production runs %s, and the rollback to %s has the blocker %q", b.image("shop"), before.Desired.Services[0].Container.Image, before.NoReturn)
 	}
+}
+
+// floor commits a new image for a deployment, with the trailer Rollback-Floor.
+func (b *bench) floor(name, image string) signing.Hash {
+	files := map[string]string{"deployments/" + name + "/compose.yaml": "services: {web: {image: '" + image + "'}}\n"}
+	text := rig.Must[string](b.t)(b.repo.CommitFiles(b.t.Context(), files, rig.CommitOptions{Message: "Fix\n\nRollback-Floor: true", Key: b.alice}))
+	return rig.Must[signing.Hash](b.t)(signing.ParseHash(text))
+}
+
+// wantWaysBack checks the images of the earlier revisions of a deployment that may run again, newest first.
+func (b *bench) wantWaysBack(name string, images ...string) {
+	b.t.Helper()
+	var have []string
+	for a := b.View().Deployments[name].Previous; a != nil; a = a.Previous {
+		if a.NoReturn == "" {
+			have = append(have, a.Desired.Service("web").Container.Image)
+		}
+	}
+	if !slices.Equal(have, images) {
+		b.t.Errorf("%s may return to %v, want %v", name, have, images)
+	}
+}
+
+func TestFloorAllowsTheContentAtItsCommit(t *testing.T) {
+	for _, ownClaim := range []bool{true, false} {
+		b := newRetiringBench(t)
+		b.push(b.deploy(b.alice, "blog", "blog:vulnerable"))
+		b.release("shop:1", "shop:2")
+		if floor := b.floor("blog", "blog:fixed"); ownClaim {
+			b.push(floor)
+		}
+		b.release("shop:3")
+		b.wantWaysBack("shop", "shop:2")
+		b.wantWaysBack("blog")
+
+		b.push(b.floor("shop", "shop:4"))
+		b.wantWaysBack("shop")
+		b.wantWaysBack("blog")
+	}
+}
+
+func TestFloorDoesNotEndTheRollbackOfAnotherDeployment(t *testing.T) {
+	b := newRetiringBench(t)
+	commits := b.release("shop:old", "shop:good", "shop:bad")
+	recorded := cluster.DeploymentStatus{Name: "shop", Converged: commits[1], RolledBack: commits[2]}
+	b.setStatus(recorded)
+	for _, image := range []string{"blog:1", "blog:2"} {
+		b.push(b.floor("blog", image))
+		if b.wantWaysBack("shop", "shop:good"); !b.View().Deployments["shop"].RolledBack(recorded) {
+			t.Fatal("the floor has ended the rollback")
+		}
+	}
+	fixed := b.release("shop:fixed")[0]
+	rollbacks := verified.Rollbacks{View: b.View(), Status: cluster.DeploymentStatus{Name: "shop", Converged: fixed, Releases: commits[1:2]}}
+	if _, err := rollbacks.To(commits[1]); err == nil || !strings.Contains(err.Error(), "rollback floor") {
+		t.Errorf("a tag for the revision below the floor gives the error %v", err)
+	}
+}
+
+func TestFloorFromBeforeTheUpgrade(t *testing.T) {
+	b := newBench(t)
+	b.restartWith(func(r *Record) { r.Rules = signing.RulesChanges })
+	b.claim(b.deploy(b.alice, "shop", "shop:1"), nil)
+	b.claim(b.deploy(b.alice, "shop", "shop:2"), nil)
+	if b.claim(b.floor("blog", "blog:1"), nil); len(b.Record().UnitFloors) > 0 {
+		t.Errorf("under the old rules, the record has the floors %+v", b.Record().UnitFloors)
+	}
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease5})
+	b.claim(b.deploy(b.alice, "shop", "shop:3"), nil)
+	b.wantWaysBack("shop", "shop:2")
 }

@@ -17,7 +17,7 @@ func TestProveFromTrustStore(t *testing.T) {
 	first := b.deploy(b.alice, "shop", "web:0")
 	b.claim(first, nil)
 	spec := b.View().Deployments["shop"].Desired.Service("web").SpecHash
-	const pins = 2 + maxEarlier
+	const pins = 2 + recentEarlier
 	for later := range pins + 1 {
 		want := proof.ProofTrustStore
 		if later == pins {

@@ -120,11 +120,6 @@ func (r *Record) revision(unit string, commit signing.Hash) signing.Unit {
 	return signing.Unit{}
 }
 
-// pins returns the unit's retained revisions, newest first.
-func (u UnitRecord) pins() []*Pin {
-	return slices.DeleteFunc(slices.Concat([]*Pin{u.Active, u.Previous}, u.Earlier), func(p *Pin) bool { return p == nil })
-}
-
 // verifyCommand checks that enough signers signed the same command for the service and for the
 // content of q.Revision. It returns the command, and the request followed by its valid approvals.
 func verifyCommand(

@@ -1,7 +1,6 @@
 package verifier
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -22,16 +21,6 @@ type Standing struct {
 	// Departed is true if the only cause is that signers have left. A rollback may still return to the
 	// revision. It is set from signing.RulesChanges on.
 	Departed bool `json:"departed,omitempty"`
-}
-
-// Floor identifies the newest commit with the signed trailer "Rollback-Floor: true", and the number
-// of the claim (raft entry) that accepted the commit. Automatic rollbacks never return to a
-// revision from an earlier claim.
-type Floor struct {
-	Claim  uint64       `json:"claim"`
-	Commit signing.Hash `json:"commit"`
-	// Before lists the revisions of the same claim that may be older than Commit. They are forbidden too.
-	Before []signing.Hash `json:"before,omitempty"`
 }
 
 // unit converts p to the signing.Unit that Trust.Judge expects.
@@ -94,11 +83,11 @@ func (p *Pin) outdated() *verified.Outdated {
 // rollbackBlocker returns the reason why a rollback to the revision p is forbidden, or "" if the
 // rollback is allowed.
 func (r *Record) rollbackBlocker(deployment string, p *Pin) string {
-	switch floor := cmp.Or(r.UnitFloors[deployment].Active, r.Floor); {
+	switch floor := r.floorOf(deployment); {
 	case p.Standing != nil && !p.Standing.Departed:
 		return p.Standing.Reason
-	case floor != nil && (p.Claim < floor.Claim || slices.Contains(floor.Before, p.Revision)):
-		return "commit " + floor.Commit.Short() + " is a rollback floor, which forbids rollbacks to earlier revisions"
+	case floor.forbids(p):
+		return floor.reason()
 	case p.Claim < r.PastChoices.Floors[deployment]:
 		return "it is from before the recovery, and later revisions may have changed or moved the data"
 	}

@@ -81,9 +81,9 @@ type Record struct {
 	// MaxAge is how long the accepted commit may stay unchanged before that is reported. It is
 	// stored in nanoseconds, and 0 means no limit.
 	MaxAge time.Duration `json:"max_age,omitempty"`
-	// Floor is the current rollback floor, or nil if there has never been one.
+	// Floor is the rollback floor of all deployments, or nil. Only the rules before signing.RulesRelease5 set it.
 	Floor *Floor `json:"floor,omitempty"`
-	// UnitFloors holds the floors that were set after the cluster got environments, by deployment.
+	// UnitFloors holds the floors of single deployments. They take precedence over Floor.
 	UnitFloors map[string]UnitFloor `json:"unit_floors,omitempty"`
 	// Units holds the revisions that may run, by unit name.
 	Units map[string]UnitRecord `json:"units,omitempty"`
@@ -152,32 +152,6 @@ func (d *Digest) UnmarshalText(text []byte) error {
 		return fmt.Errorf("digest %q: %w", text, err)
 	}
 	return nil
-}
-
-// UnitRecord holds the revisions of a unit (a deployment or cluster.yaml) that may run. Active is
-// the newest approved revision that compiles, and Previous is its predecessor. Earlier holds up to
-// maxEarlier older revisions, so that a rollback can reach the last working revision after several
-// failures in a row.
-type UnitRecord struct {
-	Active   *Pin        `json:"active,omitempty"`
-	Previous *Pin        `json:"previous,omitempty"`
-	Earlier  []*Pin      `json:"earlier,omitempty"` // newest first
-	Invalid  *InvalidPin `json:"invalid,omitempty"`
-}
-
-// maxEarlier limits the length of UnitRecord.Earlier.
-const maxEarlier = verified.MaxRevisions - 2
-
-// next returns a copy of u in which the given revision is active, and the older revisions are
-// shifted back.
-func (u UnitRecord) next(pin *Pin) UnitRecord {
-	n := UnitRecord{Active: pin, Previous: u.Active}
-	if u.Previous != nil {
-		n.Earlier = append(n.Earlier, u.Previous)
-	}
-	n.Earlier = append(n.Earlier, u.Earlier...)
-	n.Earlier = n.Earlier[:min(len(n.Earlier), maxEarlier)]
-	return n
 }
 
 // Pin is an approved revision of a deployment or of cluster.yaml, as stored in the trust store.

@@ -346,7 +346,7 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 	// All claims from before the current log format are verified now. Any further claim is new, so
 	// require the current format's approval rules from here on.
 	if record, rules := v.Record(), cluster.RulesOf(snapshot.Format()); rules > record.Rules {
-		record.Rules = rules
+		record.raiseRules(rules)
 		v.setRecord(record)
 	}
 	if v.unsaved {

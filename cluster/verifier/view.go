@@ -3,7 +3,6 @@ package verifier
 import (
 	"fmt"
 	"reflect"
-	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -41,16 +40,8 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		if err != nil {
 			return err
 		}
-		for last, before := accepted, slices.Concat([]*Pin{unit.Previous}, unit.Earlier); len(before) > 0 && before[0] != nil; before = before[1:] {
-			previous, err := v.viewPin(name, before[0], fresh, known)
-			if err != nil {
-				return err
-			}
-			if previous.Desired == nil {
-				break
-			}
-			previous.NoReturn = record.rollbackBlocker(name, before[0])
-			last.Previous, last = previous, previous
+		if err := v.linkEarlier(accepted, &record, fresh, known); err != nil {
+			return err
 		}
 		if unit.Invalid != nil {
 			accepted.Invalid = &verified.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
@@ -71,6 +62,30 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.view, v.compiled = view, known
 	v.mu.Unlock()
 	v.changed.Broadcast()
+	return nil
+}
+
+// linkEarlier appends the earlier revisions of a deployment to its newest revision. It omits the revisions
+// that this version cannot compile.
+func (v *Verifier) linkEarlier(newest *verified.Accepted, record *Record, fresh, known map[contentKey]*compiled) error {
+	unit, last := record.Units[newest.Name], newest
+	for _, pin := range unit.pins() {
+		if pin == unit.Active {
+			continue
+		}
+		earlier, err := v.viewPin(newest.Name, pin, fresh, known)
+		if err != nil {
+			return err
+		}
+		if earlier.Desired == nil {
+			continue
+		}
+		earlier.NoReturn = record.rollbackBlocker(newest.Name, pin)
+		if floor := record.floorOf(newest.Name); floor.isAbove(pin) {
+			earlier.BelowFloor = floor.reason()
+		}
+		last.Previous, last = earlier, earlier
+	}
 	return nil
 }
 
@@ -125,7 +140,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	}
 	accepted.Revision, accepted.Claim, accepted.ClaimIndex = pin.Revision, pin.Claim, pin.Index
 	accepted.Tree, accepted.RequestedAt, accepted.RestoreLimits = pin.Tree, pin.RequestedAt, pin.RestoreLimits
-	accepted.PathDates = pin.PathDates
+	accepted.PathDates, accepted.Rules = pin.PathDates, pin.Rules
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, result.deployment, pin.outdated()
 	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway
 	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)

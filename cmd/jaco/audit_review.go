@@ -19,8 +19,8 @@ import (
 
 // reviewFlags holds the flags of "jaco audit review".
 type reviewFlags struct {
-	repo, head, base string
-	sign, rollback   bool
+	repo, head, base, to string
+	sign, rollback       bool
 }
 
 func newAuditReview(global *globalFlags, audit *auditFlags) *cobra.Command {
@@ -53,7 +53,7 @@ With --head, review a pull request instead. That needs no cluster.`,
 			defer func() { err = errors.Join(err, repo.Close()) }()
 			s := reviewSession{repo: repo, in: bufio.NewReader(cmd.InOrStdin()), out: cmd.OutOrStdout(), output: audit.output, sign: flags.sign}
 			if flags.head == "" {
-				return withClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, flags.rollback) })
+				return withClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, &flags) })
 			}
 			groups, err := pullRequestReviews(cmd.Context(), repo, name, flags.base, flags.head)
 			if err == nil {
@@ -63,7 +63,8 @@ With --head, review a pull request instead. That needs no cluster.`,
 		},
 	}
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
-	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous revision")
+	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
+	cmd.Flags().StringVar(&flags.to, "to", "", "with --rollback, return to the release at this `commit` instead")
 	cmd.Flags().StringVar(&flags.head, "head", "", "review the pull request that ends at this `commit`")
 	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
 	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
@@ -74,6 +75,8 @@ func (f *reviewFlags) check(name, output string) error {
 	switch {
 	case f.rollback && (name == "" || f.head != ""):
 		return usagef("--rollback requires a deployment, and cannot be combined with --head")
+	case f.to != "" && !f.rollback:
+		return usagef("--to requires --rollback")
 	case f.base != "" && f.head == "":
 		return usagef("--base requires --head")
 	case f.sign && (output == "json" || output == "yaml"):
@@ -92,8 +95,8 @@ type reviewSession struct {
 }
 
 // reviewCluster reviews the waiting changes of a cluster, or a rollback. An empty name selects all changes.
-func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, rollback bool) error {
-	if !rollback {
+func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, flags *reviewFlags) error {
+	if !flags.rollback {
 		awaitHead(ctx, client)
 	}
 	st, err := client.Status(ctx)
@@ -104,11 +107,12 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	if err != nil {
 		return err
 	}
-	find := r.waiting
-	if rollback {
-		find = r.rollback
+	var groups []reviewGroup
+	if flags.rollback {
+		groups, err = r.rollback(ctx, flags.to)
+	} else {
+		groups, err = r.waiting(ctx)
 	}
-	groups, err := find(ctx)
 	if err != nil {
 		return err
 	}
@@ -116,7 +120,7 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	switch {
 	case err != nil || len(pushed) == 0:
 		return err
-	case rollback:
+	case flags.rollback:
 		return followRollback(ctx, client, pushed[0].name, s.out)
 	}
 	_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
@@ -195,39 +199,4 @@ func (s *reviewSession) confirm(g reviewGroup) bool {
 	answer, _ := s.in.ReadString('\n') // the end of the input means no
 	fmt.Fprintln(s.out)
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
-}
-
-// rollbackTimeout limits how long the command follows a rollback.
-const rollbackTimeout = 5 * time.Minute
-
-// followRollback waits until the rollback that a tag requests has ended, or needs another signer.
-func followRollback(ctx context.Context, client *rpc.Client, tag string, out io.Writer) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, rollbackTimeout, errTimeout)
-	defer cancel()
-	last := status.Tag{State: status.TagPending, Reason: "the cluster has not seen the tag; see `jaco status`"}
-	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
-	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
-		at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag })
-		if at >= 0 && st.Sync.Tags[at].Reason != last.Reason {
-			if last = st.Sync.Tags[at]; last.State != status.TagFailed {
-				fmt.Fprintln(out, sanitize(strings.ReplaceAll(last.Reason, "\n", ", with: ")))
-			}
-		}
-		if ignored := slices.IndexFunc(st.Cluster.Warnings, func(w string) bool { return strings.Contains(w, tag) }); ignored >= 0 && at < 0 {
-			last = status.Tag{State: status.TagFailed, Reason: st.Cluster.Warnings[ignored]}
-		}
-		if last.State != status.TagPending || strings.Contains(last.Reason, "\n") { // the second line is the command for another signer
-			return errStopWatch
-		}
-		return nil
-	})
-	switch {
-	case !errors.Is(err, errStopWatch):
-		return timeoutError(ctx, err, rollbackTimeout, last.Reason)
-	case last.State == status.TagFailed:
-		return &exitCodeError{exitNotConverged, fmt.Errorf("no rollback: %s", last.Reason)}
-	case last.State == status.TagPending:
-		return &exitCodeError{exitNotConverged, errors.New("the rollback needs another signer")}
-	}
-	return nil
 }

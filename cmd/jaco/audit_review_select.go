@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -201,6 +200,14 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, p
 	if err := cmp.Or(errNet, errUndone); err != nil {
 		return reviewSection{}, err
 	}
+	switch held, err := r.staysRolledBack(ctx, d, c); {
+	case err != nil:
+		return reviewSection{}, err
+	case held:
+		net.Changes, net.Dangers, net.Files = []review.Change{}, []string{}, []review.File{}
+		note := fmt.Sprintf("The deployment stays rolled back to %s. This change is deployed once another change ends the rollback.", shortID(d.Revision))
+		return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, nil
+	}
 	omitServices(net, d.KeptServices)
 	for _, c := range net.Changes {
 		if d.RolledBackOnRequest && slices.Contains(undone.Changes, c) {
@@ -229,39 +236,6 @@ func commitRange(c *signing.Comparison) string {
 		return ", which is new in " + c.Head.Short()
 	}
 	return " from " + c.Base.Short() + " to " + c.Head.Short()
-}
-
-// rollback returns the group for a rollback of the selected deployment.
-func (r *clusterReviewer) rollback(ctx context.Context) ([]reviewGroup, error) {
-	d, err := selectTarget(r.status, target{deployment: r.unit})
-	switch {
-	case err != nil:
-		return nil, err
-	case d.Rollback == nil && d.Revision != "" && d.Revision != d.Target:
-		return nil, fmt.Errorf("%s already runs its previous revision, %s; see `jaco status %[1]s`", r.deploymentName(), shortID(d.Revision))
-	case d.Rollback == nil:
-		return nil, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s",
-			r.deploymentName(), verified.RevertAdvice)
-	case d.Rollback.Revision == "":
-		return nil, fmt.Errorf("%s cannot be rolled back: %s", r.deploymentName(), sanitize(d.Rollback.Reason))
-	}
-	c, back, errBack := r.compare(ctx, r.unit, d.Target, d.Environment, d.Rollback.Revision)
-	_, forward, errForward := r.compare(ctx, r.unit, d.Rollback.Revision, d.Environment, d.Target)
-	if err := cmp.Or(errBack, errForward); err != nil {
-		return nil, err
-	}
-	back.Commits, back.MoreCommits = forward.Commits, forward.MoreCommits
-	notes := []string{"The rollback undoes the commits below, and holds until the next approved change. It restores no data, and undoes no migration."}
-	if kept := d.Rollback.Kept; len(kept) > 0 {
-		omitServices(back, kept)
-		notes = append(notes, "These services stay on the newer revision, to protect their data: "+cluster.ListNames(kept))
-	}
-	name := r.deploymentName()
-	return []reviewGroup{{
-		sections: []reviewSection{{back, "Rollback of " + name + commitRange(c), notes}},
-		tags:     []reviewTag{{name: fmt.Sprintf("rollback/%s/%d", name, tagNumber()), message: "Roll back " + name, commit: c.Head}},
-		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackCommand(name),
-	}}, nil
 }
 
 // pullRequestReviews returns one group with the changes between a commit and its merge base with a branch, in every

@@ -290,17 +290,3 @@ func (p *planner) heldRevisions(w *simulation) {
 		}
 	}
 }
-
-// forgottenRevisions warns of each changed deployment whose last converged revision is too old for the view next.
-func forgottenRevisions(now scheduler.Input, next *verified.View) (warnings []string) {
-	for _, s := range now.Deployments {
-		a := next.Deployments[s.Name]
-		if a == nil || a.Claim != next.Claim || s.Converged.IsZero() || a.Find(s.Converged) != nil {
-			continue
-		}
-		warnings = append(warnings, fmt.Sprintf("%s last converged at revision %s, which is more than %d revisions before this change. "+
-			"JACO can no longer roll back to that revision, restart its replicas, or back up volumes that only it declares",
-			next.DisplayName(s.Name), s.Converged.Short(), verified.MaxRevisions-1))
-	}
-	return warnings
-}

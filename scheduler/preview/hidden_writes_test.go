@@ -60,7 +60,7 @@ func (h *history) apply(file string) {
 	h.view.Claim++
 	h.view.Deployments["shop"] = &verified.Accepted{
 		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.state.Index(), Desired: d,
-		Previous: h.view.Deployments["shop"].Newest(verified.MaxRevisions - 1),
+		Previous: h.view.Deployments["shop"], Rules: h.view.Rules,
 	}
 	if !h.world.run(h.t.Context(), h.view) {
 		h.t.Fatal("the scheduler did not finish")
@@ -418,15 +418,15 @@ func TestPlanOfHeldRevisionDeletesNothing(t *testing.T) {
 	}
 }
 
-func TestHeldRevisionsOutlastTheRunningRevision(t *testing.T) {
+func TestRunningRevisionOutlastsHeldRevisions(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	renamed := func(n int) string {
 		return fmt.Sprintf("services: {db: {image: \"db:%d\", volumes: [\"pg:/data\"]}}\nvolumes: {pg: {}}\n", n)
 	}
-	for n := 1; n <= verified.MaxRevisions+1; n++ {
+	for n := 1; n <= verified.RecentRevisions+1; n++ {
 		p := h.push(renamed(n))
 		all := strings.Join(p.Warnings, "\n")
-		if strings.Contains(all, "can no longer roll back") != (n >= verified.MaxRevisions) || !strings.Contains(all, "x-jaco-from: shop/data") {
+		if !strings.Contains(all, "would be held") || !strings.Contains(all, "x-jaco-from: shop/data") {
 			t.Errorf("commit %d: the warnings are:\n%s", n, all)
 		}
 		if slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.Action != VolumeUse || len(v.Data) > 0 }) {
@@ -438,7 +438,7 @@ func TestHeldRevisionsOutlastTheRunningRevision(t *testing.T) {
 			}
 		}
 	}
-	h.want(h.push(strings.Replace(renamed(1), "{pg: {}}", "{pg: {x-jaco-from: shop/data}}", 1)), "node-1/jaco_shop_data", "", "can no longer roll back")
+	h.want(h.push(strings.Replace(renamed(1), "{pg: {}}", "{pg: {x-jaco-from: shop/data}}", 1)), "node-1/jaco_shop_data", "")
 }
 
 func TestPlanNamesNewerBackup(t *testing.T) {
@@ -464,7 +464,7 @@ func TestPlanOfReturnAfterRemoval(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.backUp(cluster.VerifiedChecked)
 	h.apply(database(1, "x-jaco-restore: latest"))
-	for range verified.MaxRevisions {
+	for range verified.RecentRevisions {
 		h.apply("services: {web: {image: \"web:1\"}}\n")
 	}
 	p := h.push(database(1, "x-jaco-restore: none"))

@@ -119,6 +119,7 @@ type planner struct {
 
 	neverApproved     map[string]bool          // units that no set of signatures can approve
 	clusterValues     []desired.EncryptedValue // the encrypted values of a changed cluster.yaml
+	current           *verified.View           // cache for baseline
 	usersOfRecipients map[string][]string      // cache for recipientUsers
 }
 
@@ -528,6 +529,10 @@ func (p *planner) addDeployments() {
 		case after == nil:
 			d.Change = Removed
 		}
+		if p.warnOfHold(name) {
+			p.plan.Deployments = append(p.plan.Deployments, d)
+			continue
+		}
 		running, base := p.inForce(name)
 		for _, c := range desired.Diff(running, after) {
 			values := c.Values(running, after)
@@ -554,24 +559,6 @@ func (p *planner) addDeployments() {
 	}
 }
 
-// inForce returns the revision of a deployment that runs now. If the newest revision was rolled back, that is
-// the target of the rollback. The commit is zero offline, and if the services run different revisions.
-func (p *planner) inForce(name string) (_ *desired.Deployment, commit signing.Hash) {
-	a := p.accepted(name)
-	if a == nil {
-		return p.old[name], commit
-	}
-	for _, s := range p.State.Deployments {
-		if s.Name == name && a.RolledBack(s) {
-			a = a.RollbackTarget(s)
-		}
-	}
-	if len(a.Kept) == 0 {
-		commit = a.Revision
-	}
-	return a.Desired, commit
-}
-
 // displayName returns the name of a deployment as users write it.
 func (p *planner) displayName(deployment string) string {
 	if p.State == nil { // mergePlans names the environment
@@ -587,10 +574,11 @@ func (p *planner) simulate(ctx context.Context) {
 		return
 	}
 	w := newSimulation(*p.State)
-	settled := w.run(ctx, p.State.View)
+	baseline := p.baseline()
+	settled := w.run(ctx, baseline)
 	before, earlier, volumes := w.running(), w.reasons(), w.volumes()
-	view, live := p.nextView(), liveCopies(w.input(p.State.View))
-	unchanged := w.input(p.State.View)
+	view, live := p.nextView(), liveCopies(w.input(baseline))
+	unchanged := w.input(baseline)
 	p.addVolumeData(view)
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
@@ -601,7 +589,6 @@ func (p *planner) simulate(ctx context.Context) {
 	p.movedVolumes(volumes, w.volumes(), w.moved)
 	p.hiddenWrites(view, live, w)
 	p.heldRevisions(w)
-	p.plan.Warnings = append(p.plan.Warnings, forgottenRevisions(*p.State, view)...)
 	p.drains(w, view)
 	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view))...)
 	p.upgrades(view)
@@ -636,33 +623,4 @@ func (w *simulation) reasons() map[cluster.ServiceKey]string {
 		}
 	}
 	return out
-}
-
-// nextView returns the view that nodes would have once the change is signed and accepted.
-func (p *planner) nextView() *verified.View {
-	next := *p.State.View
-	next.Claim++
-	next.Commit = p.Tree.Root // no commit exists yet; any other hash will do
-	next.Deployments = map[string]*verified.Accepted{}
-	for name, a := range p.State.View.Deployments {
-		if !p.removed(name) {
-			next.Deployments[name] = a
-		}
-	}
-	for name, d := range p.next {
-		a := &verified.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1,
-			Desired: d, Folder: d.Folder, Environment: d.Environment}
-		a.RequestedAt, a.Privileges = p.Now, p.privileges(p.policy, name)
-		a.PathDates = verified.NewPathDates(d, p.Now, p.State.View.PathDates)
-		if old := next.Deployments[name]; old != nil && old.Desired != nil {
-			a.Previous = old.Newest(verified.MaxRevisions - 1)
-			a.Previous.Invalid = nil
-		}
-		next.Deployments[name] = a
-	}
-	if p.settings != nil {
-		next.Cluster = *p.settings
-	}
-	next.LeftVolumes = p.left
-	return &next
 }

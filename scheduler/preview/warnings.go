@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -19,15 +18,12 @@ func (p *planner) warn(text string) { p.plan.Warnings = append(p.plan.Warnings, 
 // warnf adds a formatted warning to the plan.
 func (p *planner) warnf(format string, args ...any) { p.warn(fmt.Sprintf(format, args...)) }
 
-// warnOfReturns warns if a new revision ends a requested rollback, or returns a service with data to an earlier image.
+// warnOfReturns warns if a new revision returns a service with data to an earlier image.
 // Either revision may be nil.
 func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) {
 	a := p.accepted(name)
 	if a == nil || running == nil || next == nil {
 		return
-	}
-	if slices.ContainsFunc(p.State.Deployments, func(s cluster.DeploymentStatus) bool { return s.Name == name && s.OnRequest && a.RolledBack(s) }) {
-		p.warnf("this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), a.Revision.Short())
 	}
 	for i := range running.Services {
 		s, to := &running.Services[i], next.Service(running.Services[i].Name)

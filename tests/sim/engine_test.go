@@ -317,7 +317,7 @@ func (c *client) Start(ctx context.Context, id string) error {
 }
 
 // runLocked starts a container. The image name determines its behavior: -slow, -sick, -job or
-// -crash.
+// -crash. It also crashes if its variable MODE starts with "crash".
 func (e *simEngine) runLocked(c *container) {
 	c.Status, c.StartedAt, c.ExitCode = engine.StatusRunning, time.Now(), 0
 	c.since++
@@ -353,7 +353,7 @@ func (e *simEngine) runLocked(c *container) {
 		later(jobTime, func() { e.endLocked(c, 0) })
 	}
 	later(crashLoopInterval, func() { e.crashLocked(c) })
-	if strings.HasSuffix(c.spec.Container.Image, "-crash") {
+	if strings.HasSuffix(c.spec.Container.Image, "-crash") || strings.HasPrefix(c.spec.Container.Environment["MODE"], "crash") {
 		later(crashTime, func() { e.endLocked(c, 1) })
 	}
 }

@@ -473,6 +473,7 @@ func (p *player) changes() (n int) {
 // running describes a running container.
 type running struct {
 	name, service, replica, image string
+	mode                          string // the variable MODE
 	volumes                       []string
 }
 
@@ -493,7 +494,7 @@ func (e *simEngine) running() (all []running) {
 		}
 		r := running{
 			name: c.Name, service: c.Labels[engine.LabelDeployment] + "/" + c.Labels[engine.LabelService], replica: c.Labels[engine.LabelReplica],
-			image: strings.TrimPrefix(c.ImageID, "sha256:"),
+			image: strings.TrimPrefix(c.ImageID, "sha256:"), mode: c.spec.Container.Environment["MODE"],
 		}
 		for _, m := range c.Mounts {
 			if m.Writable && m.Volume != "" {

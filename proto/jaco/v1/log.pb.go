@@ -7318,8 +7318,10 @@ type DeploymentStatus struct {
 	OnRequest bool `protobuf:"varint,13,opt,name=on_request,json=onRequest,proto3" json:"on_request,omitempty"`
 	// From format 14 on: the replica that failure refers to.
 	FailedReplica string `protobuf:"bytes,14,opt,name=failed_replica,json=failedReplica,proto3" json:"failed_replica,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// From format 15 on: the releases before converged_before, newest first.
+	ConvergedEarlier [][]byte `protobuf:"bytes,15,rep,name=converged_earlier,json=convergedEarlier,proto3" json:"converged_earlier,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
@@ -7448,6 +7450,13 @@ func (x *DeploymentStatus) GetFailedReplica() string {
 		return x.FailedReplica
 	}
 	return ""
+}
+
+func (x *DeploymentStatus) GetConvergedEarlier() [][]byte {
+	if x != nil {
+		return x.ConvergedEarlier
+	}
+	return nil
 }
 
 type KeptService struct {
@@ -9435,7 +9444,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\x89\x04\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xb6\x04\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -9453,7 +9462,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x10converged_before\x18\f \x01(\fR\x0fconvergedBefore\x12\x1d\n" +
 	"\n" +
 	"on_request\x18\r \x01(\bR\tonRequest\x12%\n" +
-	"\x0efailed_replica\x18\x0e \x01(\tR\rfailedReplica\"]\n" +
+	"\x0efailed_replica\x18\x0e \x01(\tR\rfailedReplica\x12+\n" +
+	"\x11converged_earlier\x18\x0f \x03(\fR\x10convergedEarlier\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +

@@ -1,0 +1,56 @@
+package verified
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// editedShop compiles a deployment after the given replacements, which are pairs of old and new text.
+func editedShop(t *testing.T, edits string) *desired.Deployment {
+	t.Helper()
+	files, replacer := fstest.MapFS{}, strings.NewReplacer(strings.Fields(edits)...)
+	for name, text := range map[string]string{
+		"compose.yaml": `#comment
+services:
+  web: {image: "web:${WEB}", x-jaco-update: {tag: manual}, environment: {MODE: good}, deploy: {replicas: 7}}
+  worker: {image: "worker:${WORKER}", x-jaco-update: {tag: manual}, env_file: other.env}
+`,
+		"jaco.yaml":  "routes: [{domain: shop.example.com, service: web, port: 80}]\n",
+		"images.env": "WEB=a1\nWORKER=b1\n", "other.env": "LEVEL=low\n", "NOTES.md": "notes",
+	} {
+		files[name] = &fstest.MapFile{Data: []byte(replacer.Replace(text))}
+	}
+	d, err := desired.Compile(files, "shop", "deployments/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func TestEndsRollback(t *testing.T) {
+	for _, c := range []struct {
+		name, withdrawn, next string
+		ends                  bool
+	}{
+		{"a build after a bad setting", "good bad", "good bad a1 a2", false},
+		{"a build after a bad setting and a build", "good bad a1 a2", "good bad a1 a3", false},
+		{"a build after a bad route", "80 81", "80 81 a1 a2", false},
+		{"notes after a bad setting", "good bad", "good bad notes more #comment #other", false},
+		{"a revert of the setting", "good bad", "a1 a2", true},
+		{"another setting", "good bad", "good bad 7 8", true},
+		{"notes after a bad image", "a1 a2", "a1 a2 notes more", false},
+		{"a build after a bad image", "a1 a2", "a1 a3", true},
+		{"a revert of the image", "a1 a2", "", true},
+		{"a setting after a bad image", "a1 a2", "a1 a2 good better", true},
+		{"a build of another service", "a1 a2", "a1 a2 b1 b2", false},
+	} {
+		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment
+			if ends := EndsRollback(editedShop(t, common), editedShop(t, common+c.withdrawn), editedShop(t, common+c.next)); ends != c.ends {
+				t.Errorf("%s, with the edits %q: EndsRollback = %t", c.name, common, ends)
+			}
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package verifier
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// A floor forbids what came before its commit, and not what a deployment had at that commit. Otherwise a
+// security fix of one deployment would leave every other deployment without a way back (guarantee G12).
+
+// floorExemptions adapts the floors of one claim to each deployment.
+type floorExemptions struct {
+	src      signing.Source
+	state    *cluster.Snapshot
+	from, to signing.Hash // the accepted commit before and after the claim
+	// before and after hold the revisions before and after the claim.
+	before, after map[string]UnitRecord
+}
+
+// apply returns a new floor as it applies to one deployment. The parameter previous is the deployment's
+// floor so far, or nil. What it forbids stays forbidden.
+func (x *floorExemptions) apply(name string, floor Floor, previous *Floor) *Floor {
+	old, active := x.before[name].Active, x.after[name].Active
+	if active == nil || name == signing.ClusterUnit {
+		return &floor
+	}
+	// The floor's commit may be on a merged branch, which lacks the deployment's latest changes.
+	atFloor := []signing.Hash{x.content(name, floor.Commit), x.content(name, x.to)}
+	had := func(tree signing.Hash) bool { return !tree.IsZero() && slices.Contains(atFloor, tree) }
+	if had(active.Tree) && !previous.isAbove(active) {
+		floor.Before = nil
+	}
+	if old == nil {
+		return &floor
+	}
+	if had(old.Tree) && !previous.isAbove(old) {
+		floor.Claim = old.Claim
+	}
+	if unchanged := had(x.content(name, x.from)); unchanged {
+		status, _ := x.state.DeploymentStatus(name)
+		for _, pin := range x.before[name].pins() {
+			if (pin == old || status.FallsBackTo(pin.Revision)) && floor.isAbove(pin) && !previous.forbids(pin) {
+				floor.Running = append(floor.Running, pin.Revision)
+			}
+		}
+	}
+	return &floor
+}
+
+// content returns a deployment's content at a commit. It returns zero, which exempts nothing, if the
+// content cannot be read.
+func (x *floorExemptions) content(name string, commit signing.Hash) signing.Hash {
+	pin := x.after[name].Active
+	tree, _ := signing.ContentAt(x.src, commit, cmp.Or(pin.Folder, name), pin.Environment)
+	return tree
+}
+
+// raiseRules makes the record apply at least the given rules. Floors from before signing.RulesRelease5
+// then stop forbidding the revisions that the branch still has.
+func (r *Record) raiseRules(rules signing.Rules) {
+	if r.Rules < signing.RulesRelease5 && rules >= signing.RulesRelease5 {
+		r.exemptCurrentRevisions()
+	}
+	r.Rules = max(r.Rules, rules)
+}
+
+func (r *Record) exemptCurrentRevisions() {
+	floors := map[string]UnitFloor{}
+	maps.Copy(floors, r.UnitFloors)
+	for name, unit := range r.Units {
+		floor, branch := r.floorOf(name), r.Position.Units[name]
+		onBranch := unit.Active.holds(branch) && branch.Since.IsZero() && branch.Blocked == nil
+		if onBranch && floor.isAbove(unit.Active) {
+			floors[name] = UnitFloor{Active: &Floor{Claim: unit.Active.Claim, Commit: floor.Commit}, Waiting: floors[name].Waiting}
+			r.UnitFloors = floors
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package preview
+
+import (
+	"maps"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// baseline returns the view with which the change is compared. If the change replaces a revision that waits
+// for a backup, that revision never runs, so the view has the running revision instead.
+func (p *planner) baseline() *verified.View {
+	if p.current == nil {
+		holds := scheduler.BackupHolds(*p.State)
+		maps.DeleteFunc(holds, func(name string, _ *verified.BackupHold) bool { return p.next[name] == nil })
+		p.current = p.State.View.WithoutHeld(holds)
+	}
+	return p.current
+}
+
+// statusOf returns the recorded status of a deployment, or the zero value.
+func (p *planner) statusOf(name string) cluster.DeploymentStatus {
+	for _, s := range p.State.Deployments {
+		if s.Name == name {
+			return s
+		}
+	}
+	return cluster.DeploymentStatus{}
+}
+
+// inForce returns the revision of a deployment that runs now, which is an earlier revision if the newest was
+// rolled back or waits for a backup. The commit is zero offline, and if the services run different revisions.
+func (p *planner) inForce(name string) (_ *desired.Deployment, commit signing.Hash) {
+	if p.accepted(name) == nil {
+		return p.old[name], commit
+	}
+	a := p.baseline().Deployments[name]
+	if s := p.statusOf(name); a.RolledBack(s) {
+		a = a.RollbackTarget(s)
+	}
+	if len(a.Kept) == 0 {
+		commit = a.Revision
+	}
+	return a.Desired, commit
+}
+
+// warnOfHold warns if the change of a deployment meets a requested rollback. It reports whether the rollback
+// holds the change back.
+func (p *planner) warnOfHold(name string) (held bool) {
+	a := p.accepted(name)
+	if a == nil || p.next[name] == nil {
+		return false
+	}
+	switch s, next := p.statusOf(name), p.nextRevision(name); {
+	case next.RolledBack(s):
+		p.warnf("%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
+		return true
+	case s.OnRequest && a.RolledBack(s):
+		p.warnf("this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), s.RolledBack.Short())
+	}
+	return false
+}
+
+// nextRevision returns the revision that the change adds to a deployment.
+func (p *planner) nextRevision(name string) *verified.Accepted {
+	d, view := p.next[name], p.State.View
+	a := &verified.Accepted{
+		Name: name, Revision: p.Tree.Root, Claim: view.Claim + 1, ClaimIndex: p.State.Index + 1, Rules: p.verifyOptions().Rules,
+		Desired: d, Folder: d.Folder, Environment: d.Environment,
+		RequestedAt: p.Now, Privileges: p.privileges(p.policy, name), PathDates: verified.NewPathDates(d, p.Now, view.PathDates),
+	}
+	if old := view.Deployments[name]; old != nil && old.Desired != nil {
+		a.Previous = new(*old)
+		a.Previous.Invalid = nil
+	}
+	return a
+}
+
+// nextView returns the view that nodes would have once the change is signed and accepted.
+func (p *planner) nextView() *verified.View {
+	next := *p.State.View
+	next.Claim++
+	next.Commit = p.Tree.Root // no commit exists yet; any other hash will do
+	next.Deployments = map[string]*verified.Accepted{}
+	for name, a := range p.State.View.Deployments {
+		if !p.removed(name) {
+			next.Deployments[name] = a
+		}
+	}
+	for name := range p.next {
+		next.Deployments[name] = p.nextRevision(name)
+	}
+	if p.settings != nil {
+		next.Cluster = *p.settings
+	}
+	next.LeftVolumes = p.left
+	return &next
+}
