@@ -81,7 +81,7 @@ sim-large: ## Simulate a leader restart and an update in a large cluster (NODES=
 
 .PHONY: sim
 sim: ## Simulate clusters with faults (SEEDS=n runs, starting at SEED=n; RUN=TestDataSafety selects one test)
-	JACO_SIM_SEEDS=$(or $(SEEDS),100) JACO_SIM_SEED=$(or $(SEED),1) $(GO) test -C tests/sim -count=1 -timeout 24h -run '^($(or $(RUN),TestSimulation|TestDataSafety))$$'
+	JACO_SIM_SEEDS=$(or $(SEEDS),100) JACO_SIM_SEED=$(or $(SEED),1) $(GO) test -C tests/sim -count=1 -timeout 24h -run '^($(or $(RUN),TestSimulation|TestDataSafety|TestWayBack))$$'
 
 .PHONY: check
 check: ## Check formatting, vet, lint, the architecture rules and generated code

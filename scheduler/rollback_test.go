@@ -285,17 +285,17 @@ func byValue[V any](all map[string]V) (out []V) {
 // inForce returns the view with each held revision replaced by its rollback target.
 func (m *sim) inForce() *verified.View { return m.view.InForce(m.input().Deployments) }
 
-// spec looks up a replica's spec as a pass does, in the revision in force and the previous one.
+// spec looks up a replica's spec as a pass does, first in the revision in force and in its fallback.
 func (m *sim) spec(deployment, service, hash string) (*desired.Service, *verified.Accepted) {
 	var statuses []cluster.DeploymentStatus // only this deployment's status, because spec is called for each of 10,000 replicas
 	if s := m.statuses[deployment]; s != nil {
 		statuses = append(statuses, *s)
 	}
 	a := m.view.InForce(statuses).Deployments[deployment]
-	for n := 0; a != nil && n < 2; a, n = a.Previous, n+1 {
+	for n := 0; a != nil && n < 2; a, n = a.Fallback(), n+1 {
 		if s := a.Desired.Service(service); s != nil && s.SpecHash == hash {
 			return s, a
 		}
 	}
-	return nil, nil
+	return m.view.Spec(deployment, service, hash)
 }

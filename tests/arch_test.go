@@ -384,7 +384,7 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 var largestTypes = map[string]int{
 	"scheduler.pass":        168,
 	"desired.builder":       145,
-	"cluster.Snapshot":      131,
+	"cluster.Snapshot":      132,
 	"cmd/jacod/node.member": 123,
 	"signing.step":          99,
 }

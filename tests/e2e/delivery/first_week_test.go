@@ -176,7 +176,7 @@ func (o *office) rollBackAlone(t *testing.T) {
 	o.Member(1).Converge()
 	o.answers("/", http.StatusOK, "version 2")
 
-	wantInOrder(t, o.obey("alice", "shop@prod"), "Rollback of shop@prod", "Release 2", ":2 → 1", "runs until the next approved change")
+	wantInOrder(t, o.obey("alice", "shop@prod"), "Rollback of shop@prod", "Release 2", ":2 → 1", "runs until an approved change")
 	o.answers("/", http.StatusOK, "version 1")
 	o.publish("An unrelated change", map[string]string{"README.md": "text\n"})
 	wantInOrder(t, o.Member(0).Jaco("status", "--wait"), "shop@prod", "Held", "Healthy", "alice requested it", "Running now:")
@@ -186,7 +186,7 @@ func (o *office) rollBackAlone(t *testing.T) {
 	}
 
 	// A review needs no webhook, and the fix has kept a part of the faulty release.
-	o.Check(o.Repo.Write(map[string]string{shop + "compose.yaml": release("3", map[string]string{"MESSAGE": "wrong"})}))
+	o.Check(o.Repo.Write(map[string]string{shop + "compose.yaml": release("3", map[string]string{"MESSAGE": "wrong", "FIX": "on"})}))
 	wantInOrder(t, o.run("alice", "jaco status plan"), "this ends the requested rollback of shop@prod", "MESSAGE: (none) → wrong")
 	o.Commit(nil)
 	o.Push()
