@@ -5,7 +5,7 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 # "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
 # and MORE in full. Tests that -short skips call stage.Full.
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
-MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos adoption reference forge
+MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos month adoption reference forge
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER. That release has a newer engine and Docker Compose 2.
 ENGINE   := engine push mesh isolation dns drift reference
@@ -44,9 +44,9 @@ test: ## Run the unit tests and the short form of the main end-to-end suites (un
 	$(MAKE) unit e2e SHORT=-short AT_ONCE=3
 
 .PHONY: test-recovery
-test-recovery: ## Run the short form of the suites for upgrades, disasters, delivery and broken machines
+test-recovery: ## Run the short form of the suites for upgrades, a team's month, disasters, delivery and broken machines
 	build/deps.sh test-all
-	$(MAKE) e2e SHORT=-short AT_ONCE=2 SUITE='upgrade delivery recover chaos'
+	$(MAKE) e2e SHORT=-short AT_ONCE=2 SUITE='upgrade month delivery recover chaos'
 
 .PHONY: test-all
 test-all: ## Run all unit tests and end-to-end suites in full (over two hours)

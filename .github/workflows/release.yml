@@ -17,6 +17,10 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: go.mod
+      # build/deps.sh installs Docker Compose, Traefik and sops with micromamba.
+      - run: |
+          "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/micromamba" --override-channels -c conda-forge micromamba
+          sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
       # The suites make network namespaces and start container engines.
       - run: sudo env "PATH=$PATH" CI=true JACO_REQUIRE_RIG=1 make check test-all
   release:

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+const (
+	receiptsFile = "/data/receipts"
+	queryTimeout = time.Minute
+)
+
+// orders stores each order as a row in the database, and as a line in receiptsFile.
+type orders struct {
+	url      string
+	receipts *os.File
+
+	mu   sync.Mutex // guards conn
+	conn *pgx.Conn
+}
+
+// handleOrders adds the shop's routes. It fails if another process is using the volume.
+func handleOrders(mux *http.ServeMux, url string) error {
+	receipts, err := os.OpenFile(receiptsFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o644)
+	if err != nil {
+		return err
+	}
+	if err := syscall.Flock(int(receipts.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return fmt.Errorf("lock %s: %w", receiptsFile, err)
+	}
+	o := &orders{url: url, receipts: receipts}
+	mux.HandleFunc("POST /orders/{number}", o.place)
+	mux.HandleFunc("GET /orders", func(w http.ResponseWriter, r *http.Request) {
+		o.respond(w, r, "SELECT coalesce(string_agg(n::text, ' '), '') FROM rows")
+	})
+	mux.HandleFunc("GET /receipts", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, receiptsFile) })
+	return nil
+}
+
+// place writes the receipt first, so that an order that arrives twice has two receipts.
+func (o *orders) place(w http.ResponseWriter, r *http.Request) {
+	number := r.PathValue("number")
+	if _, err := fmt.Fprintln(o.receipts, number); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	o.respond(w, r, "INSERT INTO rows VALUES ($1) RETURNING n::text", number)
+}
+
+// respond answers a request with the single value of a statement.
+func (o *orders) respond(w http.ResponseWriter, r *http.Request, statement string, args ...any) {
+	value, err := o.query(r.Context(), statement, args...)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	fmt.Fprint(w, value)
+}
+
+func (o *orders) query(ctx context.Context, statement string, args ...any) (value string, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if o.conn == nil || o.conn.Ping(ctx) != nil {
+		if o.conn, err = pgx.Connect(ctx, o.url); err != nil {
+			return "", err
+		}
+	}
+	err = o.conn.QueryRow(ctx, statement, args...).Scan(&value)
+	return value, err
+}

@@ -1,0 +1,22 @@
+// Package month takes one cluster through a team's month, and never resets it. The cluster starts as a
+// Docker Compose host with Traefik, a shop on PostgreSQL and a blog. The team imports the host, grows it
+// to three nodes, and lives through releases, rollbacks and faults. The team uses only git, the CLI, and
+// the commands that JACO or the manual prints.
+//
+// A customer places orders through every node all the time. After each step, the suite checks that:
+//
+//   - every node reports every deployment as Healthy, and then serves the expected release;
+//   - the database and the shop's volume have every acknowledged order;
+//   - the shop has received no order twice.
+//
+// Steps that do not depend on each other run in an order that a seed determines. The test logs the seed
+// and the order. These environment variables control a run:
+//
+//	JACO_MONTH_SEED   the seed; by default random, or 1 with -short
+//	JACO_MONTH_STEPS  the steps to run with their prerequisites, such as "floor,hung-blog"; by default all
+//
+// With -short, the steps make fewer releases.
+//
+// To add a step, write a function and list it in month_test.go with its prerequisites. A step must work
+// after any other step, so it ends with all nodes running and no deployment held.
+package month

@@ -1,0 +1,89 @@
+package month
+
+import (
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
+)
+
+//rig:program app ./tests/e2e/month/app
+//rig:program database ./tests/e2e/data/database
+
+func TestMain(m *testing.M) { rig.Main(m, "month") }
+
+// waitTimeout limits each wait, with a wide margin for a busy machine.
+const waitTimeout = 5 * time.Minute
+
+var steps = []step{
+	{"import", importHost, nil},
+	{"team", addTeam, after{"import"}},
+	{"second-node", addNode, after{"import"}},
+	{"third-node", addNode, after{"second-node"}},
+	{"move-blog", moveBlog, after{"team", "second-node"}},
+	{"stop-first", updateStopFirst, after{"team", "second-node"}},
+	{"bad-releases", pushBadReleases, after{"team"}},
+	{"floor", failAfterUnrelatedFloor, after{"team"}},
+	{"rollback-setting", rollBackSetting, after{"bad-releases"}},
+	{"rollback-image", rollBackImage, after{"team"}},
+	{"rollback-to", rollBackThreeReleases, after{"team"}},
+	{"host-name", keepHostName, after{"import"}},
+	{"no-leader", crashWithoutLeader, after{"third-node"}},
+	{"hung-blog", hangWithoutData, after{"import"}},
+	{"hung-shop", hangWithData, after{"team"}},
+}
+
+// month is the state that the steps share.
+type month struct {
+	*stage.Cluster
+	t *testing.T // the current step
+
+	alice, bob, ci *stage.Shell // bob and ci are set by the step "team"
+	shop, blog     *site
+	customer       *customer
+	builds         int // the number of the last build
+}
+
+func TestMonth(t *testing.T) {
+	seed := readSeed(t)
+	wanted := strings.Fields(strings.ReplaceAll(os.Getenv("JACO_MONTH_STEPS"), ",", " "))
+	order := rig.Must[[]step](t)(orderSteps(steps, wanted, seed))
+	t.Logf("JACO_MONTH_SEED=%d gives the order %v", seed, order)
+	m := startComposeHost(t)
+	for _, s := range order {
+		passed := t.Run(s.name, func(t *testing.T) {
+			m.In(t)
+			m.t = t
+			s.run(m)
+			checkHealthyIsServed(m)
+			checkOrders(m)
+		})
+		if !passed {
+			t.Fatalf("step %s failed; repeat the order with JACO_MONTH_SEED=%d", s.name, seed)
+		}
+	}
+	m.alice.Run("jaco audit verify --anchor " + m.Anchor)
+}
+
+func readSeed(t *testing.T) uint64 {
+	if text := os.Getenv("JACO_MONTH_SEED"); text != "" {
+		return rig.Must[uint64](t)(strconv.ParseUint(text, 10, 64))
+	}
+	if testing.Short() {
+		return 1
+	}
+	return rand.Uint64N(1_000_000)
+}
+
+// rounds returns the number of repetitions for the short or the full form.
+func rounds(short, full int) int {
+	if testing.Short() {
+		return short
+	}
+	return full
+}

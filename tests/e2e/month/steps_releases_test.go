@@ -1,0 +1,69 @@
+package month
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+)
+
+// updateStopFirst updates the shop, and no order may fail. The shop locks its volume, so the old replica
+// must stop before the new replica can start.
+func updateStopFirst(m *month) {
+	_, before := m.customer.waitForOrders()
+	for i := range rounds(1, 3) {
+		m.shop.deploy(fmt.Sprint("update-", i+1))
+		m.shop.pushBuild()
+		m.shop.waitForRollout()
+	}
+	if _, failures := m.customer.waitForOrders(); len(failures) > len(before) {
+		m.t.Errorf("%d orders failed during the updates:\n%.2000v", len(failures)-len(before), errors.Join(failures[len(before):]...))
+	}
+}
+
+// pushBadReleases breaks the shop again and again. Each build of the bot retries the broken compose file.
+// The good release must return after each commit, and after a reboot.
+func pushBadReleases(m *month) {
+	releases := rounds(5, 10)
+	for n := 1; n <= releases; n++ {
+		fault := "crash"
+		if n%5 == 0 {
+			fault = "unhealthy"
+		}
+		m.shop.configure(fmt.Sprint("bad-", n), fault)
+		m.shop.pushApproved("Break the shop")
+		waitForAutomaticRollback(m.shop)
+		if n%2 == 0 {
+			m.shop.pushBuild()
+			waitForAutomaticRollback(m.shop)
+		}
+		if n == releases-1 {
+			reboot(m, m.shop.node())
+		}
+	}
+	checkOrders(m)
+	m.shop.deploy("repaired")
+}
+
+// failAfterUnrelatedFloor checks that a rollback floor in a fix of the blog does not prevent the shop's rollback.
+func failAfterUnrelatedFloor(m *month) {
+	m.blog.configure("secure", "none")
+	m.blog.pushApproved("Fix a vulnerability\n\nRollback-Floor: true")
+	m.blog.waitForRollout()
+
+	m.shop.configure("bad-after-floor", "crash")
+	m.shop.pushApproved("Break the shop")
+	waitForAutomaticRollback(m.shop)
+	m.shop.deploy("repaired-after-floor")
+}
+
+// waitForAutomaticRollback waits until the last commit has failed, and the expected release is served again.
+func waitForAutomaticRollback(s *site) {
+	s.m.t.Helper()
+	s.m.alice.Run("jaco status " + s.name + " --wait; test $? = 3")
+	head := s.m.Head()
+	s.waitForStatus("to be rolled back", func(d *status.Deployment) bool {
+		return d.Target == head && d.Sync == status.AxisHeld && !d.RolledBackOnRequest
+	})
+	s.waitUntilServed()
+}

@@ -1,0 +1,73 @@
+package month
+
+import "github.com/jaco-sh/jaco/cluster/status"
+
+// rollBackSetting withdraws a release that is healthy but wrong. The rollback skips a revision that differs
+// only in notes. It lasts through builds and notes, and ends with an approved change of a setting.
+func rollBackSetting(m *month) {
+	good := m.shop.expected
+	m.shop.deploy("wrong-prices")
+	m.shop.pushNotes()
+	m.shop.waitForRollout()
+
+	running := rollBack(m.shop, "", good)
+	for range rounds(2, 5) {
+		m.shop.pushBuild()
+		checkRollbackLasts(m.shop, running)
+	}
+	m.shop.pushNotes()
+	checkRollbackLasts(m.shop, running)
+	m.shop.deploy("right-prices")
+}
+
+// rollBackImage withdraws only an image, so the next build ends the rollback. It uses the blog, because a
+// service with a volume does not return to an older image.
+func rollBackImage(m *month) {
+	good := m.blog.expected
+	m.blog.pushBuild()
+	m.blog.waitForRollout()
+
+	running := rollBack(m.blog, "", good)
+	m.blog.pushNotes()
+	checkRollbackLasts(m.blog, running)
+	m.blog.pushBuild()
+	m.blog.waitForRollout()
+}
+
+// rollBackThreeReleases withdraws a wrong setting that was noticed two builds later.
+func rollBackThreeReleases(m *month) {
+	m.blog.deploy("right-title")
+	good, commit := m.blog.expected, m.Head()
+	m.blog.deploy("wrong-title")
+	for range 2 {
+		m.blog.pushBuild()
+		m.blog.waitForRollout()
+	}
+
+	running := rollBack(m.blog, "--to "+commit, good)
+	m.blog.pushBuild()
+	checkRollbackLasts(m.blog, running)
+	m.blog.deploy("new-title")
+}
+
+// rollBack requests a rollback with only bob's signature, and checks that it leads to the given release.
+func rollBack(s *site, flags string, to release) page {
+	s.m.t.Helper()
+	s.m.bob.Run("yes | jaco audit review " + s.name + " --rollback --sign " + flags)
+	s.m.bob.Run("jaco status " + s.name + " --wait")
+	s.expected = to
+	return s.checkServed()
+}
+
+// checkRollbackLasts checks that the cluster accepts the last commit, and keeps the running process.
+func checkRollbackLasts(s *site, running page) {
+	s.m.t.Helper()
+	s.m.Deliver(s.m.Any())
+	head := s.m.Head()
+	s.waitForStatus("to accept the commit and stay rolled back", func(d *status.Deployment) bool {
+		return d.Target == head && d.Sync == status.AxisHeld && d.RolledBackOnRequest && d.Health == status.HealthHealthy
+	})
+	if now := s.checkServed(); now != running {
+		s.m.t.Fatalf("the commit restarted %s: %v became %v", s.name, running, now)
+	}
+}

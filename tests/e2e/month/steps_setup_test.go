@@ -1,0 +1,74 @@
+package month
+
+import (
+	"regexp"
+
+	"github.com/jaco-sh/jaco/tests/harness/stage"
+)
+
+// importHost follows the import guide.
+func importHost(m *month) {
+	for _, line := range stage.GuideCommands(m.t, "start/import.md") {
+		m.alice.Run(line)
+		if line == "git push" {
+			m.Deliver(m.Any())
+		}
+	}
+	checkHealthyIsServed(m)
+	m.alice.Run("rm cutover.sh")
+	for _, s := range []*site{m.shop, m.blog} {
+		m.edit(s.file("jaco.yaml"), `(?m)^replaces:.*\n( .*\n)*`, "")
+	}
+	m.push("Finish the import")
+	m.alice.Run("jaco status --wait")
+}
+
+// addTeam adds bob and the image bot. From then on, a change needs two people, and a rollback needs one.
+func addTeam(m *month) {
+	bob, bot := m.NewKey("bob"), m.NewKey("bot")
+	m.bob = m.NewShell(m.t, m.Member(0), bob, m.Clone(bob))
+	m.ci = m.NewShell(m.t, m.Member(0), bot, m.Clone(bot))
+	m.ci.Write(map[string]string{"token": string(m.Credential())})
+
+	m.Check(m.Repo.Write(map[string]string{"keys/bob.pub": bob.Public, "keys/bot.pub": bot.Public}))
+	m.edit("trust.yaml", `(?m)^version: .*`, "version: 3\nrollback_approvals: 1")
+	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bob: {keys: [keys/bob.pub]}\n  bot: {class: bot, keys: [keys/bot.pub]}")
+	m.edit("trust.yaml", `approvals: 1}`, "approvals: 2}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, bob], approvals: 1}")
+	m.push("Add bob and the image bot")
+	m.bob.Run("yes | jaco audit review --sign") // the running revisions have only alice's approval
+
+	for _, s := range []*site{m.shop, m.blog} {
+		m.edit(s.file("compose.yaml"), `\$\{WEB_TAG\}`, "$0\n    x-jaco-update: {tag: set}")
+		s.pushApproved("Let the bot set the tag")
+		s.pushBuild()
+		s.waitForRollout()
+	}
+}
+
+// addNode joins a new machine with the printed command. The node gets clients once status reports that its
+// network is ready.
+func addNode(m *month) {
+	node := m.AddDaemon()
+	shell := m.NewShell(m.t, node, m.Alice, m.Repo)
+	token := shell.Home + "/token"
+	out := m.alice.Run("jaco bootstrap token >" + token)
+	command := regexp.MustCompile(`jaco bootstrap join .*`).FindString(out)
+	if command == "" {
+		m.t.Fatalf("jaco bootstrap token printed no join command:\n%s", out)
+	}
+	shell.Run(command + " <" + token)
+	m.MeshReady(waitTimeout)
+	m.customer.orderThrough(node.Node)
+}
+
+// moveBlog moves the blog to the second node, which must pull its image.
+func moveBlog(m *month) {
+	from, to := m.blog.node().Name(), m.Member(1).Name()
+	m.edit(m.blog.file("jaco.yaml"), `\b`+from+`\b`, to)
+	m.blog.pushApproved("Move the blog")
+	m.blog.waitForRollout()
+	m.blog.waitForStatus("to have one replica", stage.Whole)
+	if node := m.blog.node().Name(); node != to {
+		m.t.Errorf("the blog runs on %s, want %s", node, to)
+	}
+}
