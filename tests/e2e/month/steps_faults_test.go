@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -55,6 +56,9 @@ func hangWithData(m *month) {
 	})
 	m.bob.Run(command)
 	m.Deliver(m.Any())
+	m.shop.waitForStatus("to finish the requested restart", func(d *status.Deployment) bool {
+		return len(d.Actions) > 0 && strings.Contains(command, d.Actions[0].Tag) && d.Actions[0].State == status.TagDone
+	})
 	m.shop.waitForRestart(hung)
 }
 
