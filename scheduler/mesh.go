@@ -380,9 +380,10 @@ func (m *meshPass) markUsedNetworks() {
 			for _, network := range s.networksFor(cmp.Or(spec, s.spec)) {
 				n.netUsage(network).referenced = true
 			}
-			// A replica with an unknown spec that has not reported its addresses may be attached to
-			// any network.
-			n.unknownNetworks = n.unknownNetworks || spec == nil && active(r) && r.Addresses == ""
+			// A replica with an unknown or older spec may be attached to networks that are no longer
+			// declared. Only its addresses show that.
+			undeclared := spec == nil || s.other(r.SpecHash) != nil
+			n.unknownNetworks = n.unknownNetworks || undeclared && active(r) && r.Addresses == ""
 		}
 	}
 	for _, r := range m.out.plan.Create {

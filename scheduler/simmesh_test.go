@@ -87,17 +87,17 @@ func (m *sim) connect(r *cluster.Replica, spec *desired.Service) cluster.Network
 // that its replicas use.
 func (w *world) checkSlices(t failer) {
 	used, opaque := map[[2]string]bool{}, map[string]bool{}
-	declared := w.view.Networks()
+	declared := w.inForce().Networks()
 	for _, r := range w.replicas {
 		d := w.view.Deployments[r.Deployment].Desired
 		spec, _ := w.spec(r.Deployment, r.Service, r.SpecHash)
+		for name := range r.Addresses.All() { // only an old revision may declare the network
+			used[[2]string{r.Node, name}] = true
+		}
 		if spec == nil {
 			spec = d.Service(r.Service)
-			for name := range r.Addresses.All() {
-				used[[2]string{r.Node, name}] = true
-			}
-			opaque[r.Node] = opaque[r.Node] || !r.Phase.Final() && r.Addresses == ""
 		}
+		opaque[r.Node] = opaque[r.Node] || !r.Phase.Final() && r.Addresses == "" && !w.inForce().Deployments[r.Deployment].HasSpec(r.Service, r.SpecHash)
 		for _, name := range declared.Of(d, spec) {
 			used[[2]string{r.Node, name}] = true
 		}

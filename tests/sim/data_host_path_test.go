@@ -22,7 +22,7 @@ func wikiFile(c composeFile) string {
 	if c.wikiNode != "" {
 		deploy = `, deploy: {replicas: 0, placement: {constraints: ["node.hostname == ` + c.wikiNode + `"]}}`
 	}
-	return fmt.Sprintf("services:\n  wiki: {image: \"wiki:1%s\", stop_grace_period: 1s, volumes: [\"/srv/wiki:/data\"]%s}\n", c.node, deploy)
+	return fmt.Sprintf("services:\n  wiki: {image: \"wiki:1%s\", stop_grace_period: 1s, volumes: [\"/srv/wiki:/data\"]%s}\n", c.node+c.wikiTag, deploy)
 }
 
 // serveWiki checks that the wiki runs only on the directory that has all writes, and writes to it.

@@ -26,6 +26,7 @@ type composeFile struct {
 	keep   int    // how many backups retention keeps
 	// wikiNode, if set, stops the wiki and names its next node.
 	wikiNode string
+	wikiTag  string // appended to the tag of the wiki's image
 	// The values of the volume's x-jaco-* fields; empty if absent. Failover is enabled unless home
 	// is set.
 	from, restore, node, home, ignoreBackups string

@@ -164,6 +164,7 @@ func (d *dataRun) recoverAfterHostPathMove(removes bool) {
 	d.deploy(c)
 	d.await(backupTimeout, d.stateIsBackedUp)
 	target := d.machines[(slices.Index(d.machines, d.wiki.last)+1)%len(d.machines)].name
+	c.wikiTag = "-next" // otherwise a rollback would have nothing to undo
 	for _, c.wikiNode = range []string{target, ""} {
 		d.submit(c, "Change the wiki's node")
 		d.awaitCommit()
