@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -17,6 +18,8 @@ const (
 	// holdDivisor limits the held requests to Options.Connections/holdDivisor, which leaves room for the
 	// other routes.
 	holdDivisor = 4
+	// releaseInterval separates the first two held requests that a new replica receives; see releaseDelay.
+	releaseInterval = 200 * time.Millisecond
 )
 
 // holder delays requests and TCP connections while their service's replicas are being replaced. A
@@ -52,7 +55,7 @@ func (h *holder) await(ctx context.Context, c *candidates, current func() *pool)
 	if c.deadline.IsZero() {
 		c.deadline = h.now().Add(holdTimeout)
 	}
-	for {
+	for waited := false; ; waited = true {
 		changed := h.changed.Changed()
 		p := current()
 		if p == nil || ctx.Err() != nil {
@@ -60,7 +63,7 @@ func (h *holder) await(ctx context.Context, c *candidates, current func() *pool)
 		}
 		if p != c.pool && len(p.backends) > 0 {
 			c.pool, c.tried = p, c.tried[:0]
-			return true
+			return !waited || wait.Sleep(ctx, p.releaseDelay())
 		}
 		now := h.now()
 		left := min(p.holdUntil.Sub(now), c.deadline.Sub(now))
@@ -74,6 +77,14 @@ func (h *holder) await(ctx context.Context, c *candidates, current func() *pool)
 			return false
 		}
 	}
+}
+
+// releaseDelay returns how much longer the next held request waits once the pool has backends. Sending all at
+// once would overflow the listen backlog of a small server. The rate grows steadily, so that 25 requests take one
+// second, and 2,500 take ten.
+func (p *pool) releaseDelay() time.Duration {
+	earlier := p.released.Add(1) - 1
+	return time.Duration(math.Sqrt(float64(earlier)) * float64(releaseInterval))
 }
 
 // follow sets holdUntil for a pool that replaces the pool before, which may be nil. An outage keeps its

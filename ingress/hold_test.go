@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -69,6 +70,32 @@ func TestHoldTime(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestHeldRequestsAreReleasedGradually(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const requests = 26
+		h, released := &holder{limit: requests, now: time.Now}, make(chan time.Time, requests)
+		var current atomic.Pointer[pool]
+		current.Store(&pool{replacing: true, holdUntil: time.Now().Add(holdTimeout)})
+		for range requests {
+			go func() { // the bubble waits for it
+				h.await(t.Context(), &candidates{pool: current.Load()}, current.Load)
+				released <- time.Now()
+			}()
+		}
+		wait.Sleep(t.Context(), time.Second)
+		current.Store(&pool{backends: []*backend{{}}})
+		h.changed.Broadcast()
+		ready, last := time.Now(), <-released
+		for range requests - 1 {
+			next := <-released
+			if next.Sub(last) < 20*time.Millisecond || next.Sub(ready) > time.Second {
+				t.Errorf("requests were released after %s and %s", last.Sub(ready), next.Sub(ready))
+			}
+			last = next
+		}
+	})
 }
 
 // replacingRoute returns a route for a.example whose replica is being replaced.

@@ -60,6 +60,7 @@ type pool struct {
 	// If replacing is set, requests that no backend accepts are held until holdUntil.
 	replacing bool
 	holdUntil time.Time
+	released  atomic.Int64 // the number of held requests that this pool has taken
 }
 
 func (b *Backend) key() backendKey { return backendKey{b.Replica, b.Address, b.HTTPS} }

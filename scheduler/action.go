@@ -164,7 +164,7 @@ func (as *actions) resumeAdvice(s *service) string {
 	}
 	advice := ""
 	if why := a.WhyNoRollback(as.in.statusOf(a.Name)); why != "" {
-		advice = "\nIt is not rolled back, because " + why
+		advice = "\nIt is not rolled back, because " + why + "\nTo fix it, push a commit that corrects or reverts the change"
 	}
 	return advice + "\nTo retry it, run: " + status.RetryCommand(as.accepted, a, as.in.Requests)
 }

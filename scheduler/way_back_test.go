@@ -168,6 +168,18 @@ func TestNoOfferAfterAnInvalidCommit(t *testing.T) {
 	}
 }
 
+func TestNoOfferForAnUnchangedService(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.ship(webRelease("good", 1), dbService("v1"))
+	m.ship(webRelease("good", 2), dbService("v1"))
+	if m.report(m.await("v1-db", cluster.Healthy), cluster.Unhealthy, "", 0); m.offer().Command != "" {
+		t.Errorf("with an unhealthy database, status shows %+v", m.offer())
+	}
+	if m.report(m.await("good.2-web", cluster.Healthy), cluster.Unhealthy, "", 0); m.offer().Command == "" {
+		t.Errorf("with an unhealthy release, status shows %+v", m.offer())
+	}
+}
+
 func TestNoRollbackAwayFromTheData(t *testing.T) {
 	on := func(node string) func(*desired.Service) {
 		return func(s *desired.Service) {

@@ -64,7 +64,7 @@ func addRollbacks(in Input, deployments []Deployment) {
 			continue
 		}
 		d.Rollback = rollbackStatus(&verified.Rollbacks{View: in.View, Status: recorded, Nodes: nodes, Volumes: volumes[d.Name], HostPaths: paths})
-		if d.Rollback.Revision != "" && rollbackHelps(in.Snapshot, a, recorded, d.Rollback.Revision) {
+		if d.Rollback.Revision != "" && rollbackHelps(in.Snapshot, a, recorded, d) {
 			d.Rollback.Command = verified.RollbackCommand(in.View.DisplayName(d.Name))
 		}
 	}
@@ -90,19 +90,37 @@ func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {
 	return &Rollback{Revision: releases[0].Revision, Kept: releases[0].Kept, Releases: releases}
 }
 
-// rollbackHelps reports whether a rollback from the newest revision a to a release would undo the change that
+// rollbackHelps reports whether a rollback from the newest revision a to d.Rollback.Revision would undo the change that
 // may be the deployment's problem.
-func rollbackHelps(s *cluster.Snapshot, a *verified.Accepted, recorded cluster.DeploymentStatus, release string) bool {
+func rollbackHelps(s *cluster.Snapshot, a *verified.Accepted, recorded cluster.DeploymentStatus, d *Deployment) bool {
 	switch {
 	case a.RolledBack(recorded):
 		return false
 	case a.Revision != recorded.Converged:
-		return release == recorded.Converged.String()
+		return d.Rollback.Revision == recorded.Converged.String()
 	case a.Invalid != nil: // the newest commit has changed nothing
 		return false
 	}
 	lacksData := func(service cluster.Service) bool { return service.Code() == cluster.ServiceVolumeUnavailable }
-	return !slices.ContainsFunc(s.ServicesOf(a.Name), lacksData)
+	return !slices.ContainsFunc(s.ServicesOf(a.Name), lacksData) && !failsElsewhere(a, d)
+}
+
+// failsElsewhere reports whether a deployment has unhealthy replicas, but only in services that a rollback from
+// revision a would leave as they are.
+func failsElsewhere(a *verified.Accepted, d *Deployment) (elsewhere bool) {
+	commit, _ := signing.ParseHash(d.Rollback.Revision) // it comes from the view
+	for i := range d.Services {
+		name := d.Services[i].Name
+		spec := a.Desired.Service(name)
+		if spec == nil || !slices.ContainsFunc(d.Services[i].Replicas, func(r Replica) bool { return r.Phase == cluster.Unhealthy }) {
+			continue
+		}
+		if !a.Find(commit).HasSpec(name, spec.SpecHash) && !slices.Contains(d.Rollback.Kept, name) {
+			return false
+		}
+		elsewhere = true
+	}
+	return elsewhere
 }
 
 // pausedReplica returns the last replica that has failed in a paused rollout of the deployment, or nil.

@@ -13,19 +13,12 @@ import (
 // the node waits for the leader's next plan.
 
 // EndsRollback reports whether the revision next ends a requested rollback from the revision withdrawn to
-// the revision target. A change of any setting does. A new image does only if the rollback withdrew
-// nothing but images, and the new image replaces one of them.
+// the revision target. A change of any setting does. New images do only if the rollback withdrew
+// nothing but images, and none of those would return.
 func EndsRollback(target, withdrawn, next *desired.Deployment) bool {
 	since, undone := differenceOf(withdrawn, next), differenceOf(target, withdrawn)
-	switch {
-	case since.settings:
-		return true
-	case undone.settings:
-		return false
-	case len(undone.images) == 0: // the rollback has only cancelled the move of a volume
-		return true
-	}
-	return slices.ContainsFunc(since.images, func(service string) bool { return slices.Contains(undone.images, service) })
+	returns := func(service string) bool { return !slices.Contains(since.images, service) }
+	return since.settings || !undone.settings && !slices.ContainsFunc(undone.images, returns)
 }
 
 // withdrawn returns the revision that was rolled back last, or nil if a later revision has converged since.
@@ -48,8 +41,12 @@ func (a *Accepted) staysRolledBack(withdrawn *Accepted, target signing.Hash) boo
 
 // HoldAdvice explains which change ends the requested rollback of revision a.
 func (a *Accepted) HoldAdvice(s cluster.DeploymentStatus) string {
-	if differenceOf(a.LastConverged(s).Desired, a.Find(s.RolledBack).Desired).settings {
+	undone := differenceOf(a.LastConverged(s).Desired, a.Find(s.RolledBack).Desired)
+	if undone.settings {
 		return "New images are not deployed. The next approved change of a setting ends the rollback, so revert or fix the faulty commit first."
 	}
-	return "The rollback ends when an approved change replaces a withdrawn image, or changes a setting."
+	if len(undone.images) == 0 { // the rollback has only cancelled the move of a volume
+		return "The next approved change ends the rollback."
+	}
+	return "The rollback ends once each withdrawn image is replaced (" + cluster.ListNames(undone.images) + "), or an approved change alters a setting."
 }

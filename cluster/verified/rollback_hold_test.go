@@ -45,6 +45,8 @@ func TestEndsRollback(t *testing.T) {
 		{"a build after a bad image", "a1 a2", "a1 a3", true},
 		{"a revert of the image", "a1 a2", "", true},
 		{"a setting after a bad image", "a1 a2", "a1 a2 good better", true},
+		{"a build for one of two images", "a1 a2 b1 b2", "a1 a2 b1 b3", false},
+		{"builds for both images", "a1 a2 b1 b2", "a1 a3 b1 b3", true},
 		{"a build of another service", "a1 a2", "a1 a2 b1 b2", false},
 	} {
 		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment

@@ -175,7 +175,11 @@ func (v *Verifier) activate(record *Record, e *Evaluation, claim cluster.Claim, 
 			record.Units[name] = unit.retain(v.revisionsInUse(name))
 		}
 	}
-	if err := record.updateFloors(v.config.Objects, v.config.State.Read(), before, e, claim.Number, at); err != nil {
+	exemptions := &floorExemptions{
+		src: v.config.Objects, state: v.config.State.Read(), from: e.From.Commit, to: e.Verdict.Position.Commit,
+		before: before, after: record.Units, view: v.View(), compiled: v.cache(e.compiled),
+	}
+	if err := record.updateFloors(v.config.Objects, exemptions, before, e, claim.Number, at); err != nil {
 		return err
 	}
 	if newTrust {

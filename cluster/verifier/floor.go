@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -64,7 +63,7 @@ type WaitingFloor struct {
 
 // updateFloors applies the Rollback-Floor trailers of an accepted claim. r.Units must already hold
 // the claim's revisions, and "before" holds the revisions that they replace.
-func (r *Record) updateFloors(src signing.Source, state *cluster.Snapshot, before map[string]UnitRecord, e *Evaluation, claim uint64, at time.Time) error {
+func (r *Record) updateFloors(src signing.Source, exemptions *floorExemptions, before map[string]UnitRecord, e *Evaluation, claim uint64, at time.Time) error {
 	if len(r.UnitFloors) == 0 && !slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.RollbackFloor }) {
 		return nil
 	}
@@ -73,7 +72,6 @@ func (r *Record) updateFloors(src signing.Source, state *cluster.Snapshot, befor
 	for name := range r.Units {
 		floors[name] = r.UnitFloors[name]
 	}
-	exemptions := floorExemptions{src: src, state: state, from: e.From.Commit, to: position.Commit, before: before, after: r.Units}
 	for i, commit := range e.Verdict.Commits {
 		if !commit.RollbackFloor {
 			continue

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -19,6 +20,8 @@ type floorExemptions struct {
 	from, to signing.Hash // the accepted commit before and after the claim
 	// before and after hold the revisions before and after the claim.
 	before, after map[string]UnitRecord
+	view          *verified.View // from before the claim
+	compiled      compileCache
 }
 
 // apply returns a new floor as it applies to one deployment. The parameter previous is the deployment's
@@ -40,8 +43,8 @@ func (x *floorExemptions) apply(name string, floor Floor, previous *Floor) *Floo
 	if had(old.Tree) && !previous.isAbove(old) {
 		floor.Claim = old.Claim
 	}
-	if unchanged := had(x.content(name, x.from)); unchanged {
-		status, _ := x.state.DeploymentStatus(name)
+	status, _ := x.state.DeploymentStatus(name)
+	if unchanged := had(x.content(name, x.from)); unchanged || x.staysRolledBack(status) {
 		for _, pin := range x.before[name].pins() {
 			if (pin == old || status.FallsBackTo(pin.Revision)) && floor.isAbove(pin) && !previous.forbids(pin) {
 				floor.Running = append(floor.Running, pin.Revision)
@@ -49,6 +52,17 @@ func (x *floorExemptions) apply(name string, floor Floor, previous *Floor) *Floo
 		}
 	}
 	return &floor
+}
+
+// staysRolledBack reports whether a requested rollback holds back a deployment's newest revision. A floor must not
+// end that rollback, or an image bot could bring back a change that a person has withdrawn.
+func (x *floorExemptions) staysRolledBack(s cluster.DeploymentStatus) bool {
+	if !s.OnRequest {
+		return false
+	}
+	pin := x.after[s.Name].Active
+	newest := verified.Accepted{Revision: pin.Revision, Rules: pin.Rules, Desired: x.compiled.deployment(s.Name, pin), Previous: x.view.Deployments[s.Name]}
+	return newest.RolledBack(s)
 }
 
 // content returns a deployment's content at a commit. It returns zero, which exempts nothing, if the

@@ -160,3 +160,13 @@ func TestFloorFromBeforeTheUpgrade(t *testing.T) {
 	b.claim(b.deploy(b.alice, "shop", "shop:3"), nil)
 	b.wantWaysBack("shop", "shop:2")
 }
+
+func TestFloorInABuildDoesNotEndARequestedRollback(t *testing.T) {
+	b := newRetiringBench(t)
+	commits := b.release("shop:1\n    user: good", "shop:1")
+	recorded := cluster.DeploymentStatus{Name: "shop", Converged: commits[0], RolledBack: commits[1], OnRequest: true}
+	b.setStatus(recorded)
+	if b.push(b.floor("shop", "shop:2")); !b.View().Deployments["shop"].RolledBack(recorded) {
+		t.Error("the floor has ended the rollback")
+	}
+}

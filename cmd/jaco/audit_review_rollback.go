@@ -38,6 +38,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string) ([]reviewGrou
 		notes = append(notes, "This release already runs after an automatic rollback. The tag keeps later commits from retrying the failed change.")
 	case rolledBack:
 		from = d.Revision
+		notes = append(notes, "The deployment is already rolled back to "+shortID(from)+". This rollback goes back further.")
 	case d.Sync == status.AxisInvalid:
 		notes = append(notes, "The newest commit is invalid and has changed nothing. This rollback undoes the release before it.")
 	}
@@ -69,9 +70,9 @@ func (r *clusterReviewer) chooseRelease(ctx context.Context, d *status.Deploymen
 	case d.Rollback == nil:
 		return status.Release{}, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s",
 			name, verified.RevertAdvice)
-	case d.Rollback.Revision == "" && (to == "" || len(d.Rollback.Releases) == 0):
+	case d.Rollback.Revision == "" && len(d.Rollback.Releases) == 0:
 		return status.Release{}, fmt.Errorf("%s cannot be rolled back: %s", name, sanitize(d.Rollback.Reason))
-	case strings.HasPrefix(d.Rollback.Revision, to):
+	case d.Rollback.Revision != "" && strings.HasPrefix(d.Rollback.Revision, to):
 		return status.Release{Revision: d.Rollback.Revision, Kept: d.Rollback.Kept}, nil
 	}
 	release, err := r.findRelease(ctx, d, to)
@@ -82,6 +83,7 @@ func (r *clusterReviewer) chooseRelease(ctx context.Context, d *status.Deploymen
 }
 
 // findRelease returns the release that runs the same as the deployment at a git revision, such as HEAD~2.
+// An empty revision selects the newest release.
 func (r *clusterReviewer) findRelease(ctx context.Context, d *status.Deployment, revision string) (status.Release, error) {
 	releases := d.Rollback.Releases
 	if i := slices.IndexFunc(releases, func(o status.Release) bool { return strings.HasPrefix(o.Revision, revision) }); i >= 0 {
@@ -147,30 +149,47 @@ const rollbackTimeout = 5 * time.Minute
 func followRollback(ctx context.Context, client *rpc.Client, tag string, out io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, rollbackTimeout, errTimeout)
 	defer cancel()
-	last := status.Tag{State: status.TagPending, Reason: "the cluster has not seen the tag; see `jaco status`"}
+	var last status.Action
 	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
 	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
-		at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag })
-		if at >= 0 && st.Sync.Tags[at].Reason != last.Reason {
-			if last = st.Sync.Tags[at]; last.State != status.TagFailed {
-				fmt.Fprintln(out, sanitize(strings.ReplaceAll(last.Reason, "\n", ", with: ")))
-			}
+		now, found := rollbackProgress(st, tag)
+		switch {
+		case !found:
+			return nil
+		case now.Approve != "":
+			fmt.Fprintln(out, sanitize(now.Reason+", with: "+now.Approve))
+		case now.State != status.TagFailed && now.Reason != last.Reason:
+			fmt.Fprintln(out, sanitize(now.Reason))
 		}
-		if ignored := slices.IndexFunc(st.Cluster.Warnings, func(w string) bool { return strings.Contains(w, tag) }); ignored >= 0 && at < 0 {
-			last = status.Tag{State: status.TagFailed, Reason: st.Cluster.Warnings[ignored]}
-		}
-		if last.State != status.TagPending || strings.Contains(last.Reason, "\n") { // the second line is the command for another signer
+		if last = now; last.State != status.TagPending || last.Approve != "" {
 			return errStopWatch
 		}
 		return nil
 	})
 	switch {
 	case !errors.Is(err, errStopWatch):
-		return timeoutError(ctx, err, rollbackTimeout, last.Reason)
+		return timeoutError(ctx, err, rollbackTimeout, cmp.Or(last.Reason, "the cluster has not seen the tag; see `jaco status`"))
 	case last.State == status.TagFailed:
 		return &exitCodeError{exitNotConverged, fmt.Errorf("no rollback: %s", last.Reason)}
 	case last.State == status.TagPending:
 		return &exitCodeError{exitNotConverged, errors.New("the rollback needs another signer")}
 	}
 	return nil
+}
+
+// rollbackProgress returns the state of a rollback tag. It prefers the deployment's actions, because the next
+// commit removes a finished tag from the sync status. A refused or ignored tag has no action.
+func rollbackProgress(st *status.Status, tag string) (_ status.Action, found bool) {
+	for i := range st.Deployments {
+		if at := slices.IndexFunc(st.Deployments[i].Actions, func(a status.Action) bool { return a.Tag == tag }); at >= 0 {
+			return st.Deployments[i].Actions[at], true
+		}
+	}
+	if at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag }); at >= 0 {
+		return status.Action{State: st.Sync.Tags[at].State, Reason: st.Sync.Tags[at].Reason}, true
+	}
+	if at := slices.IndexFunc(st.Cluster.Warnings, func(w string) bool { return strings.Contains(w, tag) }); at >= 0 {
+		return status.Action{State: status.TagFailed, Reason: st.Cluster.Warnings[at]}, true
+	}
+	return status.Action{}, false
 }

@@ -59,3 +59,10 @@ func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 		wantParts(t, strings.Join(append(g.sections[1].notes, g.sections[1].Dangers...), "\n"), want...)
 	}
 }
+
+func TestRollbackProgressOutlastsTheNextCommit(t *testing.T) {
+	st := &status.Status{Deployments: []status.Deployment{{Actions: []status.Action{{Tag: "rollback/blog/1", State: status.TagDone}}}}}
+	if progress, _ := rollbackProgress(st, "rollback/blog/1"); progress.State != status.TagDone {
+		t.Errorf("the progress is %+v", progress)
+	}
+}

@@ -274,3 +274,13 @@ func TestAwaitedHead(t *testing.T) {
 		})
 	}
 }
+
+// TestWaitWithLaggingHead covers a push that a colleague's push follows at once.
+func TestWaitWithLaggingHead(t *testing.T) {
+	st := fullStatus()
+	st.Sync.Accepted, st.Sync.Head = commitC, commitB
+	awaited := awaitedHead{client: branch{commitC, true}, commit: commitB}
+	if got, err := awaited.check(t.Context(), st, target{}); err != nil || !got.converged {
+		t.Errorf("the outcome is %+v, and the error is %v", got, err)
+	}
+}

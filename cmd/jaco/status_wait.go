@@ -157,7 +157,9 @@ type awaitedHead struct {
 // if the branch no longer contains the previously awaited commit.
 func (a *awaitedHead) check(ctx context.Context, st *status.Status, t target) (waitOutcome, error) {
 	outcome := checkConvergence(st, a.commit, t)
-	if outcome.done || st.Sync.Accepted == a.commit || st.Sync.Head == a.commit {
+	// Without a reason, the head in the status may lag behind a newer accepted commit.
+	isHeldBack := st.Sync.Head == a.commit && st.Sync.Reason != ""
+	if outcome.done || st.Sync.Accepted == a.commit || isHeldBack {
 		return outcome, nil
 	}
 	select {

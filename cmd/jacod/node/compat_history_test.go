@@ -99,9 +99,14 @@ func pushToRelease(t *testing.T, n *testNode, dir string) (head string) {
 	t.Helper()
 	repo := rig.Must[*rig.Repo](t)(rig.StartGit(t).Clone(t.Context(), filepath.Join(dir, "data", "repo.git"), ""))
 	alice := &rig.Key{Name: "alice", Private: filepath.Join(dir, "alice")}
-	for range 6 { // more than the revisions that a node keeps of a deployment
+	for i := range 6 {
 		compose := fmt.Sprintf("services:\n  web:\n    image: web:after-%s\n", rig.Must[string](t)(repo.Git(t.Context(), "rev-parse", "HEAD")))
-		head = rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{"deployments/web/compose.yaml": compose}, rig.CommitOptions{Message: "change", Key: alice}))
+		files := map[string]string{"deployments/web/compose.yaml": compose}
+		if i == 0 { // removing the deployment makes the node drop even the revision that runs
+			check(t, os.RemoveAll(filepath.Join(repo.Dir, "deployments", "web")))
+			files = nil
+		}
+		head = rig.Must[string](t)(repo.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "change", Key: alice}))
 		check(t, repo.Push(t.Context()))
 		n.eventually(t, "commit "+head, func() bool {
 			_, _, _ = n.client.Refresh(t.Context(), "") // fails while the daemon starts

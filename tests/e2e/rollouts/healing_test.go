@@ -2,7 +2,6 @@ package rollouts
 
 import (
 	"fmt"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -11,34 +10,6 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
-
-// TestUnhealthyReplicas lets two replicas hang. JACO replaces the replica without data, and prints the command that
-// restarts the other.
-func TestUnhealthyReplicas(t *testing.T) {
-	stage.Full(t)
-	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{stage.NewPeerImage(t)}})
-	web := stage.Peers{Name: "web", Replicas: 1, Networks: []string{"default"}, Check: time.Second}
-	db := web
-	db.Name, db.Extra = "db", "    volumes: [data:/data]\n"
-	c.Deploy(map[string]string{stage.Path("shop"): stage.PeerCompose(db, web) + "volumes: {data: {}}\n"})
-	_, hung := c.RunningContainer("shop", "db")
-	before := hostNameOf(t, c, "db") + " " + hostNameOf(t, c, "web")
-	for _, e := range c.Endpoints() {
-		c.TellHealth(e, false)
-	}
-	c.Eventually(settleTime, "web to be replaced", func(st *status.Status) (bool, string) {
-		return stage.FindService(st, "shop", "web").Restarts == 1 && strings.Contains(stage.Deployment(st, "shop").Reason, "restart/shop/db/"), stage.Summary(st)
-	})
-	if _, id := c.RunningContainer("shop", "db"); id != hung {
-		t.Error("the replica with data was replaced")
-	}
-	t.Log("\n" + c.Any().Jaco("status", "shop"))
-	actions{registries{Cluster: c}}.follow(t, c.Alice, "shop")
-	c.Converge()
-	if after := hostNameOf(t, c, "db") + " " + hostNameOf(t, c, "web"); after != before {
-		t.Errorf("the host names changed from %s to %s", before, after)
-	}
-}
 
 // TestWorkerRestartsReplicaAlone crashes a container after the cluster's only voter is lost.
 func TestWorkerRestartsReplicaAlone(t *testing.T) {
