@@ -107,7 +107,7 @@ func Overtaken(q *cluster.TagRequest, v *View) bool {
 	for seen != nil && seen.ClaimIndex > q.CreateIndex {
 		seen = seen.Previous
 	}
-	return seen != a && (q.Action() != signing.ActionRollback || !a.staysRolledBack(seen, q.Revision))
+	return seen != a && (q.Action() != signing.ActionRollback || !a.staysRolledBack(seen, q.Revision, nil))
 }
 
 // The one-off commands of a service run as the replicas of a separate service, which no compose

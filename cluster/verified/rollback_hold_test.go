@@ -50,7 +50,7 @@ func TestEndsRollback(t *testing.T) {
 		{"a build of another service", "a1 a2", "a1 a2 b1 b2", false},
 	} {
 		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment
-			if ends := EndsRollback(editedShop(t, common), editedShop(t, common+c.withdrawn), editedShop(t, common+c.next)); ends != c.ends {
+			if ends := EndsRollback(editedShop(t, common), editedShop(t, common+c.withdrawn), editedShop(t, common+c.next), nil); ends != c.ends {
 				t.Errorf("%s, with the edits %q: EndsRollback = %t", c.name, common, ends)
 			}
 		}

@@ -139,7 +139,7 @@ func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deploym
 		return false, err
 	}
 	running, withdrawn, next := review.Before(net), review.After(undone), review.After(net)
-	return running != nil && withdrawn != nil && next != nil && !verified.EndsRollback(running, withdrawn, next), nil
+	return running != nil && withdrawn != nil && next != nil && !verified.EndsRollback(running, withdrawn, next, d.KeptServices), nil
 }
 
 // rollbackTimeout limits how long the command follows a rollback.
