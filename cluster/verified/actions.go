@@ -96,8 +96,8 @@ func (v *View) WaitingRetries(requests []cluster.TagRequest, now time.Time) map[
 }
 
 // Overtaken reports whether the deployment was changed or removed after the request was recorded.
-// A command, retry or rollback then never begins. A change that would not end a rollback does not
-// overtake its tag either. Pass the view as the node accepted it.
+// A command, retry or rollback then never begins. New images do not overtake a rollback that
+// withdraws settings. Pass the view as the node accepted it.
 func Overtaken(q *cluster.TagRequest, v *View) bool {
 	a := v.Deployments[q.Deployment]
 	if a == nil || a.Desired == nil {
@@ -107,7 +107,7 @@ func Overtaken(q *cluster.TagRequest, v *View) bool {
 	for seen != nil && seen.ClaimIndex > q.CreateIndex {
 		seen = seen.Previous
 	}
-	return seen != a && (q.Action() != signing.ActionRollback || !a.staysRolledBack(seen, q.Revision, nil))
+	return seen != a && (q.Action() != signing.ActionRollback || !a.keepsSettingsOf(seen, q.Revision))
 }
 
 // The one-off commands of a service run as the replicas of a separate service, which no compose

@@ -72,7 +72,7 @@ func (a *Accepted) RolledBack(s cluster.DeploymentStatus) bool {
 	if a == nil || s.RolledBack.IsZero() || !a.CanRollBack(s) {
 		return false
 	}
-	return s.RolledBack == a.Revision || s.OnRequest && a.staysRolledBack(a.withdrawn(s), s.Converged, a.keptServices(s))
+	return s.RolledBack == a.Revision || s.OnRequest && a.staysRolledBack(s)
 }
 
 // Fallback returns the revision whose specs restart while the rollout of revision a is paused, or nil. That

@@ -32,14 +32,29 @@ func (a *Accepted) withdrawn(s cluster.DeploymentStatus) *Accepted {
 	return nil
 }
 
-// staysRolledBack reports whether a requested rollback from an earlier revision, which may be nil, to the
-// revision target also applies to revision a. Under earlier rules, every revision ends a rollback.
-func (a *Accepted) staysRolledBack(withdrawn *Accepted, target signing.Hash, kept []string) bool {
+// staysRolledBack reports whether the requested rollback of an earlier revision also applies to revision a,
+// for which CanRollBack must hold. Under earlier rules, every revision ends a rollback.
+func (a *Accepted) staysRolledBack(s cluster.DeploymentStatus) bool {
+	withdrawn := a.withdrawn(s)
 	if withdrawn == nil || a.Desired == nil || a.Rules < signing.RulesRelease5 {
 		return false
 	}
-	back := withdrawn.Previous.Find(target)
-	return back != nil && !EndsRollback(back.Desired, withdrawn.Desired, a.Desired, kept)
+	return !EndsRollback(a.LastConverged(s).Desired, withdrawn.Desired, a.Desired, a.keptServices(s))
+}
+
+// keepsSettingsOf reports whether a rollback from an earlier revision, which may be nil, to the revision target
+// withdraws settings that every later revision up to a still has.
+func (a *Accepted) keepsSettingsOf(earlier *Accepted, target signing.Hash) bool {
+	back := earlier.Find(target)
+	if back == nil || a.Rules < signing.RulesRelease5 {
+		return false
+	}
+	for ; a != earlier; a = a.Previous {
+		if differenceOf(earlier.Desired, a.Desired).settings {
+			return false
+		}
+	}
+	return differenceOf(back.Desired, earlier.Desired).settings
 }
 
 // keptServices lists the services that stay on a newer revision in a rollback of revision a, which must be possible.
