@@ -105,6 +105,9 @@ func (w *wayBack) endure(o obstacle) {
 }
 
 func (w *wayBack) disturbOnce(mayDrain bool) {
+	if w.failed() != "" {
+		return
+	}
 	switch m := w.machines[w.dice.IntN(len(w.machines))]; w.dice.IntN(8) {
 	case 0:
 		w.reboot(m)
@@ -112,7 +115,7 @@ func (w *wayBack) disturbOnce(mayDrain bool) {
 		w.commit("Fix another deployment\n\nRollback-Floor: true")
 		w.wantGood()
 	case 2:
-		if mayDrain && len(w.machines) > 1 && w.hostOf("shop/web") != nil {
+		if mayDrain && len(w.machines) > 1 {
 			w.drained = w.hostOf("shop/web").name
 			w.commit("Drain " + w.drained)
 			w.wantGood()
