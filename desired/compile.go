@@ -88,7 +88,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	rep := c.rep
 	b := &builder{
 		compilation: c, rep: c.fileReport(file), tree: tree, overlay: over,
-		folders: map[string]string{}, folderData: map[string]string{},
+		folders: map[string]string{}, mountBackups: map[string]mountBackup{}, folderData: map[string]string{},
 	}
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
@@ -211,6 +211,8 @@ type builder struct {
 	folders    map[string]string
 	folderData map[string]string
 	mounted    int
+	// mountBackups is keyed by the name of the mount's volume, or by its HostPathName.
+	mountBackups map[string]mountBackup
 }
 
 // failf reports a problem at a field of the compose file. The parameter steps is the field's path,
@@ -279,6 +281,7 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	b.applyJobDefaults(&s, svc)
 	b.applyTemplates(&s, svc)
 	b.noteScrapeLabels(&s)
+	s.PathBackups = b.readMountBackups(svc, &s)
 	s.HealthcheckDefaults, s.Relabel = healthcheckDefaults(svc.HealthCheck), b.relabelOptions(svc, s.Container.Mounts)
 	return s
 }

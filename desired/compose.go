@@ -226,13 +226,14 @@ func (m *composer) checkService(v *value, path, name string) {
 // every shared compose file that does not have one of the default names (see composeFiles). A takeover
 // is authorized by the approvers of the default compose file, and other files may have different
 // approvers. An environment's file may have the line, because it could replace the default file anyway.
+// Any file may name a host path, because a privilege authorizes that.
 func (m *composer) refuseTakeOvers(tree *value, rep *report) {
 	volumes := tree.child("volumes")
 	if volumes == nil {
 		return
 	}
 	for _, e := range volumes.entries {
-		if from := e.value.get("x-jaco-from"); from != nil {
+		if from := e.value.get("x-jaco-from"); from != nil && !path.IsAbs(from.value.text) {
 			rep.addf(from.line, "volumes."+e.key+".x-jaco-from", "must be in %s itself, because the approvers of that file must approve the takeover", composeFiles()[0])
 		}
 	}

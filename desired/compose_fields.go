@@ -229,9 +229,11 @@ func unknownExtension(key string) string {
 		return refused(planned, "not implemented yet; remove it")
 	case "x-jaco-drain", replaceUnhealthyField, timeoutField, "x-jaco-update":
 		return "only allowed on a service"
-	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-backup", "x-jaco-restore",
+	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-restore",
 		"x-jaco-ignore-backups", "x-jaco-failover":
 		return "only allowed on a volume"
+	case backupKey:
+		return "only allowed on a volume or a mount"
 	}
 	return "unknown field"
 }

@@ -71,7 +71,7 @@ func TestNoFieldIsInvented(t *testing.T) {
 	seen := map[string]bool{}
 	for _, section := range fieldSections() {
 		for _, f := range section.fields {
-			if !known[f.path] && !strings.HasPrefix(f.path, "volumes.*.x-jaco-backup") && !strings.HasPrefix(f.path, "volumes.*.x-jaco-restore") &&
+			if !known[f.path] && !strings.Contains(f.path, ".x-jaco-backup") && !strings.HasPrefix(f.path, "volumes.*.x-jaco-restore") &&
 				!strings.HasPrefix(f.path, "volumes.*.x-jaco-failover") && f.path != "volumes.*.x-jaco-ignore-backups" {
 				t.Errorf("%s: compose has no such field", f.path)
 			}
@@ -191,6 +191,9 @@ func renderFields() string {
 		fmt.Fprintf(&b, "\n### %s\n\n| field | status | note |\n|---|---|---|\n", section.title)
 		var plain []string
 		for _, f := range section.fields {
+			if strings.HasPrefix(f.path, "services.*.volumes.[].x-jaco-backup.") {
+				continue // the same fields as on a volume
+			}
 			if f.verdict == honoured && !f.checkedOnly && f.note == "" {
 				plain = append(plain, "`"+f.path+"`")
 				continue

@@ -94,6 +94,8 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 		return earlier
 	case later.shape == scalar:
 		return later
+	case later.shape == list && path == "services.*.volumes":
+		return m.mergeMounts(earlier, later, path)
 	case later.shape == list:
 		return unique(concatLists(earlier, later), m.itemKey(path))
 	}

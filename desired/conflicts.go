@@ -28,11 +28,18 @@ const (
 	resourceDomain  = "domain" // Route.Domain
 )
 
-// Volume returns the volume with the given name in the compose file, or nil.
+// Volume returns the volume with the given name in the compose file, or nil. It also finds the elements of
+// Service.PathBackups.
 func (d *Deployment) Volume(name string) *Volume {
 	for i := range d.Volumes {
 		if d.Volumes[i].Name == name {
 			return &d.Volumes[i]
+		}
+	}
+	for i := 0; i < len(d.Services) && strings.HasPrefix(name, hostPathPrefix); i++ {
+		backups := d.Services[i].PathBackups
+		if at := slices.IndexFunc(backups, func(v Volume) bool { return v.Name == name }); at >= 0 {
+			return &backups[at]
 		}
 	}
 	return nil
@@ -391,7 +398,7 @@ func (c *conflictResolver) checkTakeOverNames(active, next map[string]*Deploymen
 			deployment, volume, _ := strings.Cut(v.From, "/")
 			had := cmp.Or(active[deployment], c.terms.Gone[deployment])
 			_, has := c.active[name][resource{resourceVolume, v.Engine}]
-			if volume == "" || has || had == nil || had.EngineVolume(volume) == v.Engine {
+			if !v.takesOver() || has || had == nil || had.EngineVolume(volume) == v.Engine {
 				continue
 			}
 			if v.Restore != nil && BaseVolume(had.EngineVolume(volume)) == BaseVolume(v.Engine) {

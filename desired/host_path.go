@@ -40,7 +40,7 @@ func (d *Deployment) HostPaths(s *Service, c *Cluster) []HostPath {
 	var paths []HostPath
 	for i := range s.Container.Mounts {
 		m := &s.Container.Mounts[i]
-		source := d.hostSource(m)
+		source := d.HostSource(m)
 		if source == "" || !c.MayHoldData(source) {
 			continue
 		}
@@ -53,21 +53,36 @@ func (d *Deployment) HostPaths(s *Service, c *Cluster) []HostPath {
 	return paths
 }
 
-// hostSource returns the host path behind a mount, or "".
-func (d *Deployment) hostSource(m *Mount) string {
+// HostSource returns the host path behind a mount, or "".
+func (d *Deployment) HostSource(m *Mount) string {
 	if m.Kind == BindMount {
 		return m.Source
 	}
-	for i := range d.Volumes {
-		v := &d.Volumes[i]
-		if m.Kind != VolumeMount || v.Name != m.Volume || v.Driver != "" && v.Driver != "local" || !path.IsAbs(v.Options["device"]) {
-			continue
-		}
-		if options := strings.Split(v.Options["o"], ","); slices.Contains(options, "bind") || slices.Contains(options, "rbind") {
-			return path.Join(v.Options["device"], m.Subpath)
-		}
+	if device := d.BoundPath(m.Volume); device != "" {
+		return path.Join(device, m.Subpath)
 	}
 	return ""
+}
+
+// BoundPath returns the host path that a local volume binds with its driver_opts, or "".
+func (d *Deployment) BoundPath(volume string) string {
+	v := d.Volume(volume)
+	if v == nil || v.Driver != "" && v.Driver != "local" || !path.IsAbs(v.Options["device"]) {
+		return ""
+	}
+	if options := strings.Split(v.Options["o"], ","); !slices.Contains(options, "bind") && !slices.Contains(options, "rbind") {
+		return ""
+	}
+	return v.Options["device"]
+}
+
+// WritesPath reports whether a service of d has write access to a host path, to a path inside it, or to a
+// parent that may hold data.
+func (d *Deployment) WritesPath(s *Service, hostPath string) bool {
+	return s != nil && slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool {
+		source := d.HostSource(&m)
+		return !m.ReadOnly && source != "" && PathsOverlap(source, hostPath) && new(Cluster).MayHoldData(source)
+	})
 }
 
 // MayHoldData reports whether a host path can hold data that exists on only one node.

@@ -19,6 +19,7 @@ var within = map[string]string{
 	"networks.*.internal": "only removes external access", "networks.*.labels": "sh.jaco.* is refused", "networks.*.labels.*": "likewise",
 	"volumes.*.labels": "likewise", "volumes.*.labels.*": "likewise", "volumes.*.x-jaco-prune": "its own volume",
 	"volumes.*.x-jaco-backup.dump.service": "a service that mounts the volume", "volumes.*.x-jaco-backup.verify.service": "likewise",
+	"services.*.volumes.[].x-jaco-backup.dump.service": "a service that mounts the path", "services.*.volumes.[].x-jaco-backup.verify.service": "likewise",
 	"volumes.*.x-jaco-restore.cluster": "backups of the same name in a target of cluster.yaml",
 	"volumes.*.x-jaco-restore.from":    "a target of cluster.yaml, and there its own backups",
 	"volumes.*.x-jaco-shared":          "its own volume", "volumes.*.x-jaco-home": "chooses a node", "volumes.*.x-jaco-node": "likewise",
@@ -85,7 +86,7 @@ var attempts = map[string][][2]string{
 	"volumes.*.name":                          {{"volumes: ['v:/v']\nvolumes: {v: {name: theirs}}", "volume:theirs"}, {"volumes: ['v:/v']\nvolumes: {v: {name: jaco_blog_data}}", "reserved for JACO"}},
 	"volumes.*.external":                      {{"volumes: ['v:/v']\nvolumes: {v: {external: true, name: jaco_blog_data}}", "volume:jaco_blog_data"}},
 	"volumes.*.x-jaco-restore.volume":         {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-restore: {backup: latest, volume: blog/data}}}", "signers who may also approve that deployment"}},
-	"volumes.*.x-jaco-from":                   {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-from: blog/data}}", "signers who may also approve that deployment"}},
+	"volumes.*.x-jaco-from":                   {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-from: blog/data}}", "signers who may also approve that deployment"}, {"volumes: ['data:/v']\nvolumes: {data: {x-jaco-from: /srv/blog}}", "bind:/srv/blog"}},
 	"secrets.*.file":                          {{"secrets: [s]\nsecrets: {s: {file: /etc/shadow}}", "outside of the deployment's folder"}, {"secrets: [s]\nsecrets: {s: {file: ../blog/x.sops.txt}}", "outside of the deployment's folder"}},
 	"routes: domain":                          nil, // for another deployment's domain, see TestRouteConflicts
 	"routes: listen: 53/tcp":                  {{"53/tcp", "the cluster's DNS server"}},

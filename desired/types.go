@@ -142,6 +142,8 @@ type Service struct {
 	HealthcheckDefaults HealthcheckDefaults `json:"-"`
 	// Relabel maps the target of a bind mount to its SELinux option, "z" or "Z".
 	Relabel map[string]string `json:",omitempty"`
+	// PathBackups has an element for each bind mount with x-jaco-backup. Only Name, Backup and HostPath are set.
+	PathBackups []Volume `json:",omitempty"`
 }
 
 // Triggered reports whether the service is a job that runs on a schedule or on request, rather than
@@ -485,6 +487,7 @@ type Volume struct {
 	Prune bool
 	// From names the volume whose data this volume takes over (x-jaco-from), in the form
 	// DEPLOYMENT/VOLUME, such as "shop/data". FromNothing means that the volume starts empty.
+	// An absolute path names a host path that is copied; see FromPath.
 	From string `json:",omitempty"`
 	// Shared lets several replicas of a service write to the volume on one node (x-jaco-shared).
 	// Otherwise each replica runs on a separate node with its own data.
@@ -506,4 +509,7 @@ type Volume struct {
 	Failover *VolumeFailover `json:",omitempty"`
 	// Folder is true if the volume replaces a relative bind mount such as ./data.
 	Folder bool `json:"-"`
+	// HostPath is set only in Service.PathBackups. No Docker volume exists then, and EngineName only
+	// labels the backups.
+	HostPath *BackedUpPath `json:",omitempty"`
 }

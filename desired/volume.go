@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -31,14 +32,18 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	var out []Volume
 	for name := range b.folders { // these volumes are implicit, unless the file also declares them
 		if _, declared := b.project.Volumes[name]; !declared {
-			out = append(out, Volume{Name: name, Folder: true})
+			out = append(out, Volume{Name: name, Folder: true, Backup: b.mountBackups[name].plan})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.project.Volumes)) {
 		v := b.volume(name, b.project.Volumes[name])
+		b.checkFromPath(d, &v, used[name])
 		if used[name] {
 			b.checkHome(d, v)
 			out = append(out, v)
+		} else if v.Backup != nil || v.Restores() || v.FromPath() != "" {
+			b.warnf([]string{"volumes", name}, "no service mounts this volume, so its x-jaco settings have no effect; "+
+				"check whether a later compose file replaces the mount")
 		}
 	}
 	slices.SortFunc(out, func(a, b Volume) int { return strings.Compare(a.Name, b.Name) })
@@ -50,6 +55,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		b.checkRestoreScope(d, &out[i])
 	}
 	b.checkBackups(d)
+	b.checkPathBackups(d)
 	return out
 }
 
@@ -152,6 +158,10 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	if !isText && wish != nil {
 		text = fmt.Sprint(wish)
 	}
+	if path.IsAbs(text) {
+		b.volumeFromPath(v, text)
+		return
+	}
 	written := WrittenTakeOver{Source: text}
 	if isVolumeReference(text) {
 		text = b.takeOverSource(text, b.extension(v.Name, "x-jaco-from"))
@@ -160,7 +170,7 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	switch {
 	case text != FromNothing && (!isText || !isVolumeReference(text)):
 		b.failf(place, "%s is not of the form DEPLOYMENT/VOLUME: write the old deployment name and volume name, as in shop/data, "+
-			"or %s for a volume that starts empty", quoted(text), FromNothing)
+			"the absolute host path to copy, or %s for a volume that starts empty", quoted(text), FromNothing)
 		return
 	case config.Name != "" || bool(config.External):
 		b.failf(place, "cannot be combined with name or external, which already identify the volume; remove one of the two")
@@ -197,7 +207,7 @@ func (v *Volume) EngineName(deployment string) string {
 }
 
 // takesOver reports whether x-jaco-from names another volume.
-func (v *Volume) takesOver() bool { return v.From != "" && v.From != FromNothing }
+func (v *Volume) takesOver() bool { return v.From != "" && v.From != FromNothing && v.FromPath() == "" }
 
 // FromEngine returns the Docker name of the volume that x-jaco-from takes over, or "" if no volume
 // is taken over. The result differs from v.Engine if v also has x-jaco-restore.

@@ -64,9 +64,10 @@ const (
 )
 
 func backupFields() []field {
-	const backup = "volumes.*.x-jaco-backup"
+	const backup, ofMount = "volumes.*.x-jaco-backup", "services.*.volumes.[].x-jaco-backup"
 	rows := []field{
 		{path: backup, verdict: honoured, note: "scheduled backups, verified by restoring them; see [Backups](../data/backups.md)"},
+		{path: ofMount, verdict: honoured, note: "backs up the mount's [host path](../data/host-paths.md#back-up-a-host-path) or volume, with the same settings as on a volume"},
 	}
 	for _, row := range [][2]string{
 		{"to", "a target in `cluster.yaml`; optional if there is only one"},
@@ -85,7 +86,7 @@ func backupFields() []field {
 		{"verify.check", "a command that succeeds if the restored data is valid"}, {"verify.check.[]", ""},
 		{"verify.every", "verify one in this many backups; default 1"},
 	} {
-		rows = append(rows, field{path: backup + "." + row[0], verdict: honoured, note: row[1]})
+		rows = append(rows, field{path: backup + "." + row[0], verdict: honoured, note: row[1]}, field{path: ofMount + "." + row[0], verdict: honoured})
 	}
 	return append(rows, restoreFields()...)
 }
@@ -95,14 +96,22 @@ func (b *builder) extension(volume, name string) *entry {
 	return b.tree.child("volumes").child(volume).get(name)
 }
 
-// volumeBackup reads x-jaco-backup.
+// volumeBackup reads x-jaco-backup of a volume, or takes the setting from one of the volume's mounts.
 func (b *builder) volumeBackup(v *Volume) {
-	e := b.extension(v.Name, "x-jaco-backup")
+	e, ofMount := b.extension(v.Name, backupKey), b.mountBackups[v.Name]
 	if e == nil || e.value.isNull() {
+		v.Backup = ofMount.plan
 		return
 	}
-	at, rep, known := "volumes."+v.Name+".x-jaco-backup", b.rep, len(*b.rep.problems)
-	plan := newVolumeBackup()
+	if ofMount.place != nil {
+		b.warnf(ofMount.place, "ignored: the volume %s has its own x-jaco-backup; remove one of the two", v.Name)
+	}
+	v.Backup = readVolumeBackup(e, "volumes."+v.Name+"."+backupKey, b.rep)
+}
+
+// readVolumeBackup reads the x-jaco-backup at the given field. It returns nil if a setting cannot be read.
+func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
+	plan, known := newVolumeBackup(), len(*rep.problems)
 	var service *value
 	fields := plan.fields(rep)
 	maps.Copy(fields, map[string]func(entry, string){
@@ -132,7 +141,7 @@ func (b *builder) volumeBackup(v *Volume) {
 		},
 	})
 	if ok := rep.fields(e.value, at, fields); !ok || len(*rep.problems) > known {
-		return
+		return nil
 	}
 	switch {
 	case e.value.child("schedule") == nil:
@@ -145,7 +154,7 @@ func (b *builder) volumeBackup(v *Volume) {
 	case plan.Dump != nil && plan.Pause:
 		rep.addf(e.line, at+".pause", "cannot be combined with dump, which needs a running container; remove one of the two")
 	}
-	v.Backup = plan
+	return plan
 }
 
 // newVolumeBackup returns a VolumeBackup with the default settings.
@@ -295,11 +304,11 @@ func (b *builder) checkBackups(d *Deployment) {
 	}
 }
 
-// backupsOf returns the backup settings of the volumes that a container mounts, for comparisons.
+// backupsOf returns the backup settings of the volumes and host paths that a container mounts, for comparisons.
 func backupsOf(d *Deployment, c *Container) map[string]VolumeBackup {
 	found := map[string]VolumeBackup{}
-	for _, v := range d.Volumes {
-		if v.Backup != nil && slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Volume == v.Name }) {
+	for _, v := range d.BackedUp() {
+		if slices.ContainsFunc(c.Mounts, v.IsMountedBy) {
 			plan := *v.Backup
 			plan.Schedule.times = nil
 			found[v.Name] = plan

@@ -48,8 +48,19 @@ func (c *compilation) isOverrideFile(name string) bool {
 }
 
 // VolumePlace describes where to put a setting of a volume, as in "under volumes.data in FILE".
+// For the backups of a host path, it also describes how the volume replaces the path.
 func (d *Deployment) VolumePlace(volume string) string {
-	f := d.SettingsFile()
+	f, v := d.SettingsFile(), d.Volume(volume)
+	if v == nil || v.HostPath == nil {
+		return f.describe(volume)
+	}
+	if d.Environment == "" {
+		f.Path = v.HostPath.File
+	}
+	return fmt.Sprintf("%s, and there give each mount of %s `type: volume` and `source: %s`", f.describe(volume), v.HostPath.Path, volume)
+}
+
+func (f SettingsFile) describe(volume string) string {
 	if f.Overlay == "" {
 		return fmt.Sprintf("under volumes.%s in %s", volume, f.Path)
 	}

@@ -107,6 +107,13 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 			list = append(list, fmt.Sprintf("volume %s will be deleted once it is no longer used (x-jaco-prune)", v.Name))
 		}
 	}
+	for _, was := range before.BackedUp() {
+		if was.HostPath != nil && after.PathBackup(was.HostPath.Path) == nil && !slices.ContainsFunc(after.BackedUp(), func(v *desired.Volume) bool {
+			return v.ReplacesPath(after.Name, was.HostPath.Path)
+		}) {
+			list = append(list, fmt.Sprintf("the data of host path %s is no longer backed up", was.HostPath.Path))
+		}
+	}
 	for i := range after.Services {
 		s := &after.Services[i]
 		old := cmp.Or(before.Service(s.Name), &desired.Service{})

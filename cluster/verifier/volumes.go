@@ -176,7 +176,7 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming claimcheck.Re
 			given = append(given, verified.PrunedVolume{Deployment: name, Volume: volume.Name, DockerName: engine, Revision: renaming.Commit})
 			// The volume was taken over from another deployment. Copies from before the takeover
 			// carry that deployment's labels, so list the volume under its old name too.
-			if deployment, old, found := strings.Cut(volume.From, "/"); found {
+			if deployment, old, found := strings.Cut(volume.From, "/"); found && volume.FromPath() == "" {
 				given = append(given, verified.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
 			}
 		}
