@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -39,8 +40,18 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 	}, nil
 }
 
-// Join implements rpc.JoinServer.
+// Join implements rpc.JoinServer. It retries while the leader changes.
 func (d admissionService) Join(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admission, error) {
+	retry := d.member.raftLog.NewRetry()
+	for {
+		admission, err := d.joinThroughLeader(ctx, request)
+		if !raftlog.IsLeaderChange(err) || !retry.Pause(ctx) {
+			return admission, err
+		}
+	}
+}
+
+func (d admissionService) joinThroughLeader(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	m := d.member
 	if t := m.term.Load(); t != nil {
 		return t.admit(ctx, request)

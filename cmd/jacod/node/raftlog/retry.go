@@ -51,8 +51,13 @@ func (r *Retry) Pause(ctx context.Context) bool {
 
 // IsTransient reports whether a request that failed with err may succeed when it is retried.
 func IsTransient(err error) bool {
-	return errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, consensus.ErrUncertain) || errors.Is(err, consensus.ErrBusy) ||
-		errors.Is(err, consensus.ErrDisk) || errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrQuota)
+	return IsLeaderChange(err) || errors.Is(err, consensus.ErrUncertain) || errors.Is(err, consensus.ErrBusy) ||
+		errors.Is(err, consensus.ErrDisk) || errors.Is(err, rpc.ErrQuota)
+}
+
+// IsLeaderChange reports whether a request failed because its recipient no longer leads, or is unreachable.
+func IsLeaderChange(err error) bool {
+	return errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, rpc.ErrUnreachable)
 }
 
 // NotLeader returns the error that redirects another node to the leader.
