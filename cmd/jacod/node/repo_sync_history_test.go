@@ -143,6 +143,8 @@ func TestEmptyMirrorOfLongHistory(t *testing.T) {
 		t.Fatalf("a force push: %s: %s", state, reason)
 	}
 	rig.Must[*rpc.ReanchorResult](t)(f.client.Reanchor(t.Context(), rig.Must[signing.Hash](t)(signing.ParseHash(rewritten))))
+	// Otherwise the restarted node would show the new head with the refusal of the force push.
+	f.eventually(t, "the end of the refusal", func() bool { return f.daemon.member.Load().state.Read().Sync().State == cluster.SyncSynced })
 	f.deploy(7)
 	wantSynced("a commit after the reanchor")
 	f.stop(t)
