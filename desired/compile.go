@@ -102,7 +102,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 		return nil, err
 	}
 	d.Ignored, d.Size = rep.sortedNotes(), c.size
-	d.NearLimits, d.Settings = b.nearLimits(d), c.settingsFile(c.listed)
+	d.NearLimits, d.Settings = b.nearLimits(d), c.settingsFile(tree)
 	d.SharedTags = c.sharedTags()
 	return d, nil
 }

@@ -16,6 +16,11 @@ type SettingsFile struct {
 	// must then be set to Files.
 	Overlay string
 	Files   []string
+	// Merged is set if the file is merged with earlier files, so that removing a setting takes !reset.
+	Merged bool
+	// Volumes holds the file of each volume that another file declares last. It is set only in
+	// Deployment.Settings.
+	Volumes map[string]SettingsFile
 }
 
 // SettingsFile returns the file in which to put the settings of the deployment's volumes.
@@ -26,10 +31,22 @@ func (d *Deployment) SettingsFile() SettingsFile {
 	return d.Settings
 }
 
-// settingsFile chooses the SettingsFile. The parameter lists the compose files in the order of merging.
-func (c *compilation) settingsFile(files []string) SettingsFile {
+// VolumeFile returns the file whose settings of a volume win after all overrides.
+func (d *Deployment) VolumeFile(volume string) SettingsFile {
+	if f, found := d.Settings.Volumes[volume]; found {
+		return f
+	}
+	f := d.SettingsFile()
+	f.Volumes, f.Merged = nil, d.Environment != ""
+	return f
+}
+
+// settingsFile chooses the SettingsFile. The parameter tree is the result of merging the compose files.
+func (c *compilation) settingsFile(tree *value) SettingsFile {
+	files := c.listed
 	if c.environmentName == "" {
-		return SettingsFile{Path: c.repositoryPath(files[0])}
+		first := c.repositoryPath(files[0])
+		return SettingsFile{Path: first, Volumes: c.volumesDeclaredOutside(first, tree)}
 	}
 	if last := files[len(files)-1]; c.isOverrideFile(last) {
 		return SettingsFile{Path: c.repositoryPath(last)}
@@ -42,6 +59,25 @@ func (c *compilation) settingsFile(files []string) SettingsFile {
 	return SettingsFile{Path: path.Join(dir, name), Overlay: path.Join(dir, OverlayFile), Files: append(slices.Clone(files), name)}
 }
 
+// volumesDeclaredOutside returns the value of SettingsFile.Volumes for the file with the given path.
+func (c *compilation) volumesDeclaredOutside(file string, tree *value) (files map[string]SettingsFile) {
+	volumes := tree.child("volumes")
+	if volumes == nil {
+		return nil
+	}
+	for _, e := range volumes.entries {
+		last := c.sourceOf(e.line).file
+		if last == file {
+			continue
+		}
+		if files == nil {
+			files = map[string]SettingsFile{}
+		}
+		files[e.key] = SettingsFile{Path: last, Merged: e.value.tag != overrideTag}
+	}
+	return files
+}
+
 // isOverrideFile reports whether a compose file belongs to the environment, and has no default name.
 func (c *compilation) isOverrideFile(name string) bool {
 	return c.fsys.resolve(name) != name && !slices.Contains(composeFiles(), name)
@@ -50,17 +86,18 @@ func (c *compilation) isOverrideFile(name string) bool {
 // VolumePlace describes where to put a setting of a volume, as in "under volumes.data in FILE".
 // For the backups of a host path, it also describes how the volume replaces the path.
 func (d *Deployment) VolumePlace(volume string) string {
-	f, v := d.SettingsFile(), d.Volume(volume)
+	f, v := d.VolumeFile(volume), d.Volume(volume)
 	if v == nil || v.HostPath == nil {
-		return f.describe(volume)
+		return f.Place(volume)
 	}
 	if d.Environment == "" {
 		f.Path = v.HostPath.File
 	}
-	return fmt.Sprintf("%s, and there give each mount of %s `type: volume` and `source: %s`", f.describe(volume), v.HostPath.Path, volume)
+	return fmt.Sprintf("%s, and there give each mount of %s `type: volume` and `source: %s`", f.Place(volume), v.HostPath.Path, volume)
 }
 
-func (f SettingsFile) describe(volume string) string {
+// Place describes the position of a volume's settings in the file, and how to create the file.
+func (f SettingsFile) Place(volume string) string {
 	if f.Overlay == "" {
 		return fmt.Sprintf("under volumes.%s in %s", volume, f.Path)
 	}

@@ -1,0 +1,115 @@
+package verified
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// VerdictCode identifies why a service waits for its data. The values appear in JSON: never rename them.
+type VerdictCode string
+
+// The codes of verdicts.
+const (
+	WouldStartEmpty VerdictCode = "would-start-empty" // other data would go out of use
+	WouldUseOldData VerdictCode = "would-use-old-data"
+	DataNodeDown    VerdictCode = "data-node-down"
+	DataNodeRemoved VerdictCode = "data-node-removed" // cluster.yaml removes the node
+	DataLost        VerdictCode = "data-lost"
+)
+
+// Verdict explains why a service cannot start on its data, and lists the remedies.
+type Verdict struct {
+	Code    VerdictCode `json:"code"`
+	Problem string      `json:"problem"`
+	// Remedies is sorted by safety: using the existing data comes before a restore, and a restore
+	// before giving data up.
+	Remedies []Remedy `json:"remedies"`
+}
+
+// Remedy is one way to end a wait: an edit of a volume's settings, a commit trailer, or a manual step.
+type Remedy struct {
+	// Purpose completes the phrase "to …". It is the whole instruction for a manual step.
+	Purpose string `json:"purpose"`
+	// File is the compose file whose settings of Volume win after all overrides.
+	File   string `json:"file,omitempty"`
+	Volume string `json:"volume,omitempty"`
+	// Overlay is set if File must be created. It is the jaco.yaml whose `files` must then be set to Files.
+	Overlay string    `json:"overlay,omitempty"`
+	Files   []string  `json:"files,omitempty"`
+	Set     []Setting `json:"set,omitempty"`
+	Remove  []string  `json:"remove,omitempty"`
+	// Trailer is a trailer for a commit by a root signer.
+	Trailer string `json:"trailer,omitempty"`
+	// Note describes a further step or a limit, or is "".
+	Note string `json:"note,omitempty"`
+	// HidesWrites is set if the service will no longer see some of the data that it has written.
+	HidesWrites bool `json:"hides_writes"`
+}
+
+// Setting is a key of a volume in a compose file, with its value in YAML.
+type Setting struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
+}
+
+// The keys that remedies edit.
+const (
+	KeyFrom    = "x-jaco-from"
+	KeyRestore = "x-jaco-restore"
+	KeyHome    = "x-jaco-home"
+	KeyNode    = "x-jaco-node"
+)
+
+// resetValue cancels a setting of an earlier compose file.
+const resetValue = "!reset null"
+
+// Edit returns r with the edit that sets and removes keys of a volume of d.
+func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove []string) Remedy {
+	file := d.VolumeFile(volume)
+	r.File, r.Volume, r.Overlay, r.Files, r.Set = file.Path, volume, file.Overlay, file.Files, slices.Clone(set)
+	if !file.Merged {
+		r.Remove = remove
+		return r
+	}
+	for _, key := range remove {
+		r.Set = append(r.Set, Setting{key, resetValue})
+	}
+	return r
+}
+
+// String returns the remedy as a part of a message.
+func (r Remedy) String() string {
+	var lines []string
+	for _, s := range r.Set {
+		lines = append(lines, "`"+s.Key+": "+s.Value+"`")
+	}
+	place := desired.SettingsFile{Path: r.File, Overlay: r.Overlay, Files: r.Files}.Place(r.Volume)
+	step := ""
+	switch {
+	case len(lines) > 0 && len(r.Remove) > 0:
+		step = "write " + strings.Join(lines, " and ") + " " + place + ", and remove its " + strings.Join(r.Remove, " and ")
+	case len(lines) > 0:
+		step = "write " + strings.Join(lines, " and ") + " " + place
+	case len(r.Remove) > 0:
+		step = "remove " + strings.Join(r.Remove, " and ") + " " + place
+	case r.Trailer != "":
+		step = `push a commit from a root signer that has the trailer "` + r.Trailer + `"`
+	}
+	if step != "" {
+		step = "to " + r.Purpose + ", " + step
+	}
+	return cluster.JoinReasons(cmp.Or(step, r.Purpose), r.Note)
+}
+
+// String returns the problem and its remedies as one message.
+func (v Verdict) String() string {
+	parts := []string{v.Problem}
+	for _, r := range v.Remedies {
+		parts = append(parts, r.String())
+	}
+	return cluster.JoinReasons(parts...)
+}

@@ -1,0 +1,28 @@
+package verified
+
+import (
+	"testing"
+	"testing/fstest"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+func TestRemedyNamesTheFileThatWins(t *testing.T) {
+	const base = "services: {db: {image: db, volumes: [data:/data]}}\nvolumes: {data: {x-jaco-home: n1}}\n"
+	for name, c := range map[string]struct{ override, want string }{
+		"not overridden": {"services: {db: {image: db2}}\n", "under volumes.data in deployments/shop/compose.yaml, and remove its x-jaco-home"},
+		"merged":         {"volumes: {data: {labels: {a: b}}}\n", "and `x-jaco-home: !reset null` under volumes.data in deployments/shop/more.yaml"},
+		"replaced":       {"volumes: {data: !override {x-jaco-home: n2}}\n", "under volumes.data in deployments/shop/more.yaml, and remove its x-jaco-home"},
+	} {
+		d, err := desired.Compile(fstest.MapFS{
+			"compose.yaml": {Data: []byte(base)}, "more.yaml": {Data: []byte(c.override)}, "jaco.yaml": {Data: []byte("files: [compose.yaml, more.yaml]\n")},
+		}, "shop", "deployments/shop")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := Remedy{Purpose: "restore"}.Edit(d, "data", []Setting{{KeyRestore, "latest"}}, []string{KeyHome}).String()
+		if want := "to restore, write `x-jaco-restore: latest` " + c.want; got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
