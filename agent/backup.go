@@ -139,7 +139,7 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	in.View, in.Volumes = view.InForce(statuses), snapshot.Volumes()
 	in.HasFullState = k.Cluster != nil && k.Cluster.Complete()
 	if in.HasFullState {
-		in.Keys = k.Cluster.Keys()
+		in.Keys, in.HostPaths = k.Cluster.Keys(), snapshot.HostPaths()
 	}
 	in.Last = func(name DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)

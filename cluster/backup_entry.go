@@ -64,7 +64,7 @@ type BackupEntry struct {
 	Size    int64     // bytes of data
 	Cluster string    // the id of the cluster that made it; "" means this cluster
 	// Branch is Lineage.Branch of the copy that was saved; 0 means unknown. For a backup of the cluster's
-	// state, it is a fingerprint of the cluster's keys.
+	// state, it is a fingerprint of the cluster's keys and of the data in use.
 	Branch       uint64
 	Verification Verification
 	// KeepUntil exempts the backup from retention until that time.

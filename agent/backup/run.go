@@ -17,7 +17,7 @@ type Run struct {
 	Accepted   *verified.Accepted
 	Target     *desired.BackupTarget
 	Before     cluster.Backup
-	Branch     uint64 // the volume's Branch, which identifies its history of writes, or a keysFingerprint
+	Branch     uint64 // the volume's Branch, which identifies its history of writes, or a stateFingerprint
 	Generation uint64 // the volume's Generation
 	// MarkPending is set if the backup is stored as cluster.VerificationPending at first.
 	MarkPending bool
@@ -48,14 +48,14 @@ func (r *Run) Lane() string {
 	return r.Target.Name
 }
 
-// hasNewKeys reports whether a key or a password has changed since the last backup of the cluster's state.
-// A cluster that is restored from that backup could not read newer secrets and backups.
-func (r *Run) hasNewKeys() bool {
-	if !r.IsStateBackup() || r.Branch == 0 {
-		return false
-	}
+// stateFingerprints returns the fingerprints of the last backup of the cluster's state and of this run. They are
+// equal for a volume, and if either is unknown.
+func (r *Run) stateFingerprints() (saved, current stateFingerprint) {
 	last := slices.IndexFunc(r.Before.Entries, func(e cluster.BackupEntry) bool { return e.Cluster == "" && e.At.Equal(r.Before.Saved) })
-	return last >= 0 && r.Before.Entries[last].Branch != r.Branch
+	if !r.IsStateBackup() || r.Branch == 0 || last < 0 {
+		return 0, 0
+	}
+	return stateFingerprint(r.Before.Entries[last].Branch), stateFingerprint(r.Branch)
 }
 
 // requested reports whether a tag or before_update requested the run.

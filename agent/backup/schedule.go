@@ -1,9 +1,6 @@
 package backup
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -32,6 +29,7 @@ type Input struct {
 	Volumes      []cluster.Volume
 	HasFullState bool // the node has all of the cluster's state
 	Keys         cluster.Keyring
+	HostPaths    []cluster.HostPath
 	Last         func(cluster.DataName) cluster.Backup
 
 	Holds   map[string]*verified.BackupHold // by deployment
@@ -166,19 +164,25 @@ func (r *Run) dueAt(now, made time.Time) time.Time {
 			since = at
 		}
 	}
+	saved, current := r.stateFingerprints()
+	var early time.Time // when a backup is due regardless of the schedule
+	switch {
+	case saved != current:
+		early = since.Add(dataSwitchInterval)
+	case r.Before.Problem != "" && since.Equal(made) && made.After(r.Before.Ended): // status still shows the failure of a replaced copy
+		early = made
+	}
 	if missed := now.Add(-late - missedBackup); schedule.SkipMissed && missed.After(since) {
 		since = missed
 	}
 	at := schedule.Next(since)
-	switch {
-	case r.hasNewKeys(), r.unchecked:
-		since, at = never, never
-	case at.IsZero():
-		return at
-	default:
+	if !at.IsZero() {
 		at = at.Add(late)
 	}
-	if r.Before.Problem == "" || r.Before.Ended.Before(at) || IsInFuture(r.Before.Ended, now) {
+	if at = Earliest(at, early); saved.keys() != current.keys() || r.unchecked {
+		since, at = never, never
+	}
+	if at.IsZero() || r.Before.Problem == "" || r.Before.Ended.Before(at) || IsInFuture(r.Before.Ended, now) {
 		return at
 	}
 	if since.Equal(never) { // it is unknown how long the backup has been overdue
@@ -200,22 +204,9 @@ func stateBackup(in *Input) (Run, bool) {
 	r := Run{Name: cluster.DataName{Deployment: cluster.StateBackup, Volume: in.Node}, Volume: &desired.Volume{Backup: settings.Cluster}, Target: target}
 	r.Before = in.Last(r.Name)
 	if in.Format >= cluster.FormatRelease4 {
-		r.Branch = keysFingerprint(&in.Keys, settings.Targets)
+		r.Branch = uint64(newStateFingerprint(in))
 	}
 	return r, true
-}
-
-// keysFingerprint returns a number that changes with the cluster's keys and the passwords of its backup
-// targets. It is computed from public values only.
-func keysFingerprint(keys *cluster.Keyring, targets []desired.BackupTarget) uint64 {
-	text := fmt.Appendf(nil, "%d %d", len(keys.CAs), keys.Secret.Index)
-	for i := range targets {
-		if t := &targets[i]; t.Password != "" {
-			text = fmt.Appendf(text, " %q %q", t.Name, t.Password)
-		}
-	}
-	sum := sha256.Sum256(text)
-	return binary.BigEndian.Uint64(sum[:])
 }
 
 // Set is a group of backups that capture their volumes at the same moment. A set contains

@@ -27,17 +27,18 @@ import (
 type archive struct {
 	mu            sync.Mutex // guards the fields below
 	away          bool
-	encrypted     bool              // each password of the target has its own repositories
-	passwords     []string          // the passwords that nodes have used, oldest first
-	spoilNext     bool              // the next backup will fail its verification
-	slowFailure   bool              // the verification of a bad backup takes slowFailureTime
-	stateFolders  map[string]string // the repository of the cluster's state for each password
-	restoredState savedBackup       // the last backup that `jaco bootstrap restore` read
-	restoresFail  bool              // restores fail, except for verification
-	saved         []savedBackup     // oldest first, including removed backups
-	uses          []backupUse       // what JACO did with them, for TestDataSafety to check
-	restored      int               // the contents of the last backup that was restored for a service
-	restores      int               // the number of such restores
+	encrypted     bool                   // each password of the target has its own repositories
+	passwords     []string               // the passwords that nodes have used, oldest first
+	spoilNext     bool                   // the next backup will fail its verification
+	slowFailure   bool                   // the verification of a bad backup takes slowFailureTime
+	stateFolders  map[string]string      // the repository of the cluster's state for each password
+	restoredState savedBackup            // the last backup that `jaco bootstrap restore` read
+	stateStuck    func(node string) bool // reports whether a node can save its state only with a new password; may be nil
+	restoresFail  bool                   // restores fail, except for verification
+	saved         []savedBackup          // oldest first, including removed backups
+	uses          []backupUse            // what JACO did with them, for TestDataSafety to check
+	restored      int                    // the contents of the last backup that was restored for a service
+	restores      int                    // the number of such restores
 }
 
 // savedBackup is a saved copy of a volume.
@@ -149,6 +150,10 @@ func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.Da
 		volume := filepath.Base(from.Directory)
 		if _, exists := s.engine.volumes[volume]; !exists && files == nil {
 			return fmt.Errorf("read %s: %w", from.Directory, os.ErrNotExist)
+		}
+		hasPassword := func(b savedBackup) bool { return b.Name == name && b.password == passwords[0] }
+		if files != nil && s.stateStuck != nil && s.stateStuck(name.Volume) && slices.ContainsFunc(s.saved, hasPassword) {
+			return fmt.Errorf("no route: %w", backup.ErrTargetUnavailable)
 		}
 		b := s.addLocked(s.config.Cluster, name, began, s.engine.written[volume])
 		b.Engine, b.Branch, b.KeepUntil, b.Reason = from.Engine, from.Branch, from.KeepUntil, from.Reason

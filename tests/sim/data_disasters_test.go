@@ -12,10 +12,23 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// backUpState enables backups of the cluster's state. They are rare, so that the newest is usually
+// backUpStateOnce enables backups of the cluster's state, and makes them fail after the first scheduled time. They
+// fail on the given nodes, or on all nodes if none is given.
+func (d *dataRun) backUpStateOnce(nodes ...string) {
+	d.git.stateSchedule = "1 * * * *"
+	d.archive.set(func() {
+		d.archive.stateStuck = func(node string) bool {
+			return time.Since(simStart) > 110*time.Second && (len(nodes) == 0 || slices.Contains(nodes, node))
+		}
+	})
+}
+
+// backUpState enables backups of the cluster's state. They usually begin to fail, so that the newest is
 // out of date. Sometimes the first deployment follows the only backup.
 func (d *dataRun) backUpState() {
-	d.git.stateSchedule = []string{"1 * * * *", "1 * * * *", "1-59/3 * * * *"}[d.dice.IntN(3)]
+	if d.git.stateSchedule = "1-59/3 * * * *"; d.dice.IntN(3) < 2 {
+		d.backUpStateOnce()
+	}
 	if d.dice.IntN(3) == 0 {
 		d.pushFiles(d.git.baseFiles(), "Back up the cluster's state")
 		d.pass(effectTimeout) // until after the first scheduled time
@@ -233,7 +246,9 @@ func (d *dataRun) restoreCluster() error {
 	case 0:
 		passwords = passwords[:1]
 	case 1:
-		request.Before = dataStart.Add(time.Minute)
+		if !d.restoresNewestState {
+			request.Before = dataStart.Add(time.Minute)
+		}
 	}
 	slices.Reverse(passwords)
 	request.Target = fmt.Appendf(nil, "path: /backups\npassword: %s\nprevious_passwords: [%s]\n", passwords[0], strings.Join(passwords[1:], ", "))

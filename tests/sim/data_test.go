@@ -40,7 +40,7 @@ func TestDataSafety(t *testing.T) {
 // that the restored state lacks.
 func TestRecoveryWithOutdatedCopy(t *testing.T) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 3, func(d *dataRun) {
-		d.git.stateSchedule = "1 * * * *"
+		d.backUpStateOnce()
 		d.deploy(composeFile{folder: folders[0], web: "web:0", node: "n2", keep: 3})
 		d.loseAllNodesAfterMove()
 		if d.finish(); !d.restoredInto[d.live.place] {
@@ -49,12 +49,34 @@ func TestRecoveryWithOutdatedCopy(t *testing.T) {
 	})
 }
 
+// TestRecoveryKnowsLastMove checks that a move starts a backup of the cluster's state, and that a restore uses that
+// backup although only other voters have made it.
+func TestRecoveryKnowsLastMove(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 1, func(d *dataRun) {
+		d.backUpStateOnce("n1")
+		d.restoresNewestState = true
+		c := composeFile{folder: folders[0], web: "web:0", node: "n2", keep: 3}
+		d.deploy(c)
+		d.pass(2 * time.Minute)
+		c.node = "n3"
+		d.submit(c, "Move")
+		d.pass(2 * time.Minute)
+		d.loseNodes(nil)
+		d.pass(reportTime)
+		if volumes := d.status().Volumes; !slices.ContainsFunc(volumes, func(v status.Volume) bool { return v.Node == "n3" && v.Origin == cluster.OriginMove }) {
+			d.fail("the restored state lacks the move: %+v", volumes)
+		}
+		d.recoverService()
+		d.finish()
+	})
+}
+
 // TestRecoveryAfterSkippedRenames loses all nodes with a state backup that is older than the deployment and its renames.
 func TestRecoveryAfterSkippedRenames(t *testing.T) {
 	for name, from := range map[string]string{"the last rename waits": "", "both renames took effect": folders[0] + "/data"} {
 		t.Run(name, func(t *testing.T) {
 			playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
-				d.git.stateSchedule = "1 * * * *"
+				d.backUpStateOnce()
 				d.pushFiles(d.git.baseFiles(), "Back up the cluster's state")
 				d.pass(effectTimeout)
 				d.await(backupTimeout, d.stateIsBackedUp)
@@ -80,7 +102,7 @@ func TestRecoveryAfterSkippedRenames(t *testing.T) {
 // neither the restored state nor the last commit has.
 func TestRecoveryAfterRevertedRename(t *testing.T) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
-		d.git.stateSchedule = "1 * * * *"
+		d.backUpStateOnce()
 		first := composeFile{folder: folders[0], web: "web:0", keep: 3}
 		d.deploy(first)
 		c := first
@@ -123,7 +145,7 @@ func TestRecoveryAfterUndoneRestore(t *testing.T) {
 
 func playUndoneRestore(t *testing.T, fails, removesLine bool) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
-		d.git.stateSchedule = "1 * * * *"
+		d.backUpStateOnce()
 		c := composeFile{folder: folders[0], web: "web:0", keep: 5}
 		d.deploy(c)
 		d.awaitVerifiedBackup()
@@ -159,7 +181,8 @@ func TestRecoveryAfterHostPathMove(t *testing.T) {
 }
 
 func (d *dataRun) recoverAfterHostPathMove(removes bool) {
-	d.git.stateSchedule, d.wiki = "1 * * * *", &wiki{writes: map[*machine]int{}}
+	d.backUpStateOnce()
+	d.wiki = &wiki{writes: map[*machine]int{}}
 	c := composeFile{folder: folders[0], web: "web:0", keep: 3}
 	d.deploy(c)
 	d.await(backupTimeout, d.stateIsBackedUp)
@@ -194,7 +217,8 @@ func (d *dataRun) recoverAfterHostPathMove(removes bool) {
 // TestRecoveryKeepsVolumeThatLostItsPruneOption removes x-jaco-prune and then the deployment, both after the state backup.
 func TestRecoveryKeepsVolumeThatLostItsPruneOption(t *testing.T) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
-		d.git.stateSchedule, d.wiki = "1 * * * *", &wiki{writes: map[*machine]int{}}
+		d.backUpStateOnce()
+		d.wiki = &wiki{writes: map[*machine]int{}}
 		c := composeFile{folder: folders[0], web: "web:0", keep: 3, prune: true}
 		d.deploy(c)
 		d.await(backupTimeout, d.stateIsBackedUp)
@@ -272,6 +296,8 @@ type dataRun struct {
 	lost        *machine  // the node that is cut off or without power
 	recoveredAt time.Time // when all nodes were last lost
 	returned    map[*machine]time.Time
+	// restoresNewestState keeps the operator from choosing an earlier backup of the cluster's state.
+	restoresNewestState bool
 	// otherDue is when the other cluster makes its next backup, zero if there is no such cluster.
 	otherDue time.Time
 

@@ -49,7 +49,12 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if err != nil {
 			return err
 		}
-		chosen, lines, err := found.FetchState(ctx, d.machine.Repositories(filepath.Join(d.config.DataDir, "backup")), d.config.Name, request, directory)
+		reader := d.machine.Repositories(filepath.Join(d.config.DataDir, "backup"))
+		fetch := func(saved archive.Snapshot, into string) error { return found.FetchState(ctx, reader, saved, into) }
+		backups, err := found.FindState(ctx, reader, d.config.Name, request)
+		if err == nil {
+			err = fetch(backups.Own, directory)
+		}
 		if errors.Is(err, archive.ErrPassword) {
 			err = fmt.Errorf("%w: %s", err, backupstore.PasswordAdvice)
 		}
@@ -58,16 +63,21 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		}
 		about, err := readState(directory, d.clock)
 		if errors.Is(err, errBadState) {
-			return fmt.Errorf("%w; restore an earlier backup with --before %s", err, chosen.At.Add(-time.Minute).UTC().Format(rpc.MinuteFormat))
+			return fmt.Errorf("%w; restore an earlier backup with --before %s", err, backups.Own.At.Add(-time.Minute).UTC().Format(rpc.MinuteFormat))
 		}
 		if err != nil {
 			return err
 		}
-		result = &rpc.RestoreResult{Backup: chosen.ID, Lines: append(d.restoreLines(&about), lines...)}
+		state := restoredState{dataDir: d.config.DataDir, directory: directory, about: about, madeBy: about.Member.Node, clock: d.clock}
+		skipped, err := state.takeNewest(ctx, backups.Others, fetch)
+		if err != nil {
+			return err
+		}
+		result = &rpc.RestoreResult{Backup: backups.Own.ID, Lines: slices.Concat(state.describe(), skipped, backups.Notes)}
 		if !request.Confirmed {
 			return nil
 		}
-		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.TargetPasswords, notes: &notes}
+		job := restoreJob{directory: directory, about: state.about, operator: operator, passwords: found.TargetPasswords, notes: &notes}
 		return d.submit(ctx, func(ctx context.Context) (func() error, error) {
 			return func() error { return errReopen }, d.runRestore(ctx, job)
 		})
@@ -80,12 +90,12 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 	return result, err
 }
 
-// restoreLines describes the backup and the consequences of restoring it for the operator.
-func (d *Node) restoreLines(about *savedState) []string {
-	member := about.Member
+// describe explains the backup and the consequences of restoring it to the operator.
+func (s *restoredState) describe() []string {
+	about, member := &s.about, s.about.Member
 	lines := []string{
 		fmt.Sprintf("Found a backup of cluster %s (%s), made by node %s at %s. Its accepted commit is %s. Its last raft log entry is %d, written at %s.",
-			about.Name, member.Cluster, member.Node, about.Time.Format(time.DateTime), about.Commit.Short(),
+			about.Name, member.Cluster, s.madeBy, about.Time.Format(time.DateTime), about.Commit.Short(),
 			about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
 		fmt.Sprintf("Node %s will continue from this backup as the cluster's only voter, and fetch newer commits from the repository.", member.Node),
 	}

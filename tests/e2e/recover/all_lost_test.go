@@ -26,6 +26,7 @@ func TestAllLost(t *testing.T) {
 	f := &fleet{targets: newTargets(t, c), t: t}
 	f.runUntilStateBackup()
 	s3, ssh := f.file("s3"), f.file("ssh")
+	stateBackup := time.Now().UTC().Format("2006-01-02T15:04:05") // the later changes of data start further backups
 	f.runAfterStateBackup()
 	first, second := c.AddDaemon(), c.AddDaemon()
 	for _, m := range c.Members()[:3] {
@@ -39,7 +40,7 @@ func TestAllLost(t *testing.T) {
 	if !strings.Contains(said, "Found a backup of cluster stage") || !strings.Contains(said, "nothing was changed") {
 		t.Errorf("restore did not find the backup on the SSH server, or did not require confirmation:\n%s", said)
 	}
-	said = first.Jaco("bootstrap", "restore", "--target", s3, "--yes")
+	said = first.Jaco("bootstrap", "restore", "--target", s3, "--before", stateBackup, "--yes")
 	if t.Logf("$ jaco bootstrap restore --target s3.yaml --yes\n%s", said); !strings.Contains(said, "jaco bootstrap restore volumes") {
 		t.Error("restore does not name the next command")
 	}

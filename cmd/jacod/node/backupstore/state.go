@@ -16,8 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// newerBackupThreshold decides when a restore warns about newer backups: another backup must be
-// more than this much newer than the chosen backup.
+// newerBackupThreshold decides when a restore names a backup that the requested time excludes: that backup
+// must be more than this much newer than the chosen backup.
 const newerBackupThreshold = 10 * time.Minute
 
 // StateRepositories returns the repositories that may hold backups of a cluster's state, for a
@@ -34,11 +34,15 @@ func StateRepositories(t *desired.BackupTarget) (*Repositories, error) {
 	return r, err
 }
 
-// FetchState restores the requested backup of a node's state into a directory. It also returns notes for the
-// operator.
-func (r *Repositories) FetchState(
-	ctx context.Context, client Reader, node string, request *rpc.RestoreRequest, directory string,
-) (archive.Snapshot, []string, error) {
+// StateBackups are the backups that a restore of the cluster's state can use.
+type StateBackups struct {
+	Own    archive.Snapshot   // the requested backup of the restoring node
+	Others []archive.Snapshot // the newest backup of each other voter up to the requested time, newest first
+	Notes  []string           // for the operator
+}
+
+// FindState selects the backups for the restore of a cluster on the named node.
+func (r *Repositories) FindState(ctx context.Context, client Reader, node string, request *rpc.RestoreRequest) (StateBackups, error) {
 	var lines []string
 	all, err := r.list(ctx, client, r.keys())
 	var locked []backup.LockedRepository
@@ -50,12 +54,12 @@ func (r *Repositories) FetchState(
 	}
 	switch {
 	case len(all) == 0 && len(locked) > 0:
-		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s",
+		return StateBackups{}, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s",
 			describeLocked(locked), PasswordAdvice)
 	case len(all) == 0 && err != nil:
-		return archive.Snapshot{}, nil, err
+		return StateBackups{}, err
 	case len(all) == 0:
-		return archive.Snapshot{}, nil, errNoStateBackup
+		return StateBackups{}, errNoStateBackup
 	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
 		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
 	}
@@ -63,29 +67,42 @@ func (r *Repositories) FetchState(
 	locked = slices.DeleteFunc(locked, func(l backup.LockedRepository) bool { return l.Changed.Before(chosen.At) })
 	switch {
 	case err != nil && len(locked) > 0:
-		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s",
+		return StateBackups{}, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s",
 			err, describeLocked(locked), PasswordAdvice)
 	case err != nil:
-		return chosen, nil, err
+		return StateBackups{}, err
 	case len(locked) > 0:
 		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). "+
 			"Unless it belongs to another cluster, stop and %s.",
 			describeLocked(locked), PasswordAdvice))
 	}
-	newer := map[string]time.Time{}
-	for _, s := range all {
-		if s.Source.Cluster == chosen.Source.Cluster && s.At.Sub(chosen.At) > newerBackupThreshold {
-			newer[s.Source.Volume] = s.At
+	found := StateBackups{Own: chosen, Notes: lines}
+	seen, excluded := map[string]bool{node: true}, map[string]bool{}
+	for _, s := range slices.Backward(all) {
+		switch voter := s.Source.Volume; {
+		case s.Source.Cluster != chosen.Source.Cluster:
+		case isInTime(&s, request) && !seen[voter]:
+			found.Others, seen[voter] = append(found.Others, s), true
+		case !isInTime(&s, request) && !excluded[voter] && s.At.Sub(chosen.At) > newerBackupThreshold:
+			found.Notes = append(found.Notes, fmt.Sprintf("Node %s has a newer backup, from %s.", voter, s.At.UTC().Format(time.DateTime)))
+			excluded[voter] = true
 		}
 	}
-	for _, other := range slices.Sorted(maps.Keys(newer)) {
-		lines = append(lines, fmt.Sprintf("Node %s has a newer backup, from %s.", other, newer[other].UTC().Format(time.DateTime)))
-	}
-	id, err := parseBackupID(chosen.ID)
+	return found, nil
+}
+
+// isInTime reports whether a backup started no later than the request allows.
+func isInTime(s *archive.Snapshot, request *rpc.RestoreRequest) bool {
+	return request.Before.IsZero() || s.At.Before(request.Before.Add(time.Minute))
+}
+
+// FetchState restores a backup that FindState has returned into a directory.
+func (r *Repositories) FetchState(ctx context.Context, client Reader, saved archive.Snapshot, directory string) error {
+	id, err := parseBackupID(saved.ID)
 	if err != nil {
-		return chosen, nil, err
+		return err
 	}
-	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
+	return r.open(ctx, client, id.repository, func(place archive.Place) error {
 		return client.RestoreFiles(ctx, place, id.snapshot, directory)
 	})
 }
@@ -121,7 +138,7 @@ func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreReques
 		if first.IsZero() {
 			first = s.At
 		}
-		if request.Backup == s.ID || request.Backup == "" && (request.Before.IsZero() || s.At.Before(request.Before.Add(time.Minute))) {
+		if request.Backup == s.ID || request.Backup == "" && isInTime(&s, request) {
 			chosen = s
 		}
 	}
