@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -19,7 +18,7 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	switch {
 	case c.declared[v.DockerName]:
 	case current != nil:
-		advice = append(advice, switchAdvice(c.accepted, deployment, current, v.DockerName))
+		advice = append(advice, c.accepted.SwitchAdvice(deployment, current, v.DockerName))
 	case v.Name != "" && desired.VolumeFrom(v.DockerName) == v.Deployment+"/"+v.Name:
 		// x-jaco-from cannot refer to the volume that it is set on.
 		advice = append(advice, fmt.Sprintf("declare volume %s in %s again, or set `%s` on another volume", v.Name, c.accepted.FolderPath(v.Deployment), line))
@@ -70,36 +69,4 @@ func (c *volumeCopies) replacement(v *cluster.Volume) (deployment string, curren
 		name.Deployment, name.Volume, _ = strings.Cut(desired.VolumeFrom(base), "/")
 	}
 	return name.Deployment, c.accepted.DeclaredVolume(name)
-}
-
-// switchAdvice describes the edit that makes a volume in a compose file use the given Docker
-// volume.
-func switchAdvice(view *verified.View, deployment string, current *desired.Volume, engine string) string {
-	name, from := deployment+"/"+current.Name, desired.VolumeFrom(engine)
-	var lines, replaced []string
-	if from != name && from != current.From {
-		lines = append(lines, "`"+view.TakeOverLine(deployment, engine)+"`")
-	}
-	// Returning to the original volume needs `x-jaco-restore: none`. Without that line, the
-	// scheduler treats the change as a mistake.
-	if engine == desired.BaseVolume(engine) || len(lines) == 0 {
-		lines = append(lines, "`x-jaco-restore: none`")
-	}
-	if current.From != "" && current.From != from {
-		replaced = append(replaced, "x-jaco-from")
-	}
-	if current.Restore != nil {
-		replaced = append(replaced, "x-jaco-restore")
-	}
-	if current.Engine != "" && current.FromEngine() == "" && !current.Restores() {
-		replaced = slices.Insert(replaced, 0, "name", "external")
-	}
-	replaced = slices.DeleteFunc(replaced, func(setting string) bool {
-		return slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "`"+setting+":") })
-	})
-	text := "set " + strings.Join(lines, " and ") + " " + view.VolumePlace(deployment, current.Name)
-	if len(replaced) > 0 {
-		text += ", and " + view.RemovalAdvice(deployment, replaced)
-	}
-	return text
 }

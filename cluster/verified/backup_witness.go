@@ -281,7 +281,7 @@ type RestoreAdvice struct {
 	Locked string
 	// Unknown is set if the target has to be read first.
 	Unknown bool
-	// Note names a good backup of another copy that may be the better choice, or is "".
+	// Note names another copy, or its backup, that may be the better choice, or is "".
 	Note string
 	// Text is the advice as a part of a message. It is "" if the volume has no backup.
 	Text string
@@ -337,7 +337,8 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
 	}
 	advice.Note = otherCopyNote(all, advice.Backup, deployment, v)
-	advice.Text = cluster.JoinReasons(advice.Text, advice.Note)
+	kept := w.keptCopyAdvice(deployment, v, all, advice.Backup)
+	advice.Text, advice.Note = cluster.JoinReasons(kept, advice.Text, advice.Note), cluster.JoinReasons(kept, advice.Note)
 	return lockedAdvice(v, &own, advice)
 }
 
