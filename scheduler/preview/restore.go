@@ -81,11 +81,36 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	}
 	if v.Restore.At.IsZero() {
 		text += "; `latest` takes a newer backup if one is complete by then"
+	} else if mayBeOvertaken(&record, v.Restore, chosen) {
+		exact := *v.Restore
+		exact.Started, exact.Exact = verified.ExactTime(record.Listed(), chosen.At), true
+		text += "; the line also matches later backups, and takes one if it is complete by then; to restore only this backup, write `x-jaco-restore: " +
+			exact.Setting() + "`"
 	}
 	if took := record.Ended.Sub(record.Began); took > 0 && !record.Proved.IsZero() {
 		text += fmt.Sprintf("; its services will be down during the restore (the last backup and its verification took %s)", took.Round(time.Second))
 	}
 	return text
+}
+
+// mayBeOvertaken reports whether a restore by time may select a later backup than it selects from a record. A backup
+// is recorded only when it ends, and is skipped while its verification is pending.
+func mayBeOvertaken(record *cluster.Backup, r *desired.VolumeRestore, chosen cluster.BackupEntry) bool {
+	if chosen.At.Truncate(time.Second).Equal(r.Started.Truncate(time.Second)) {
+		return false
+	}
+	end := r.At.Add(time.Minute)
+	reached := record.Ended.After(end) && chosen.Cluster == "" // the record has every backup that started in time
+	for _, e := range record.Listed() {
+		switch {
+		case e.Cluster != chosen.Cluster:
+		case !e.At.Before(end):
+			reached = true
+		case e.At.After(chosen.At) && e.Verification == cluster.VerificationPending:
+			return true
+		}
+	}
+	return !reached
 }
 
 // declaredIn returns a volume of a deployment's newest revision in a view, or nil.

@@ -21,7 +21,7 @@ type promises struct {
 // plannedBackup is the backup that a plan named for a restore.
 type plannedBackup struct {
 	at     time.Time // zero if the plan knew no matching backup
-	latest bool
+	latest bool      // the plan allows a later backup
 	// verified is the newest backup that status showed as verified at the time of the plan.
 	verified time.Time
 }
@@ -71,7 +71,7 @@ func (d *dataRun) expect(c composeFile, plan planOutput) {
 			if err != nil {
 				d.t.Fatal(err)
 			}
-			planned.at = at
+			planned.at, planned.latest = at, planned.latest || strings.Contains(warning, "the line also matches later backups")
 			p.backups[match[1]] = planned
 		} else if unknownBackup.MatchString(warning) && p.live.Restored {
 			p.backups[p.live.Engine] = planned
@@ -79,7 +79,7 @@ func (d *dataRun) expect(c composeFile, plan planOutput) {
 	}
 }
 
-// checkRestoredBackup checks that a restore uses the backup that the plan named. For `latest`, it may
+// checkRestoredBackup checks that a restore uses the backup that the plan named. If the plan allows it, it may
 // use a newer verified backup whose result had not reached status at the time of the plan. A recovered
 // cluster must know all results from before its recovery. A failover has no plan.
 func (d *dataRun) checkRestoredBackup(into place, b *savedBackup) {
