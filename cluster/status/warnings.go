@@ -45,6 +45,7 @@ func clusterWarnings(in Input, nodes []Node) []string {
 	out = append(out, runTagWarnings(in)...)
 	out = append(out, backupTagWarnings(in)...)
 	out = append(out, backupWarnings(in)...)
+	out = append(out, usedLatestWarnings(in)...)
 	out = append(out, historyWarnings(in)...)
 	out = append(out, keyWarnings(in)...)
 	out = append(out, limitWarnings(in)...)

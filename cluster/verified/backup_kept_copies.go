@@ -1,8 +1,10 @@
 package verified
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -59,4 +61,38 @@ func (w *Witness) keptCopyAdvice(deployment string, v *desired.Volume, entries [
 		}
 	}
 	return ""
+}
+
+// UsedLatestWarning returns a warning if `latest` selects the volume of an earlier restore, although its source has
+// a newer backup. The caller must know that the volume is older than its line. The result is "" otherwise.
+func (w *Witness) UsedLatestWarning(deployment string, v *desired.Volume) string {
+	engine := v.EngineName(deployment)
+	live := cluster.LiveCopy(w.Volumes, engine)
+	// The newer backups of a volume's own name have its own writes, and x-jaco-from asks for the existing data.
+	if live == nil || !v.Restores() || !v.Restore.At.IsZero() || v.Restore.Volume+v.Restore.Cluster == "" || v.FromEngine() != "" {
+		return ""
+	}
+	source := w.record(RestoreSource(deployment, v))
+	entries, restoredAt := source.Listed(), live.AsOf
+	if live.Origin != cluster.OriginBackup {
+		restoredAt = live.CreatedAt
+	}
+	i, err := cluster.ChooseRestore(entries, w.View.RestoreOf(v, w.Cluster.ID), w.Cluster.ID, w.Now)
+	if err != nil || !entries[i].At.After(restoredAt) {
+		return ""
+	}
+	newest := *v.Restore
+	newest.At, newest.Started, newest.Exact = entries[i].At, ExactTime(entries, entries[i].At), true
+	return fmt.Sprintf("volume %s/%s is not restored again, because `latest` was used before and selects the existing volume %s; "+
+		"to restore the newer backup of %s UTC, set `x-jaco-restore: %s` %s; to keep the existing data, %s",
+		w.View.DisplayName(deployment), v.Name, engine, entries[i].At.UTC().Format(time.DateTime), w.restoreValue(deployment, v, newest.Setting()),
+		w.View.VolumePlace(deployment, v.Name), w.View.SwitchAdvice(deployment, v, engine))
+}
+
+// restoreValue returns the text that replaces a volume's x-jaco-restore with a mapping.
+func (w *Witness) restoreValue(deployment string, v *desired.Volume, mapping string) string {
+	if v.Restore != nil && w.View.definition(deployment).Environment != "" {
+		return "!override " + mapping // it would be merged with a mapping in the shared file
+	}
+	return mapping
 }

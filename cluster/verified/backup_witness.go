@@ -328,11 +328,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	if advice.Backup.Verification.Doubtful() {
 		advice.Text += " (verification: " + advice.Backup.Verification.Describe() + ")"
 	}
-	value := advice.Restore
-	if v.Restore != nil && w.View.definition(deployment).Environment != "" {
-		value = "!override " + value // a mapping would be merged with a mapping in the shared file
-	}
-	advice.Text += ", set `x-jaco-restore: " + value + "` " + w.View.VolumePlace(deployment, volume)
+	advice.Text += ", set `x-jaco-restore: " + w.restoreValue(deployment, v, advice.Restore) + "` " + w.View.VolumePlace(deployment, volume)
 	if len(advice.Remove) > 0 {
 		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
 	}

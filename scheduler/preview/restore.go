@@ -35,7 +35,12 @@ func (p *planner) restores(view *verified.View) {
 	for name, d := range p.next {
 		for i := range d.Volumes {
 			switch v := &d.Volumes[i]; {
-			case !v.Restores() || v.Home != "" || p.holdsData(v.Engine):
+			case !v.Restores() || v.Home != "":
+			case p.holdsData(v.Engine):
+				running, _ := p.inForce(name)
+				if text := w.UsedLatestWarning(name, v); text != "" && (running == nil || running.EngineVolume(v.Name) != v.Engine) {
+					p.warn(text)
+				}
 			// The simulation reports why a service waits. A wait for a password may end when the target is read again.
 			case w.Objection(name, v) != "" && w.RestoreAdvice(name, v.Name).Locked == "":
 			case isUnlisted(w, name, v):

@@ -1,0 +1,36 @@
+package status
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+)
+
+// usedLatestWarnings returns a warning for each `x-jaco-restore: latest` of a new deployment that has selected the
+// volume of a removed deployment with the same name.
+func usedLatestWarnings(in Input) (out []string) {
+	if in.View == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.View.Deployments)) {
+		a := in.View.Deployments[name]
+		first, revisions := a, 1
+		for ; first.Previous != nil; revisions++ {
+			first = first.Previous
+		}
+		if a.Desired == nil || revisions >= verified.RecentRevisions { // the first revision may have been dropped
+			continue
+		}
+		predates := func(o cluster.Volume) bool { return o.CreateIndex < first.ClaimIndex }
+		for i := range a.Desired.Volumes {
+			if v := &a.Desired.Volumes[i]; v.Restores() && slices.ContainsFunc(in.Snapshot.VolumeCopies(v.Engine), predates) {
+				if text := verified.NewWitness(in.Snapshot, in.View, in.Now).UsedLatestWarning(name, v); text != "" {
+					out = append(out, text)
+				}
+			}
+		}
+	}
+	return out
+}
