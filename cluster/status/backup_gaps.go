@@ -1,6 +1,7 @@
 package status
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -33,4 +34,18 @@ func usedLatestWarnings(in Input) (out []string) {
 		}
 	}
 	return out
+}
+
+// stateBackupWarning returns a warning if volumes are backed up but the cluster's state is not, or "".
+func stateBackupWarning(view *verified.View, backups []Backup) string {
+	if len(backups) == 0 || view.Cluster.Backup == nil || view.Cluster.Backup.Cluster != nil {
+		return ""
+	}
+	for i := range backups {
+		if target, err := view.Cluster.BackupTarget(backups[i].Target); err == nil {
+			return fmt.Sprintf("volumes are backed up, but the cluster's state is not, so the loss of all voters would also lose its secrets and history\n"+
+				"Add this line under `backup:` in cluster.yaml: `cluster: {to: %s, schedule: \"*/30 * * * *\"}`", target.Name)
+		}
+	}
+	return ""
 }

@@ -116,6 +116,9 @@ func Build(in Input) *Status {
 	if !in.partial {
 		status.Certificates, status.Backups, status.BackupRequests = certificateStatuses(in), backupStatuses(in), backupRequestStatuses(in)
 		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), clusterWarnings(in, status.Nodes)
+		if text := stateBackupWarning(in.View, status.Backups); text != "" && in.Soft.CutOff == "" {
+			status.Cluster.Warnings = append(status.Cluster.Warnings, text)
+		}
 		addHostPaths(in, status)
 	}
 	addLoginGaps(in, status)

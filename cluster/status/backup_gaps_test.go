@@ -1,0 +1,49 @@
+package status
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// shopView returns a view with a cluster.yaml, and the compose file of the deployment shop.
+func shopView(t *testing.T, settings, compose string) *verified.View {
+	t.Helper()
+	c, err := desired.ParseCluster([]byte(settings))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := desired.CompileWith(fstest.MapFS{"compose.yaml": {Data: []byte(compose)}}, "shop", "deployments/shop", desired.Options{Ungated: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &verified.View{Cluster: *c, Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: d}}}
+}
+
+func TestWarningWithoutStateBackup(t *testing.T) {
+	const (
+		settings = "backup:\n  targets: {nas: {path: /nas}, usb: {path: /usb}}\n"
+		service  = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\n"
+		backedUp = service + "volumes: {data: {x-jaco-backup: {to: usb, schedule: '15 3 * * *'}}}\n"
+	)
+	s := clustertest.Initialized(t)
+	warning := func(settings, compose string) string {
+		all := Build(Input{Snapshot: s.State.Read(), View: shopView(t, settings, compose), Now: s.Now}).Cluster.Warnings
+		return strings.Join(slices.DeleteFunc(all, func(text string) bool { return !strings.Contains(text, "the cluster's state is not") }), "")
+	}
+	if got := warning(settings, service+"volumes: {data: {}}\n"); got != "" {
+		t.Errorf("without backups, the warning is %q", got)
+	}
+	_, line, found := strings.Cut(warning(settings, backedUp), "cluster.yaml: ")
+	if !found || !strings.Contains(line, "to: usb") {
+		t.Fatalf("the warning has the line %q, want a line for the volume's target", line)
+	}
+	if got := warning(settings+"  "+strings.Trim(line, "`")+"\n", backedUp); got != "" {
+		t.Errorf("with the line %s, the warning is %q", line, got)
+	}
+}
