@@ -119,6 +119,7 @@ func Build(in Input) *Status {
 		if text := stateBackupWarning(in.View, status.Backups); text != "" && in.Soft.CutOff == "" {
 			status.Cluster.Warnings = append(status.Cluster.Warnings, text)
 		}
+		status.Unprotected = unprotectedData(in, status.Volumes)
 		addHostPaths(in, status)
 	}
 	addLoginGaps(in, status)

@@ -54,6 +54,7 @@ func (r Reader) Status(all *Status) *Status {
 		Volumes:        readable(r, all.Volumes, func(v *Volume) (string, []*string) { return v.Deployment, []*string{&v.Reason} }),
 		Jobs:           readable(r, all.Jobs, func(j *Job) (string, []*string) { return j.Deployment, []*string{&j.Reason} }),
 		Backups:        readable(r, all.Backups, backupTexts),
+		Unprotected:    readable(r, all.Unprotected, func(u *Unprotected) (string, []*string) { return u.Deployment, nil }),
 		BackupRequests: readable(r, all.BackupRequests, func(b *BackupRequest) (string, []*string) { return b.Deployment, []*string{&b.Reason} }),
 		Nodes:          []Node{}, Certificates: []Certificate{}, HostPaths: []HostPath{}, Tokens: []Token{},
 	}

@@ -24,6 +24,8 @@ type Status struct {
 	HostPaths    []HostPath    `json:"host_paths"`
 	Jobs         []Job         `json:"jobs"`
 	Backups      []Backup      `json:"backups"`
+	// Unprotected lists the volumes and writable host paths that Backups does not cover.
+	Unprotected []Unprotected `json:"unprotected,omitempty"`
 	// BackupRequests lists the backups that tags and before_update requested.
 	BackupRequests []BackupRequest `json:"backup_requests"`
 	// Tokens lists the read and join tokens that have not expired.

@@ -7,10 +7,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
-// withBackups adds backups of the cluster's state, a volume whose backups have a warning, and a
-// volume whose backup failed.
+// withBackups adds backups of the cluster's state, a volume whose backups have a warning, a
+// volume whose backup failed, and data without backups.
 func withBackups(s *status.Status) {
 	at := func(d time.Duration) *time.Time { t := noon.Add(d); return &t }
+	s.Unprotected = []status.Unprotected{{Deployment: "shop", HostPath: "/srv/db", Nodes: []string{"node-1"}}, {Deployment: "blog", Volume: "posts", SavedAt: at(0)}}
 	s.Backups = []status.Backup{
 		{
 			Deployment: cluster.StateBackup, Volume: "node-1", Node: "node-1", Target: "main", Schedule: "0 * * * * UTC", Next: at(time.Hour), State: status.BackupOK,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -106,7 +107,8 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 	if encoded, err := encodeOutput(out, format, volumes); encoded {
 		return err
 	}
-	if err := renderBackupSummary(out, c, volumes); err != nil {
+	unprotected := slices.DeleteFunc(st.Unprotected, func(u status.Unprotected) bool { return u.Deployment != deployment })
+	if err := renderBackupSummary(out, c, volumes, unprotected); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(volumes, func(b status.Backup) bool { return len(b.Entries) > 0 }) {
@@ -148,7 +150,7 @@ func printRestoreSteps(out io.Writer, c *status.Cluster, b *status.Backup) {
 // renderBackups prints one line per volume. Wide output also shows how to restore each backup.
 func renderBackups(out io.Writer, st *status.Status, wide bool) error {
 	c := &st.Cluster
-	if err := renderBackupSummary(out, c, st.Backups); err != nil || !wide {
+	if err := renderBackupSummary(out, c, st.Backups, st.Unprotected); err != nil || !wide {
 		return err
 	}
 	for i := range st.Backups {
@@ -182,9 +184,9 @@ func backupStateText(state status.BackupState) string {
 	}
 }
 
-// renderBackupSummary prints one line per volume, followed by the warnings.
-func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Backup) error {
-	if len(volumes) == 0 {
+// renderBackupSummary prints one line per volume and host path, followed by the warnings.
+func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Backup, unprotected []status.Unprotected) error {
+	if len(volumes)+len(unprotected) == 0 {
 		_, err := fmt.Fprintln(out, "No backups are configured. Add `x-jaco-backup` to a volume, or `backup.cluster` to cluster.yaml (docs/data/backups.md).")
 		return err
 	}
@@ -205,8 +207,16 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 			textCell(backupStateText(b.State)), textCell(timeText(b.SavedAt)), textCell(took),
 			textCell(size), textCell(added), textCell(verified), textCell(timeText(b.Next)), t.reason(c.DisplayName(b.Deployment+"/"+b.Volume), b.Reason))
 	}
+	for _, u := range unprotected {
+		none := textCell("")
+		t.add(textCell(c.DisplayName(u.Deployment)+u.Label()), textCell(strings.Join(u.Nodes, ",")), none, cell{status.NoBackup, yellow},
+			textCell(timeText(u.SavedAt)), none, none, none, none, none, none)
+	}
 	if err := t.flush(); err != nil {
 		return err
+	}
+	if len(unprotected) > 0 {
+		fmt.Fprintln(out, "To back up a volume or host path, add `x-jaco-backup` to it (docs/data/backups.md).")
 	}
 	for i := range volumes {
 		b := &volumes[i]

@@ -131,6 +131,7 @@ func example(t testing.TB) *source {
 	}
 	at := noon.Add(-time.Hour)
 	s.status.Jobs = []status.Job{{Deployment: "shop", Job: "report", Schedule: []string{"0 2 * * * UTC"}, Next: &at, Runs: []status.Run{{ID: "x", Due: &at, Phase: cluster.Complete, Node: "node-1", StartedAt: &at, EndedAt: &at}}}}
+	s.status.Unprotected = []status.Unprotected{{Deployment: "shop", HostPath: "/srv/uploads", Nodes: []string{"node-1"}}}
 	s.status.Backups = []status.Backup{{Deployment: "shop", Volume: "data", Target: "main", State: status.BackupOK, SavedAt: &at, ProvedAt: &at, Next: &at, Size: 5 << 30,
 		Verification: cluster.VerifiedReadBack, Warnings: []cluster.BackupWarning{{Kind: cluster.BackupShrank, Message: "it shrank", Remedy: "restore it"}}}}
 	s.records = []cluster.AuditRecord{{Number: 7, Time: at, Type: "converged", Actor: "node-1", Deployment: "shop", Message: "runs whole and healthy"}}
@@ -183,10 +184,10 @@ func TestPages(t *testing.T) {
 	handler := serve(t, s)
 	for path, wants := range map[string][]string{
 		"/":                 {`<a href="/deployments/shop">shop</a>`, "Healthy", "needs approval from bob or carol"},
-		"/deployments/shop": {"Give the shop more room", "environment.LOG_LEVEL", "shop.example.com", "runs whole and healthy", "report", "5 GiB"},
+		"/deployments/shop": {"Give the shop more room", "environment.LOG_LEVEL", "shop.example.com", "runs whole and healthy", "report", "5 GiB", "/srv/uploads"},
 		"/nodes":            {"node-2", "0.25"},
 		"/routes":           {"shop.example.com", "ACME"},
-		"/data":             {"jaco_shop_data", ">present<", "read back", "it shrank; restore it", "60 min ago"},
+		"/data":             {"jaco_shop_data", ">present<", "read back", "it shrank; restore it", "60 min ago", "shop:/srv/uploads", `warn">no backup<`},
 		"/jobs":             {"report", "0 2 * * * UTC", "Complete"},
 		"/audit?type=x":     {`name="type" value="x"`, "converged"},
 	} {

@@ -25,6 +25,7 @@ type deploymentPage struct {
 	Volumes      []status.Volume
 	Jobs         []status.Job
 	Backups      []status.Backup
+	Unprotected  []status.Unprotected
 	Pending      []pendingCard
 	Repository   string // the clone URL, for links to the forge
 	History      *history.Page
@@ -85,6 +86,7 @@ func (d *Dashboard) serveDeployment(w http.ResponseWriter, r *http.Request) {
 	one.Volumes = filterSlice(st.Volumes, func(v *status.Volume) bool { return v.Deployment == name })
 	one.Jobs = filterSlice(st.Jobs, func(v *status.Job) bool { return v.Deployment == name })
 	one.Backups = filterSlice(st.Backups, func(v *status.Backup) bool { return v.Deployment == name })
+	one.Unprotected = filterSlice(st.Unprotected, func(v *status.Unprotected) bool { return v.Deployment == name })
 	one.Pending = d.pendingCards(r.Context(), filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
 	var err error
 	if viewerOf(r).mayReadLogs() {

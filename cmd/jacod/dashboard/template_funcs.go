@@ -49,7 +49,7 @@ func tone(state string) string {
 		string(cluster.SyncFetching), string(proof.VerdictPending), status.CertificatePending, "":
 		return "busy"
 	case string(status.AxisAwaitingApproval), string(status.AxisPolicyOutdated), string(cluster.NodeSuspect),
-		string(status.BackupUnproved), status.CertificateExpiring,
+		string(status.BackupUnproved), status.NoBackup, status.CertificateExpiring,
 		string(cluster.Lost), string(proof.VerdictUnknown):
 		return "warn"
 	}
