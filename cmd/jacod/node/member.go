@@ -28,6 +28,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
@@ -46,6 +47,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // member is this node as part of a cluster. It owns the stores and the background loops.
@@ -402,5 +404,8 @@ func (m *member) archiveConfig() backupstore.Config {
 		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
 		Secrets: m.secrets, Isolated: m.secrets.Isolated, AskVoters: m.secrets.AskVotersForBackups,
 		Records: func() []cluster.Backup { return m.guard.read().Backups() },
+		Target: func(name string) (*desired.BackupTarget, error) {
+			return cmp.Or(m.verifier.View(), new(verified.View)).Cluster.BackupTarget(name)
+		},
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -83,7 +84,21 @@ type Repositories struct {
 }
 
 // locate resolves the repositories of a volume. See Secrets.RepositoryPasswords for refresh.
+//
+// A backup or a restore keeps the target's settings from its start. A key rotation may have made their secrets
+// unreadable since, so locate falls back to the current settings of the same location.
 func (a *Store) locate(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*Repositories, error) {
+	r, err := a.locateWith(ctx, t, name, refresh)
+	if err == nil || a.Target == nil {
+		return r, err
+	}
+	if current, unknown := a.Target(t.Name); unknown == nil && current.Fingerprint() == t.Fingerprint() && !reflect.DeepEqual(current, t) {
+		return a.locateWith(ctx, current, name, refresh)
+	}
+	return nil, err
+}
+
+func (a *Store) locateWith(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*Repositories, error) {
 	r := &Repositories{name: name, target: t}
 	isolated := a.Isolated()
 	var passwords []string

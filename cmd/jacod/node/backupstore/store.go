@@ -37,6 +37,8 @@ type Config struct {
 	AskVoters func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error
 	// Records returns the cluster's backup records, which hold the identity of each target.
 	Records func() []cluster.Backup
+	// Target returns the current settings of a target. It may be nil.
+	Target func(name string) (*desired.BackupTarget, error)
 }
 
 // Store adapts archive.Client to backup.Archive. It finds the repositories of a volume and gets
