@@ -13,6 +13,9 @@ type DataName struct{ Deployment, Volume string }
 // String returns the name as DEPLOYMENT/VOLUME.
 func (n DataName) String() string { return n.Deployment + "/" + n.Volume }
 
+// LogName returns the replica name under which a node keeps the output of the volume's last failed backup command.
+func (n DataName) LogName() string { return "backup-" + n.Volume }
+
 // Jitter returns the delay that is added to each scheduled backup of the volume, below a limit. It is
 // constant for a volume, so that the interval between backups matches the schedule.
 func (n DataName) Jitter(limit time.Duration) time.Duration {

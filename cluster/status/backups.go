@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -274,7 +275,7 @@ func latestTime(a, b time.Time) time.Time {
 
 // OtherWarnings returns the warnings that State and Reason do not already report.
 func (s *Backup) OtherWarnings() []cluster.BackupWarning {
-	return slices.DeleteFunc(slices.Clone(s.Warnings), func(w cluster.BackupWarning) bool { return w.Message == s.Reason })
+	return slices.DeleteFunc(slices.Clone(s.Warnings), func(w cluster.BackupWarning) bool { return strings.HasPrefix(s.Reason, w.Message) })
 }
 
 // backupProblems holds the wording of each state that causes a warning.

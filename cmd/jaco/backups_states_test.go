@@ -31,3 +31,10 @@ func withBackups(s *status.Status) {
 		{Deployment: "shop", Volume: "files", Target: "nas", Schedule: "0 3 * * * UTC", Next: at(15 * time.Hour), State: status.BackupFailed, Reason: "target nas: the target is full\x1b[2J", Kept: []time.Time{}},
 	}
 }
+
+// failedBackupStart is when the backup of withFailedVerification began.
+var failedBackupStart = noon.Add(-7 * time.Second)
+
+func withFailedVerification(s *status.Status) {
+	s.Backups = []status.Backup{{Deployment: "shop", Volume: "data", State: status.BackupUnproved, Reason: "pg_restore: exit status 1", BeganAt: &failedBackupStart}}
+}

@@ -294,6 +294,9 @@ func (m *fakeMember) Lines(_ context.Context, r rpc.LogsRequest, each func(rpc.L
 	if r.Deployment != "shop" {
 		return fmt.Errorf("no container of %s: %w", r.Deployment, rpc.ErrNotFound)
 	}
+	if r.Since.Equal(failedBackupStart) {
+		return each(rpc.LogLine{Service: "db", Replica: "backup-data", Text: []byte(`relation "orders" already exists`)})
+	}
 	for i, line := range []rpc.LogLine{
 		{Service: "api", Slot: 1, Text: []byte("one")}, {Service: "api", Slot: 2, Text: []byte("two"), Stderr: true}, {Service: "db", Slot: 1, Text: []byte("three")},
 	} {

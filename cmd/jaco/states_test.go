@@ -186,6 +186,7 @@ var states = map[string]func(*status.Status){
 	"upgraded":           func(s *status.Status) { upgrade(s, liveness.UpgradeStatus{Version: "v2", Done: true}) },
 	"jobs":               withJobs,
 	"backups":            withBackups,
+	"unverified":         withFailedVerification,
 	"deployment-jobs":    func(s *status.Status) { shop(s).Name = "jobs" },
 	"deployment-volumes": func(s *status.Status) { shop(s).Name = "volumes" },
 	"without-volumes":    func(s *status.Status) { s.Volumes = []status.Volume{} },

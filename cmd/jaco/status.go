@@ -212,6 +212,9 @@ func newStatusSubcommand(global *globalFlags, flags *statusFlags, name, help str
 				if encoded, err := encodeOutput(cmd.OutOrStdout(), flags.output, part(st)); encoded {
 					return err
 				}
+				if name == backupsCommand {
+					addBackupLogs(cmd.Context(), client, st, flags.output)
+				}
 				return render(cmd.OutOrStdout(), st, flags.output == "wide")
 			})
 		},

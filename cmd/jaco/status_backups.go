@@ -15,9 +15,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
+const backupsCommand = "backups"
+
 // newBackups returns the command "status backups".
 func newBackups(global *globalFlags, flags *statusFlags) *cobra.Command {
-	cmd := newUnreservedSubcommand(global, flags, "backups", "Show the state of backups, or list each backup of a deployment", renderBackups,
+	cmd := newUnreservedSubcommand(global, flags, backupsCommand, "Show the state of backups, or list each backup of a deployment", renderBackups,
 		func(s *status.Status) any { return withRestoreLines(s.Backups) })
 	cmd.Use, cmd.Args = "backups [DEPLOYMENT]", usageArgs(cobra.MaximumNArgs(1))
 	summarize := cmd.RunE
@@ -36,6 +38,7 @@ func newBackups(global *globalFlags, flags *statusFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			addBackupLogs(cmd.Context(), client, st, flags.output)
 			return listBackups(cmd.OutOrStdout(), st, args[0], flags.output)
 		})
 	}
