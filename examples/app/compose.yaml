@@ -70,7 +70,7 @@ volumes:
       dump: {command: [pg_dump, -Fc, -U, "${DB_USER}", app]}
       verify:
         # Without owners and grants, a backup can be restored after DB_USER has changed.
-        restore: [pg_restore, --no-owner, --no-acl, -U, "${DB_USER}", -d, app]
+        restore: [pg_restore, --clean, --if-exists, --no-owner, --no-acl, -U, "${DB_USER}", -d, app]
         check: [psql, -At, -U, "${DB_USER}", -d, app, -c, "select count(*) > 0 from pg_stat_user_tables"]
 
 secrets:

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +31,7 @@ if [ ! -s /data/pg/PG_VERSION ]; then
 	until pg_isready; do sleep 1; done
 	sleep 12
 	psql -c 'create role reader'
+	if [ -f /init.sql ]; then psql -v ON_ERROR_STOP=1 -f /init.sql; fi
 	kill -INT $!
 	wait $!
 fi
@@ -136,5 +138,49 @@ func TestVerification(t *testing.T) {
 		return slices.ContainsFunc(st.Volumes, func(v status.Volume) bool {
 			return v.Engine == "jaco_shop_data.latest" && len(v.UsedBy) > 0
 		}), fmt.Sprintf("%+v", st.Volumes)
+	})
+}
+
+// documentedBackup matches the settings of the database in "Set up backups".
+var documentedBackup = regexp.MustCompile(`(?s) +dump: \{command: \[pg_dump.*?check: [^\n]*\n`)
+
+// TestDocumentedVerification uses the example in docs/data/backups.md for a database whose init.sql creates its table.
+// A second volume omits the example's --clean, and status must show why its verification fails.
+func TestDocumentedVerification(t *testing.T) {
+	stage.Full(t)
+	settings := documentedBackup.FindString(string(rig.Must[[]byte](t)(os.ReadFile("../../../docs/data/backups.md"))))
+	compose := func(settings string) string {
+		return `services:
+  db:
+    image: postgres:init
+    pull_policy: never
+    stop_signal: SIGINT
+    volumes: ["data:/data"]
+    configs: [{source: init, target: /init.sql}]
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 2s, start_period: 3m}
+    deploy: {update_config: {monitor: 1s}}
+configs:
+  init:
+    content: |
+      create role app login;
+      create database app owner app;
+      \connect app app
+      create table orders as select 1 n;
+volumes:
+  data:
+    x-jaco-backup:
+         schedule: "* * * * *"
+` + settings
+	}
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{postgresWithInit(t)}})
+	c.Deploy(map[string]string{
+		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n", filepath.Join(t.TempDir(), "nas")),
+		stage.Path("shop"): compose(settings),
+		stage.Path("old"):  compose(strings.Replace(settings, "--clean, --if-exists, ", "", 1)),
+	})
+	c.EventuallyAny(2*settleTime, "one verification to pass and one to fail with its output", func(st *status.Status) (bool, string) {
+		table := c.Any().Jaco("status", "backups")
+		passed := slices.ContainsFunc(st.Backups, func(b status.Backup) bool { return b.Deployment == "shop" && b.Verification == cluster.VerifiedChecked })
+		return passed && strings.Contains(table, `relation "orders" already exists`), table
 	})
 }
