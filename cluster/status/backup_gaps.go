@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // usedLatestWarnings returns a warning for each `x-jaco-restore: latest` of a new deployment that has selected the
@@ -48,4 +49,9 @@ func stateBackupWarning(view *verified.View, backups []Backup) string {
 		}
 	}
 	return ""
+}
+
+// isRestoreNote reports whether a note is about an x-jaco-restore that takes effect. Only the plan shows such a note.
+func isRestoreNote(d *desired.Deployment, n *desired.Note) bool {
+	return slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.Restores() && n.Field == "volumes."+v.Name+".x-jaco-restore" })
 }

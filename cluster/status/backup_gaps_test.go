@@ -47,3 +47,18 @@ func TestWarningWithoutStateBackup(t *testing.T) {
 		t.Errorf("with the line %s, the warning is %q", line, got)
 	}
 }
+
+func TestSharedRestoreLineIsNotIgnored(t *testing.T) {
+	folder := fstest.MapFS{
+		"compose.yaml":      {Data: []byte("version: '3'\nservices: {db: {image: db, volumes: [data:/data]}}\nvolumes: {data: {x-jaco-restore: latest}}\n")},
+		"env/prod/.gitkeep": {},
+	}
+	d, err := desired.CompileWith(folder, "shop", "deployments/shop", desired.Options{Ungated: true, Environment: "prod"})
+	if err != nil || len(d.Ignored) != 2 {
+		t.Fatalf("want notes about version and x-jaco-restore, got %+v, %v", d, err)
+	}
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: d}}}
+	if got := Build(Input{Snapshot: clustertest.Initialized(t).State.Read(), View: view}).Deployments[0].Ignored; len(got) != 1 || got[0].Field != "version" {
+		t.Errorf("the ignored fields are %+v, want only version", got)
+	}
+}

@@ -270,7 +270,9 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 				services[running.Desired.Services[i].Name] = &running.Desired.Services[i]
 			}
 			for _, n := range running.Desired.Notes(accepted.Allowed) {
-				state.Ignored = append(state.Ignored, IgnoredField{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
+				if !isRestoreNote(running.Desired, &n) {
+					state.Ignored = append(state.Ignored, IgnoredField{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
+				}
 			}
 		}
 	}
