@@ -148,6 +148,8 @@ func (k *copyKeeper) follow(ctx context.Context, engineName string) {
 		case v.Step == cluster.CopyWhole:
 		case v.Step == cluster.CopyReady && again > 0:
 			delay = again
+		case v.Step != cluster.CopyLast && len(k.State.Read().ClaimsAfter(k.Views.View().Claim)) > 0:
+			delay = k.cfg.BackoffMin // the destination must be checked against the newest revision
 		default:
 			delay, failed = f.advance(ctx, v)
 		}
@@ -175,6 +177,13 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 	}
 	r := &cluster.ReportCopy{Node: f.cfg.Node, DockerName: f.engine, Generation: v.Generation, Copied: v.Copied, Size: v.Size}
 	began, last := time.Now(), v.Step == cluster.CopyLast
+	if err := f.checkServices(ctx, v); err != nil {
+		r.Problem = display.Cut(err.Error(), cluster.MaxCopyProblem)
+		if ctx.Err() == nil && (r.Step != v.Step || r.Problem != v.Problem) {
+			f.sendReport(ctx, r)
+		}
+		return mountRetryDelay, true
+	}
 	size, err := f.pass(ctx, v)
 	f.passes++
 	switch {
@@ -203,6 +212,14 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 		return f.cfg.BackoffMin, false
 	}
 	return delay, err != nil
+}
+
+// checkServices checks that the services which move with a volume can start on this node. It runs before every pass, so
+// a copy is reported as ready only if they can. If a check fails before the final pass, they resume on the source node.
+func (k *copyKeeper) checkServices(ctx context.Context, v *cluster.Volume) error {
+	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
+	defer cancel()
+	return checkDestination(ctx, k.Engine, k.Views.View().InForce(k.State.Read().DeploymentStatuses()), v)
 }
 
 // sendReport sends a copy report to the cluster, and returns true if it was accepted.
@@ -355,8 +372,7 @@ func movesTo(view *verified.View, v *cluster.Volume, node string) bool {
 	return false
 }
 
-// imagesOfIncomingVolumes returns the images of the services whose volumes are being copied to this
-// node.
+// imagesOfIncomingVolumes returns the images of the services that move to this node with a volume.
 func (in *input) imagesOfIncomingVolumes(view *verified.View) map[imageKey]bool {
 	found := map[imageKey]bool{}
 	for i := range in.records {
@@ -364,7 +380,10 @@ func (in *input) imagesOfIncomingVolumes(view *verified.View) map[imageKey]bool 
 		if !v.IsFollowing() {
 			continue
 		}
-		for _, a := range view.Deployments {
+		for _, m := range view.MovingServices(v.DockerName, v.Node) {
+			found[in.history.imageKey(m.Accepted.Name, m.Accepted.RevisionOf(m.Spec.Name), m.Spec)] = true
+		}
+		for _, a := range view.Deployments { // the leader also waits for the images of services without replicas
 			if a.Desired == nil {
 				continue
 			}

@@ -53,6 +53,11 @@ const (
 	PathUnreadable PathContent = "unreadable" // the check failed, or the path's disk is not mounted
 )
 
+// HasContent reports whether a check found the path neither empty nor unreadable.
+func (c PathContent) HasContent() bool {
+	return c == PathFilled || c == PathNetwork || c == PathSpecial
+}
+
 // PathReport is a node's check of one host path.
 type PathReport struct {
 	Path    string

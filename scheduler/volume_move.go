@@ -373,12 +373,38 @@ func (p *pass) cancelFinalPass(m *volumeMove) {
 	if !slices.ContainsFunc(m.targets, func(c *volumeCopy) bool { return c != nil && c.inFinalPass() }) {
 		return
 	}
-	generation := p.nextGeneration()
+	m.repeatPass(p.nextGeneration(), p.now)
+}
+
+// repeatPass makes the target node check the services and copy the changes again, as a new generation.
+func (m *volumeMove) repeatPass(generation uint64, now time.Time) {
 	for _, c := range m.targets {
 		if c != nil && c.IsFollowing() {
-			c.Generation, c.Step, c.SteppedAt, c.changed = generation, cluster.CopyRuns, p.now, true
+			c.Generation, c.Step, c.SteppedAt, c.changed = generation, cluster.CopyRuns, now, true
 		}
 	}
+}
+
+// withCompanions returns the services of the move, and the other services that will follow them to the target node.
+// Nodes that cannot read cluster.FormatRelease5 do not prefetch the images of those other services.
+func (m *volumeMove) withCompanions(in *Input, services *serviceSet) []*service {
+	all := slices.Clone(m.services)
+	for _, d := range m.sources {
+		for _, moving := range in.View.MovingServices(d.DockerName, m.to) {
+			if s := services.byKey[moving.Key()]; in.Format >= cluster.FormatRelease5 && s.spec != nil && !slices.Contains(all, s) {
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}
+
+// predates reports whether the target node reported a copy as ready before the revision of one of the services was
+// accepted. The node has then not checked that service's mounts, devices and networks.
+func (m *volumeMove) predates(services []*service) bool {
+	return slices.ContainsFunc(services, func(s *service) bool {
+		return slices.ContainsFunc(m.targets, func(c *volumeCopy) bool { return c.ModifyIndex < s.accepted.ClaimIndex })
+	})
 }
 
 // advanceVolumeMove starts the final pass once little is left to copy and no job uses the data. It
@@ -410,11 +436,15 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 	case ready < all:
 		m.reportProgress(progressCopying)
 	default:
-		if why := p.targetNodeBlocker(m); why != "" {
+		services := m.withCompanions(p.in, p.services)
+		switch why := p.targetNodeBlocker(m, services); {
+		case why != "":
 			m.reportStuck(why)
-			return
-		}
-		if !p.moveWaitsForJob(m) {
+		case p.moveWaitsForJob(m):
+		case m.predates(services):
+			m.repeatPass(p.nextGeneration(), p.now)
+			m.reportProgress(progressCopying)
+		default:
 			p.startFinalPass(m)
 		}
 	}
@@ -422,9 +452,9 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 
 // targetNodeBlocker returns why the target node cannot run the services of a move, or "" if the
 // node can run them.
-func (p *pass) targetNodeBlocker(m *volumeMove) string {
+func (p *pass) targetNodeBlocker(m *volumeMove, services []*service) string {
 	at := p.nodes.at[m.to]
-	for _, s := range m.services {
+	for _, s := range services {
 		q := p.nodes.request(s, s.spec)
 		if q.eligible != nil && !q.eligible[at] {
 			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s",

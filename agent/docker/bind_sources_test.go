@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -164,6 +165,18 @@ func TestInspectPath(t *testing.T) {
 	wantCheck(t, s, h.bind("mnt/my disk/pg", ""), "")
 	h.sh("umount 'mnt/my disk'")
 	check("mnt/my disk/pg", cluster.PathUnreadable)
+}
+
+func TestFindPath(t *testing.T) {
+	h, s := sourcesHost(t)
+	h.sh("mkdir dir && touch blank && ln -s absent dangling")
+	for path, want := range map[string]error{
+		"dir": nil, "blank": nil, "absent": engine.ErrNotFound, "dangling": engine.ErrNotFound, "blank/file": engine.ErrNotFound,
+	} {
+		if err := s.FindPath(t.Context(), filepath.Join(h.dir, path)); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", path, err, want)
+		}
+	}
 }
 
 func TestNetworkFileSystemOfPath(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 )
 
@@ -41,6 +42,19 @@ func (s *Sources) InspectPath(ctx context.Context, path string) cluster.PathCont
 		return cluster.PathUnreadable
 	}
 	return content
+}
+
+// FindPath implements engine.PathFinder.
+func (s *Sources) FindPath(ctx context.Context, path string) error {
+	stat := func() (fs.FileInfo, error) { return os.Stat(path) }
+	_, err := inEngineNamespace(ctx, s.engine, stat)
+	if errors.Is(err, errNamespace) {
+		_, err = onNewThread(ctx, stat)
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return engine.ErrNotFound
+	}
+	return err
 }
 
 // localContent classifies a path on a local file system. It ignores the directory lost+found, which a

@@ -370,6 +370,12 @@ type PathInspector interface {
 	InspectPath(ctx context.Context, path string) cluster.PathContent
 }
 
+// PathFinder is implemented by an Engine that can look up the paths of its host.
+type PathFinder interface {
+	// FindPath returns ErrNotFound if a host path does not exist. It follows symbolic links.
+	FindPath(ctx context.Context, path string) error
+}
+
 // SecretMount mounts a decrypted file into a container.
 type SecretMount struct {
 	Source string // path on this node

@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // fakeNode implements the handlers of a Network with functions that a test sets. A method whose
@@ -185,6 +186,11 @@ func (f *fakeNode) Logs(ctx context.Context, request LogsRequest, each func(LogL
 		return errUnset
 	}
 	return f.logs(ctx, request, each)
+}
+
+// CheckRequirements implements PeerData.
+func (*fakeNode) CheckRequirements(_ context.Context, all []verified.Requirement) ([]verified.Presence, error) {
+	return make([]verified.Presence, len(all)), nil
 }
 
 // FindVolumes implements PeerData.

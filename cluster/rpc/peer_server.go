@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
@@ -74,6 +75,8 @@ type PeerData interface {
 	Usage(ctx context.Context, deployment string) (*status.Usage, error)
 	// FindVolumes returns the given Docker volumes that exist on this node.
 	FindVolumes(ctx context.Context, names []string) ([]string, error)
+	// CheckRequirements returns, for each requirement, whether this node meets it.
+	CheckRequirements(ctx context.Context, requirements []verified.Requirement) ([]verified.Presence, error)
 	// Segment returns a segment's file as it is stored. Only Kind, Catalog, First and Hash are set.
 	Segment(ctx context.Context, s cluster.Segment) ([]byte, error)
 	// Copy sends the files of a volume to the calling node. It returns an error that wraps

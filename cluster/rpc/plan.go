@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
@@ -149,8 +151,8 @@ func sendFile(send func(*jacov1.PlanRequest) error, f PlanFile) error {
 	}
 }
 
-// findVolumesTimeout limits how long a plan waits for one node's Docker Engine.
-const findVolumesTimeout = 5 * time.Second
+// planQueryTimeout limits how long a plan waits for one node's Docker Engine.
+const planQueryTimeout = 5 * time.Second
 
 // FindVolumes implements the Peer service.
 func (s *peerServer) FindVolumes(ctx context.Context, in *jacov1.FindVolumesRequest) (*jacov1.FindVolumesResponse, error) {
@@ -163,10 +165,45 @@ func (s *peerServer) FindVolumes(ctx context.Context, in *jacov1.FindVolumesRequ
 
 // FindVolumes returns the given Docker volumes that exist on a node.
 func (p *Peers) FindVolumes(ctx context.Context, node string, names []string) (found []string, err error) {
-	err = p.call(ctx, node, "ask", findVolumesTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err = p.call(ctx, node, "ask", planQueryTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.FindVolumes(ctx, &jacov1.FindVolumesRequest{Names: names})
 		found = out.GetNames()
 		return err
 	})
 	return found, err
+}
+
+// CheckRequirements implements the Peer service.
+func (s *peerServer) CheckRequirements(ctx context.Context, in *jacov1.CheckRequirementsRequest) (*jacov1.CheckRequirementsResponse, error) {
+	var requirements []verified.Requirement
+	for _, r := range in.GetRequirements() {
+		requirements = append(requirements, verified.Requirement{
+			ServiceKey: cluster.ServiceKey{Deployment: r.GetDeployment()}, Kind: verified.RequirementKind(r.GetKind()), Name: r.GetName(),
+		})
+	}
+	results, err := s.network.Data.CheckRequirements(ctx, requirements)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	out := &jacov1.CheckRequirementsResponse{}
+	for _, presence := range results {
+		out.Results = append(out.Results, string(presence))
+	}
+	return out, nil
+}
+
+// CheckRequirements returns, for each requirement, whether a node meets it.
+func (p *Peers) CheckRequirements(ctx context.Context, node string, requirements []verified.Requirement) (results []verified.Presence, err error) {
+	in := &jacov1.CheckRequirementsRequest{}
+	for _, r := range requirements {
+		in.Requirements = append(in.Requirements, &jacov1.Requirement{Deployment: r.Deployment, Kind: string(r.Kind), Name: r.Name})
+	}
+	err = p.call(ctx, node, "ask", planQueryTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+		out, err := api.CheckRequirements(ctx, in)
+		for _, presence := range out.GetResults() {
+			results = append(results, verified.Presence(presence))
+		}
+		return err
+	})
+	return results, err
 }

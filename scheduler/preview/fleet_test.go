@@ -35,6 +35,8 @@ type fleet struct {
 	now      time.Time
 	verifier *verifier.Verifier
 	tags     []signing.Hash // the approval tags
+
+	checkRequirements preview.RequirementChecker
 }
 
 const (
@@ -297,7 +299,7 @@ func (f *fleet) plan() *preview.Plan {
 		Tree:  rig.Must[*preview.Tree](f.t)(preview.NewTree(f.files())),
 		Trust: rig.Must[*signing.Trust](f.t)(signing.LoadTrust(f.objects, record.Position.Commit)), Accepted: f.objects,
 		Against: record.Position.Commit, Base: commit.Tree, Units: record.Position.Units, Now: f.now, ClusterName: "test", State: f.input(),
-		Environments: record.Position.Environments,
+		Environments: record.Position.Environments, CheckRequirements: f.checkRequirements,
 	})
 	if err != nil {
 		f.t.Fatal(err)

@@ -47,6 +47,8 @@ type Input struct {
 	Key func(ctx context.Context, unit string) (Key, error)
 	// FindVolumes asks the nodes for Docker volumes. It is nil for an offline preview.
 	FindVolumes func(ctx context.Context, names []string) VolumeSearch
+	// CheckRequirements is nil for an offline preview.
+	CheckRequirements RequirementChecker
 }
 
 // Compute returns the preview. If ctx is done during the simulation, it returns early with a plan
@@ -583,6 +585,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
 	w.order = updateOrder{}
+	p.plan.Warnings = append(p.plan.Warnings, w.checkDestinations(ctx, p.CheckRequirements, view)...)
 	p.plan.Settled = w.run(ctx, view) && settled
 	w.order.mark(p.plan.Deployments)
 	p.emptyVolumes(view, volumes, w.volumes())

@@ -28,8 +28,10 @@ type simulation struct {
 	state *cluster.Snapshot
 	ready map[string]bool // by node name
 	moved map[string]bool // the copies that a move has read completely, by VolumeKey
-	order updateOrder
-	err   error // why the state machine refused a change; the simulation then stands still
+	// problems holds the problems that block moves, by the VolumeKey of the new copy.
+	problems map[string]string
+	order    updateOrder
+	err      error // why the state machine refused a change; the simulation then stands still
 }
 
 // newSimulation returns a simulation that starts with the records of the input. Every node is in its
@@ -123,14 +125,18 @@ func (w *simulation) apply(p *cluster.ApplyPlan) {
 	w.advance(w.state.WithPlan(p, w.now))
 }
 
-// advanceCopies instantly completes the current copy pass of every volume move. It reports whether
-// it completed any pass.
+// advanceCopies instantly completes the current copy pass of every volume move, or records the move's
+// problem. It reports whether it changed any record.
 func (w *simulation) advanceCopies() bool {
 	var done []cluster.Volume
 	for _, v := range w.state.Volumes() {
 		next, follows := map[cluster.CopyStep]cluster.CopyStep{cluster.CopyRuns: cluster.CopyReady, cluster.CopyLast: cluster.CopyWhole}[v.Step]
+		problem := w.problems[cluster.VolumeKey(v.Node, v.DockerName)]
+		if problem != "" {
+			next, follows = cluster.CopyRuns, v.Problem != problem
+		}
 		if v.IsFollowing() && follows {
-			v.Step, v.Problem, v.ModifyIndex = next, "", w.state.Index()+1
+			v.Step, v.Problem, v.ModifyIndex = next, problem, w.state.Index()+1
 			done = append(done, v)
 		}
 	}

@@ -115,6 +115,8 @@ var rpcAccess = []access{
 	{"Peer/Logs", `deployment: "shop"`, members, "Reads the container logs of every deployment, because `jaco logs` and the dashboard work on every node."},
 	{"Peer/Usage", `deployment: "shop"`, members, "Reads the resource usage of every deployment."},
 	{"Peer/FindVolumes", `names: "shop_data"`, members, "Learns whether a node has a Docker volume of a given name."},
+	{"Peer/CheckRequirements", `requirements {deployment: "shop" kind: "image" name: "web:1"}`, members,
+		"Learns whether a node has a given image or network, or a device or host path that trust.yaml allows a deployment to use."},
 	{"Peer/Review", `unit: "shop"`, members, "Reads the summary of a change that waits for approval, as the dashboard shows it on every node."},
 	{"Peer/Segment", ``, members, "Reads the audit log, which every node stores anyway."},
 	{"Peer/Copy", `begin {volume: "jaco_shop_data"}`, moveTarget, "Reads a volume that a signed commit moves to it."},

@@ -23,6 +23,7 @@ type checkedEngine struct {
 	*docker.Engine
 	engine.SourceChecker
 	engine.PathInspector
+	engine.PathFinder
 }
 
 // agentEngine returns the engine for the agent. A real Docker engine is wrapped so that it also
@@ -30,7 +31,7 @@ type checkedEngine struct {
 func (m *member) agentEngine() engine.Engine {
 	if eng, ok := m.engine.(*docker.Engine); ok {
 		sources := eng.Sources(m.mountPointsDirectory())
-		return checkedEngine{eng, sources, sources}
+		return checkedEngine{eng, sources, sources, sources}
 	}
 	return m.engine
 }

@@ -38,7 +38,7 @@ func (a controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	in.Key, in.FindVolumes = a.planKey, a.findVolumes
+	in.Key, in.FindVolumes, in.CheckRequirements = a.planKey, a.findVolumes, a.checkRequirements
 	var tree []preview.File
 	for _, f := range files {
 		tree = append(tree, preview.File{Path: f.Path, Mode: preview.Mode(f.Mode), Data: f.Data})

@@ -1632,6 +1632,156 @@ func (x *FindVolumesResponse) GetNames() []string {
 	return nil
 }
 
+// Requirement is a verified.Requirement.
+type Requirement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Deployment    string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Requirement) Reset() {
+	*x = Requirement{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Requirement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Requirement) ProtoMessage() {}
+
+func (x *Requirement) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Requirement.ProtoReflect.Descriptor instead.
+func (*Requirement) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Requirement) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *Requirement) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Requirement) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type CheckRequirementsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Requirements  []*Requirement         `protobuf:"bytes,1,rep,name=requirements,proto3" json:"requirements,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRequirementsRequest) Reset() {
+	*x = CheckRequirementsRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRequirementsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRequirementsRequest) ProtoMessage() {}
+
+func (x *CheckRequirementsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRequirementsRequest.ProtoReflect.Descriptor instead.
+func (*CheckRequirementsRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *CheckRequirementsRequest) GetRequirements() []*Requirement {
+	if x != nil {
+		return x.Requirements
+	}
+	return nil
+}
+
+type CheckRequirementsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One verified.Presence for each requirement, in the same order.
+	Results       []string `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRequirementsResponse) Reset() {
+	*x = CheckRequirementsResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRequirementsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRequirementsResponse) ProtoMessage() {}
+
+func (x *CheckRequirementsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRequirementsResponse.ProtoReflect.Descriptor instead.
+func (*CheckRequirementsResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *CheckRequirementsResponse) GetResults() []string {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 type IssueTokenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "join" or "read".
@@ -1660,7 +1810,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1822,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1835,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *IssueTokenRequest) GetKind() string {
@@ -1775,7 +1925,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1937,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1950,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -1856,7 +2006,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +2018,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +2031,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RevokeTokenRequest) GetNameOrId() string {
@@ -1911,7 +2061,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2073,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2086,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RevokeTokenResponse) GetId() string {
@@ -1978,7 +2128,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2140,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2153,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JoinClusterRequest) GetServer() string {
@@ -2033,7 +2183,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2195,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2208,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JoinClusterResponse) GetClusterId() string {
@@ -2099,7 +2249,7 @@ type ReceiptRequest struct {
 
 func (x *ReceiptRequest) Reset() {
 	*x = ReceiptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2111,7 +2261,7 @@ func (x *ReceiptRequest) String() string {
 func (*ReceiptRequest) ProtoMessage() {}
 
 func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2124,7 +2274,7 @@ func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRequest.ProtoReflect.Descriptor instead.
 func (*ReceiptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReceiptRequest) GetDeployment() string {
@@ -2144,7 +2294,7 @@ type ReceiptResponse struct {
 
 func (x *ReceiptResponse) Reset() {
 	*x = ReceiptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2306,7 @@ func (x *ReceiptResponse) String() string {
 func (*ReceiptResponse) ProtoMessage() {}
 
 func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2319,7 @@ func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptResponse.ProtoReflect.Descriptor instead.
 func (*ReceiptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReceiptResponse) GetReceipt() string {
@@ -2189,7 +2339,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2351,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2364,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -2234,7 +2384,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2246,7 +2396,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2259,7 +2409,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -2279,7 +2429,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2291,7 +2441,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2304,7 +2454,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -2326,7 +2476,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2488,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2501,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -2378,7 +2528,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2540,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2553,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -2422,7 +2572,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2584,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2597,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -2467,7 +2617,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2629,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2642,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2519,7 +2669,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2681,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2694,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2573,7 +2723,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2735,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2748,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2669,7 +2819,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2831,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2844,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2721,7 +2871,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2883,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2896,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -2769,7 +2919,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2931,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2944,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -2828,7 +2978,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2840,7 +2990,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2853,7 +3003,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -2873,7 +3023,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +3035,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +3048,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -2923,7 +3073,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3085,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3098,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SoftRequest) GetBrief() bool {
@@ -2982,7 +3132,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3144,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3157,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -3031,7 +3181,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3193,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3206,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -3088,7 +3238,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3250,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3263,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 type PokeRequest struct {
@@ -3124,7 +3274,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3286,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3299,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 type PokeResponse struct {
@@ -3160,7 +3310,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3322,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3335,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 type ProbeRequest struct {
@@ -3197,7 +3347,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3359,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3372,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -3241,7 +3391,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3403,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3416,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -3292,7 +3442,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3454,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3467,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -3364,7 +3514,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3526,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3539,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -3411,7 +3561,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3573,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3586,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -3463,7 +3613,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3625,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3638,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CheckpointRequest) GetTokenId() string {
@@ -3508,7 +3658,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3670,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3683,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CheckpointResponse) GetChunk() []byte {
@@ -3551,7 +3701,7 @@ type CopyCheckpointResponse struct {
 
 func (x *CopyCheckpointResponse) Reset() {
 	*x = CopyCheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3713,7 @@ func (x *CopyCheckpointResponse) String() string {
 func (*CopyCheckpointResponse) ProtoMessage() {}
 
 func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3726,7 @@ func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CopyCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 type HelloResponse struct {
@@ -3596,7 +3746,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3758,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3771,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -3687,7 +3837,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3849,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3862,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -3784,7 +3934,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3946,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3959,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -3839,7 +3989,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +4001,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4014,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MemberKey) GetName() string {
@@ -3899,7 +4049,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +4061,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4074,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -3943,7 +4093,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4105,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4118,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -3988,7 +4138,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4150,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4163,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -4033,7 +4183,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4045,7 +4195,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4058,7 +4208,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -4089,7 +4239,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4101,7 +4251,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4114,7 +4264,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -4191,7 +4341,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4203,7 +4353,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4216,7 +4366,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -4302,7 +4452,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4314,7 +4464,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4327,7 +4477,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -4368,7 +4518,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4380,7 +4530,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4393,7 +4543,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -4418,7 +4568,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4430,7 +4580,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4443,7 +4593,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 type ReadIndexResponse struct {
@@ -4455,7 +4605,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4617,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4630,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -4503,7 +4653,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4665,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4678,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -4569,7 +4719,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4731,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4744,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -4613,7 +4763,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +4775,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +4788,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -4660,7 +4810,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4672,7 +4822,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4685,7 +4835,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4722,7 +4872,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +4884,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4897,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -4783,7 +4933,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4795,7 +4945,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +4958,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -4843,7 +4993,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +5005,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +5018,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -4916,7 +5066,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4928,7 +5078,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4941,7 +5091,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -4966,7 +5116,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4978,7 +5128,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4991,7 +5141,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
 }
 
 type BackupKeysResponse struct {
@@ -5005,7 +5155,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5017,7 +5167,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5030,7 +5180,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -5058,7 +5208,7 @@ type BackupKeyFailure struct {
 
 func (x *BackupKeyFailure) Reset() {
 	*x = BackupKeyFailure{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5070,7 +5220,7 @@ func (x *BackupKeyFailure) String() string {
 func (*BackupKeyFailure) ProtoMessage() {}
 
 func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5083,7 +5233,7 @@ func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeyFailure.ProtoReflect.Descriptor instead.
 func (*BackupKeyFailure) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *BackupKeyFailure) GetTarget() string {
@@ -5112,7 +5262,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5274,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5287,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -5169,7 +5319,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5331,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5344,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
 }
 
 type LogEndResponse struct {
@@ -5214,7 +5364,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5226,7 +5376,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5239,7 +5389,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -5294,7 +5444,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5306,7 +5456,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5469,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -5344,7 +5494,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5356,7 +5506,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5369,7 +5519,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{96}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -5498,7 +5648,17 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x12FindVolumesRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"+\n" +
 	"\x13FindVolumesResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xa8\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"U\n" +
+	"\vRequirement\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"T\n" +
+	"\x18CheckRequirementsRequest\x128\n" +
+	"\frequirements\x18\x01 \x03(\v2\x14.jaco.v1.RequirementR\frequirements\"5\n" +
+	"\x19CheckRequirementsResponse\x12\x18\n" +
+	"\aresults\x18\x01 \x03(\tR\aresults\"\xa8\x02\n" +
 	"\x11IssueTokenRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1f\n" +
 	"\vttl_seconds\x18\x02 \x01(\x03R\n" +
@@ -5770,7 +5930,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRecover\x12\x17.jaco.v1.RecoverRequest\x1a\x18.jaco.v1.RecoverResponse\x12E\n" +
 	"\n" +
 	"BackupKeys\x12\x1a.jaco.v1.BackupKeysRequest\x1a\x1b.jaco.v1.BackupKeysResponse\x12<\n" +
-	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\x9f\r\n" +
+	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\xfb\r\n" +
 	"\x04Peer\x12<\n" +
 	"\aPropose\x12\x17.jaco.v1.ProposeRequest\x1a\x18.jaco.v1.ProposeResponse\x12B\n" +
 	"\tHeartbeat\x12\x19.jaco.v1.HeartbeatRequest\x1a\x1a.jaco.v1.HeartbeatResponse\x123\n" +
@@ -5799,7 +5959,8 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x06LogEnd\x12\x16.jaco.v1.LogEndRequest\x1a\x17.jaco.v1.LogEndResponse\x129\n" +
 	"\x06CutOff\x12\x16.jaco.v1.CutOffRequest\x1a\x17.jaco.v1.CutOffResponse\x126\n" +
 	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12H\n" +
-	"\vFindVolumes\x12\x1b.jaco.v1.FindVolumesRequest\x1a\x1c.jaco.v1.FindVolumesResponse2\xf4\x01\n" +
+	"\vFindVolumes\x12\x1b.jaco.v1.FindVolumesRequest\x1a\x1c.jaco.v1.FindVolumesResponse\x12Z\n" +
+	"\x11CheckRequirements\x12!.jaco.v1.CheckRequirementsRequest\x1a\".jaco.v1.CheckRequirementsResponse2\xf4\x01\n" +
 	"\x04Join\x126\n" +
 	"\x05Hello\x12\x15.jaco.v1.HelloRequest\x1a\x16.jaco.v1.HelloResponse\x12G\n" +
 	"\n" +
@@ -5823,7 +5984,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -5853,208 +6014,214 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*UsageResponse)(nil),               // 25: jaco.v1.UsageResponse
 	(*FindVolumesRequest)(nil),          // 26: jaco.v1.FindVolumesRequest
 	(*FindVolumesResponse)(nil),         // 27: jaco.v1.FindVolumesResponse
-	(*IssueTokenRequest)(nil),           // 28: jaco.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 29: jaco.v1.IssueTokenResponse
-	(*RevokeTokenRequest)(nil),          // 30: jaco.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),         // 31: jaco.v1.RevokeTokenResponse
-	(*JoinClusterRequest)(nil),          // 32: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),         // 33: jaco.v1.JoinClusterResponse
-	(*ReceiptRequest)(nil),              // 34: jaco.v1.ReceiptRequest
-	(*ReceiptResponse)(nil),             // 35: jaco.v1.ReceiptResponse
-	(*RecipientRequest)(nil),            // 36: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 37: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 38: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 39: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 40: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 41: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 42: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 43: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 44: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 45: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 46: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 47: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 48: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 49: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 50: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 51: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 52: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 53: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 54: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 55: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 56: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 57: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 58: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 59: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 60: jaco.v1.HelloRequest
-	(*CheckpointRequest)(nil),           // 61: jaco.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),          // 62: jaco.v1.CheckpointResponse
-	(*CopyCheckpointResponse)(nil),      // 63: jaco.v1.CopyCheckpointResponse
-	(*HelloResponse)(nil),               // 64: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 65: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 66: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 67: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 68: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 69: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 70: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 71: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 72: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 73: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 74: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 75: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 76: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 77: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 78: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 79: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 80: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 81: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 82: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 83: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 84: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 85: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 86: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 87: jaco.v1.BackupKeysResponse
-	(*BackupKeyFailure)(nil),            // 88: jaco.v1.BackupKeyFailure
-	(*BackupKey)(nil),                   // 89: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 90: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 91: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 92: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 93: jaco.v1.CutOffResponse
-	nil,                                 // 94: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 95: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 96: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 97: jaco.v1.CopyResponse
+	(*Requirement)(nil),                 // 28: jaco.v1.Requirement
+	(*CheckRequirementsRequest)(nil),    // 29: jaco.v1.CheckRequirementsRequest
+	(*CheckRequirementsResponse)(nil),   // 30: jaco.v1.CheckRequirementsResponse
+	(*IssueTokenRequest)(nil),           // 31: jaco.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 32: jaco.v1.IssueTokenResponse
+	(*RevokeTokenRequest)(nil),          // 33: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),         // 34: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),          // 35: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),         // 36: jaco.v1.JoinClusterResponse
+	(*ReceiptRequest)(nil),              // 37: jaco.v1.ReceiptRequest
+	(*ReceiptResponse)(nil),             // 38: jaco.v1.ReceiptResponse
+	(*RecipientRequest)(nil),            // 39: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 40: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 41: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 42: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 43: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 44: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 45: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 46: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 47: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 48: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 49: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 50: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 51: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 52: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 53: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 54: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 55: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 56: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 57: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 58: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 59: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 60: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 61: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 62: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 63: jaco.v1.HelloRequest
+	(*CheckpointRequest)(nil),           // 64: jaco.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),          // 65: jaco.v1.CheckpointResponse
+	(*CopyCheckpointResponse)(nil),      // 66: jaco.v1.CopyCheckpointResponse
+	(*HelloResponse)(nil),               // 67: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 68: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 69: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 70: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 71: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 72: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 73: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 74: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 75: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 76: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 77: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 78: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 79: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 80: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 81: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 82: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 83: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 84: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 85: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 86: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 87: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 88: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 89: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 90: jaco.v1.BackupKeysResponse
+	(*BackupKeyFailure)(nil),            // 91: jaco.v1.BackupKeyFailure
+	(*BackupKey)(nil),                   // 92: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 93: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 94: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 95: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 96: jaco.v1.CutOffResponse
+	nil,                                 // 97: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 98: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 99: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 100: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
-	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
-	11, // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	95, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	95, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	94, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	95, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	95, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	95, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	67, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	74, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	75, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	75, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	95, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	95, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	89, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	88, // 15: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
-	95, // 16: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	95, // 17: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	95, // 18: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
-	2,  // 19: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
-	5,  // 20: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
-	7,  // 21: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
-	9,  // 22: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
-	14, // 23: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
-	16, // 24: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	34, // 25: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
-	18, // 26: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	22, // 27: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	24, // 28: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	28, // 29: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	30, // 30: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	32, // 31: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	36, // 32: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	20, // 33: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	80, // 34: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	78, // 35: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	82, // 36: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	86, // 37: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	84, // 38: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	46, // 39: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	48, // 40: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	50, // 41: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	54, // 42: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,  // 43: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	12, // 44: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
-	56, // 45: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	22, // 46: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	58, // 47: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	96, // 48: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	28, // 49: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	61, // 50: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	61, // 51: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	30, // 52: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	65, // 53: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	36, // 54: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	38, // 55: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	40, // 56: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	42, // 57: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	44, // 58: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	76, // 59: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	52, // 60: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	90, // 61: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	92, // 62: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	24, // 63: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	26, // 64: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
-	60, // 65: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	61, // 66: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	65, // 67: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	68, // 68: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	70, // 69: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	72, // 70: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 71: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 72: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 73: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 74: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 75: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	15, // 76: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	17, // 77: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	35, // 78: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	19, // 79: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	23, // 80: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	25, // 81: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	29, // 82: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	31, // 83: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	33, // 84: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	37, // 85: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	21, // 86: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	81, // 87: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	79, // 88: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	83, // 89: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	87, // 90: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	85, // 91: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	47, // 92: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	49, // 93: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	51, // 94: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	55, // 95: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 96: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	13, // 97: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
-	57, // 98: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	23, // 99: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	59, // 100: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	97, // 101: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	29, // 102: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	62, // 103: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	63, // 104: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	31, // 105: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	66, // 106: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	37, // 107: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	39, // 108: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	41, // 109: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	43, // 110: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	45, // 111: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	77, // 112: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	53, // 113: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	91, // 114: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	93, // 115: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	25, // 116: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	27, // 117: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
-	64, // 118: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	62, // 119: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	66, // 120: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	69, // 121: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	71, // 122: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	73, // 123: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 124: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	72, // [72:125] is the sub-list for method output_type
-	19, // [19:72] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	3,   // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
+	11,  // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
+	98,  // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	98,  // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	97,  // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	98,  // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	28,  // 6: jaco.v1.CheckRequirementsRequest.requirements:type_name -> jaco.v1.Requirement
+	98,  // 7: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	98,  // 8: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	70,  // 9: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	77,  // 10: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	78,  // 11: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	78,  // 12: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	98,  // 13: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	98,  // 14: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	92,  // 15: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	91,  // 16: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
+	98,  // 17: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	98,  // 18: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	98,  // 19: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	2,   // 20: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
+	5,   // 21: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
+	7,   // 22: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
+	9,   // 23: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
+	14,  // 24: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
+	16,  // 25: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
+	37,  // 26: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	18,  // 27: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	22,  // 28: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	24,  // 29: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	31,  // 30: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	33,  // 31: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	35,  // 32: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	39,  // 33: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	20,  // 34: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	83,  // 35: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	81,  // 36: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	85,  // 37: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	89,  // 38: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	87,  // 39: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	49,  // 40: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	51,  // 41: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	53,  // 42: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	57,  // 43: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,   // 44: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	12,  // 45: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
+	59,  // 46: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	22,  // 47: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	61,  // 48: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	99,  // 49: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	31,  // 50: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	64,  // 51: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	64,  // 52: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	33,  // 53: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	68,  // 54: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	39,  // 55: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	41,  // 56: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	43,  // 57: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	45,  // 58: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	47,  // 59: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	79,  // 60: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	55,  // 61: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	93,  // 62: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	95,  // 63: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	24,  // 64: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	26,  // 65: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
+	29,  // 66: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
+	63,  // 67: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	64,  // 68: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	68,  // 69: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	71,  // 70: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	73,  // 71: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	75,  // 72: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,   // 73: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,   // 74: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,   // 75: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,   // 76: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10,  // 77: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	15,  // 78: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	17,  // 79: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	38,  // 80: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	19,  // 81: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	23,  // 82: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	25,  // 83: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	32,  // 84: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	34,  // 85: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	36,  // 86: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	40,  // 87: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	21,  // 88: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	84,  // 89: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	82,  // 90: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	86,  // 91: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	90,  // 92: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	88,  // 93: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	50,  // 94: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	52,  // 95: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	54,  // 96: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	58,  // 97: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,   // 98: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	13,  // 99: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
+	60,  // 100: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	23,  // 101: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	62,  // 102: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	100, // 103: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	32,  // 104: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	65,  // 105: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	66,  // 106: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	34,  // 107: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	69,  // 108: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	40,  // 109: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	42,  // 110: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	44,  // 111: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	46,  // 112: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	48,  // 113: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	80,  // 114: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	56,  // 115: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	94,  // 116: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	96,  // 117: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	25,  // 118: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	27,  // 119: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
+	30,  // 120: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
+	67,  // 121: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	65,  // 122: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	69,  // 123: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	72,  // 124: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	74,  // 125: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	76,  // 126: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,   // 127: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	74,  // [74:128] is the sub-list for method output_type
+	20,  // [20:74] is the sub-list for method input_type
+	20,  // [20:20] is the sub-list for extension type_name
+	20,  // [20:20] is the sub-list for extension extendee
+	0,   // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_rpc_proto_init() }
@@ -6069,7 +6236,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   95,
+			NumMessages:   98,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

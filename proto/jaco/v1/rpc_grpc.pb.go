@@ -941,6 +941,7 @@ const (
 	Peer_CutOff_FullMethodName              = "/jaco.v1.Peer/CutOff"
 	Peer_Usage_FullMethodName               = "/jaco.v1.Peer/Usage"
 	Peer_FindVolumes_FullMethodName         = "/jaco.v1.Peer/FindVolumes"
+	Peer_CheckRequirements_FullMethodName   = "/jaco.v1.Peer/CheckRequirements"
 )
 
 // PeerClient is the client API for Peer service.
@@ -1011,6 +1012,9 @@ type PeerClient interface {
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
 	// FindVolumes returns the named Docker volumes that exist on the called node.
 	FindVolumes(ctx context.Context, in *FindVolumesRequest, opts ...grpc.CallOption) (*FindVolumesResponse, error)
+	// CheckRequirements reports whether the called node has the host paths, devices, networks and images that
+	// services would need there.
+	CheckRequirements(ctx context.Context, in *CheckRequirementsRequest, opts ...grpc.CallOption) (*CheckRequirementsResponse, error)
 }
 
 type peerClient struct {
@@ -1320,6 +1324,16 @@ func (c *peerClient) FindVolumes(ctx context.Context, in *FindVolumesRequest, op
 	return out, nil
 }
 
+func (c *peerClient) CheckRequirements(ctx context.Context, in *CheckRequirementsRequest, opts ...grpc.CallOption) (*CheckRequirementsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckRequirementsResponse)
+	err := c.cc.Invoke(ctx, Peer_CheckRequirements_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServer is the server API for Peer service.
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
@@ -1388,6 +1402,9 @@ type PeerServer interface {
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
 	// FindVolumes returns the named Docker volumes that exist on the called node.
 	FindVolumes(context.Context, *FindVolumesRequest) (*FindVolumesResponse, error)
+	// CheckRequirements reports whether the called node has the host paths, devices, networks and images that
+	// services would need there.
+	CheckRequirements(context.Context, *CheckRequirementsRequest) (*CheckRequirementsResponse, error)
 	mustEmbedUnimplementedPeerServer()
 }
 
@@ -1475,6 +1492,9 @@ func (UnimplementedPeerServer) Usage(context.Context, *UsageRequest) (*UsageResp
 }
 func (UnimplementedPeerServer) FindVolumes(context.Context, *FindVolumesRequest) (*FindVolumesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindVolumes not implemented")
+}
+func (UnimplementedPeerServer) CheckRequirements(context.Context, *CheckRequirementsRequest) (*CheckRequirementsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckRequirements not implemented")
 }
 func (UnimplementedPeerServer) mustEmbedUnimplementedPeerServer() {}
 func (UnimplementedPeerServer) testEmbeddedByValue()              {}
@@ -1926,6 +1946,24 @@ func _Peer_FindVolumes_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_CheckRequirements_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckRequirementsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).CheckRequirements(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_CheckRequirements_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).CheckRequirements(ctx, req.(*CheckRequirementsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peer_ServiceDesc is the grpc.ServiceDesc for Peer service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -2016,6 +2054,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindVolumes",
 			Handler:    _Peer_FindVolumes_Handler,
+		},
+		{
+			MethodName: "CheckRequirements",
+			Handler:    _Peer_CheckRequirements_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // errSilent is returned by the calls that the forger does not serve.
@@ -112,6 +113,11 @@ func (liar) Review(context.Context, string) (*review.Review, error) { return nil
 
 // Logs implements rpc.PeerData.
 func (liar) Logs(context.Context, rpc.LogsRequest, func(rpc.LogLine) error) error { return errSilent }
+
+// CheckRequirements implements rpc.PeerData.
+func (liar) CheckRequirements(context.Context, []verified.Requirement) ([]verified.Presence, error) {
+	return nil, errSilent
+}
 
 // FindVolumes implements rpc.PeerData.
 func (liar) FindVolumes(context.Context, []string) ([]string, error) { return nil, errSilent }
