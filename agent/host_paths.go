@@ -95,7 +95,7 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 // reports the differences, and returns the delay until the next check, or 0 if only a change needs one.
 func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot Snapshot) (delay time.Duration) {
 	wanted, own, used := writablePaths(view), map[string]cluster.HostPath{}, map[string]bool{}
-	report := &cluster.ReportVolumes{Node: c.node}
+	report, awaited := &cluster.ReportVolumes{Node: c.node}, c.awaitedPaths(view, snapshot)
 	for _, h := range snapshot.HostPaths() {
 		used[h.Path] = used[h.Path] || len(h.Writers) > 0
 		if h.Node != c.node {
@@ -109,9 +109,10 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 			report.Paths = append(report.Paths, cluster.PathReport{Path: path})
 			continue
 		}
-		stale := !h.Checked(snapshot.Era()) || !used[path] && h.Claim < claim
-		watched := h.Content == cluster.PathUnreadable || h.Content == cluster.PathEmpty && len(h.Writers) > 0
-		if watched && h.Missing {
+		stale := !h.Checked(snapshot.Era()) || !used[path] && h.Claim < claim || h.Claim < awaited[path]
+		holds := awaited[path] > 0 && !h.Content.HasContent()
+		watched := holds || h.Content == cluster.PathUnreadable || h.Content == cluster.PathEmpty && len(h.Writers) > 0
+		if holds || watched && h.Missing {
 			delay = pathRetryDelay
 		} else if watched && delay == 0 {
 			delay = maxPathPollInterval
@@ -143,6 +144,18 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 		return pathRetryDelay
 	}
 	return delay
+}
+
+// awaitedPaths returns the paths of this node to which a service switches, each with the claim of the newest such switch.
+// The revision is held until the node reports content in the path. The result ignores rollbacks, which a retry can end.
+func (c *pathChecker) awaitedPaths(view *verified.View, snapshot Snapshot) map[string]uint64 {
+	awaited := map[string]uint64{}
+	for _, s := range view.PathSwitches(snapshot.DeploymentStatuses(), snapshot.HostPaths()) {
+		if s.Node == c.node {
+			awaited[s.Path] = max(awaited[s.Path], s.Claim)
+		}
+	}
+	return awaited
 }
 
 // lastWriterStart returns when a replica last started on an empty path of this node, or zero.

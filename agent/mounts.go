@@ -46,7 +46,8 @@ func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
 		}
 		if x.expectsData(snapshot, &h, &a.replica) && inspector.InspectPath(ctx, h.Path) == cluster.PathEmpty {
 			return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{fmt.Errorf(
-				"host path %s may have had data, but is empty now; mount its disk or put the data back, or to start empty, create any file in it", h.Path)}}
+				"host path %s may have had data, but is empty now; mount its disk or %s, or to start empty, create any file in it",
+				h.Path, cluster.RefillAdvice(h.Path, h.Node))}}
 		}
 		if h.Content == cluster.PathFilled {
 			x.checkedPaths.Store(h.Path, true)

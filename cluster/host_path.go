@@ -76,6 +76,32 @@ func (h *HostPath) HadData() bool {
 	return len(h.Writers) > 0 && (h.Content == PathFilled || h.Content == PathNetwork)
 }
 
+// MayHaveData is like HadData, but also reports true if the writers' path could not be read.
+func (h *HostPath) MayHaveData() bool {
+	return h.HadData() || len(h.Writers) > 0 && h.Content == PathUnreadable && !h.Missing
+}
+
+// IsWrittenBy reports whether a slot of a service is among the path's writers.
+func (h *HostPath) IsWrittenBy(service ServiceKey) bool {
+	return slices.ContainsFunc(h.Writers, func(w PathWriter) bool { return w.ServiceKey == service })
+}
+
+// MayHaveDataOf reports whether a service writes to the path, and may have stored data in it.
+func (h *HostPath) MayHaveDataOf(service ServiceKey) bool {
+	return h.IsWrittenBy(service) && (h.Content != PathEmpty || h.Missing)
+}
+
+// CopyAdvice describes how to put data into an empty host path. A service starts as soon as the path has content, so the
+// data must not be copied into the path itself.
+func CopyAdvice(hostPath, node string) string {
+	return fmt.Sprintf("copy the data to %s.new on node %s, rename the finished copy with `mv -T %[1]s.new %[1]s`", hostPath, node)
+}
+
+// RefillAdvice is CopyAdvice for a path that has lost its data.
+func RefillAdvice(hostPath, node string) string {
+	return "put the data back (" + CopyAdvice(hostPath, node) + ")"
+}
+
 // Key returns the record's key in its table and in Expectation.
 func (h *HostPath) Key() string { return h.Node + h.Path }
 

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -50,17 +49,5 @@ func (p *pass) reportHold(d *DeploymentHealth) {
 	if !hold.CanRestart() {
 		reason += "; until then, the services that it changes are not restarted or failed over, because the running revision may no longer be started"
 	}
-	for i := range d.Services {
-		if h := &d.Services[i]; p.services.find(d.Deployment, h.Service).untouchable {
-			h.State, h.Reason = status.HealthProgressing, reason
-		}
-	}
-	switch state, trouble := combineHealth(d.Services); {
-	case state == status.HealthDegraded, state == status.HealthMissing:
-		d.State, d.Reason = state, reason+"; "+trouble
-	case failing:
-		d.State, d.Reason = status.HealthDegraded, reason
-	default:
-		d.State, d.Reason = status.HealthProgressing, reason
-	}
+	d.setHeld(p.services, reason, failing)
 }

@@ -79,6 +79,7 @@ func Health(in Input) []DeploymentHealth {
 			d.State = status.HealthHealthy
 		}
 		p.reportHold(d)
+		p.pathHolds.report(d, p.services, p.nodes)
 	}
 	p.rollbacks.reportRollbacks(byName)
 	all := make([]DeploymentHealth, 0, len(byName))

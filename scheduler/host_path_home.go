@@ -159,7 +159,7 @@ func (h *hostPaths) replacedHome(u *pathUser) reason {
 		r := h.find(u.named, path.Path)
 		if !path.ReadOnly && h.predatesRecovery(u, path) && (r == nil || !r.Checked(h.in.Era) || r.Content == cluster.PathEmpty) {
 			return reasonf(cluster.ServiceVolumeUnavailable, "host path %s on node %s may have lost its data in the recovery; "+
-				"put the data back or, to start empty, create any file in the path; then push any commit%s", path.Path, u.named, h.filledNodes(path.Path))
+				"%s or, to start empty, create any file in the path; then push any commit%s", path.Path, u.named, cluster.RefillAdvice(path.Path, u.named), h.filledNodes(path.Path))
 		}
 	}
 	return reason{}
@@ -360,8 +360,8 @@ func (h *hostPaths) namedHome(u *pathUser, slot int, evidence []pathEvidence) pa
 	if len(staying) == 0 {
 		return named
 	}
-	why := fmt.Sprintf("host path %s is on node %s, where it is also used by %s; to share it there, use %s; to move it, copy the data and add %s of %s",
-		path, node, cluster.ListNames(staying), constraintAdvice(node), constraintAdvice(u.named), cluster.ListNames(staying))
+	why := fmt.Sprintf("host path %s is on node %s, where it is also used by %s; to share it there, use %s; to move it, %s, and add %s of %s",
+		path, node, cluster.ListNames(staying), constraintAdvice(node), h.copyAdvice(path, u.named), constraintAdvice(u.named), cluster.ListNames(staying))
 	if current.own {
 		current.conflict = why
 		return current
@@ -426,8 +426,8 @@ func (h *hostPaths) pin(s *service, sl *slot) {
 		return
 	case sl.pin != "" && sl.pin != home.node:
 		home.wait = reasonf(cluster.ServiceVolumeUnavailable,
-			"host path %s is on node %s, but the service's volume or network is on node %s; copy the data to that node and add %s",
-			home.path, home.node, sl.pin, constraintAdvice(sl.pin))
+			"host path %s is on node %s, but the service's volume or network is on node %s; %s, and add %s",
+			home.path, home.node, sl.pin, h.copyAdvice(home.path, sl.pin), constraintAdvice(sl.pin))
 	case home.path != "":
 		home.wait = h.unavailable(u, home, runs && last.Phase.Live())
 	}
@@ -476,8 +476,8 @@ func (h *hostPaths) unavailable(u *pathUser, home pathHome, running bool) reason
 			case r.Node != home.node:
 			case r.Missing:
 				return reasonf(cluster.ServiceVolumeUnavailable,
-					"host path %s had data on node %s, but is empty or not mounted now; put the data back, or mount another path to start empty%s",
-					r.Path, r.Node, h.filledNodes(r.Path))
+					"host path %s had data on node %s, but is empty or not mounted now; mount its disk, or %s; to start empty, mount another path%s",
+					r.Path, r.Node, cluster.RefillAdvice(r.Path, r.Node), h.filledNodes(r.Path))
 			case r.HadData() && !r.Checked(h.in.Era):
 				return otherReason(fmt.Sprintf("waiting for node %s to check host path %s", r.Node, r.Path))
 			}
@@ -497,8 +497,25 @@ func (h *hostPaths) moveAdvice(u *pathUser, home pathHome) string {
 	if slices.Sort(movers); len(movers) == 0 {
 		movers = []string{u.name()}
 	}
-	return fmt.Sprintf("copy the data to another node and set %s of %s; if the path is shared storage, %s instead",
-		constraintAdvice("NODE"), strings.Join(movers, " and "), h.sharedAdvice(home.path))
+	path := home.path
+	if written := h.written(path); len(written) > 0 && !u.writes(path) {
+		path = written[0].Path // a reader may mount a parent, such as /srv
+	}
+	advice := fmt.Sprintf("stop the writers, %s, and set %s of %s; if the path is shared storage, %s instead",
+		cluster.CopyAdvice(path, "NODE"), constraintAdvice("NODE"), strings.Join(movers, " and "), h.sharedAdvice(home.path))
+	others := nodesOf(h.byPath[path], func(r *pathRecord) bool { return r.Node != home.node && r.Content == cluster.PathFilled })
+	if len(others) > 0 {
+		advice += fmt.Sprintf("; %s has other content on %s: do not overwrite it, and name that node only to use it", path, cluster.ListNames(others))
+	}
+	return advice
+}
+
+// copyAdvice returns the steps that bring the data of a path to a node. They never overwrite content on that node.
+func (h *hostPaths) copyAdvice(path, node string) string {
+	if r := h.find(node, path); r != nil && r.Content == cluster.PathFilled {
+		return fmt.Sprintf("check that %s on node %s, which has content already, holds the right data", path, node)
+	}
+	return "stop the writers, " + cluster.CopyAdvice(path, node)
 }
 
 // conflict returns why a slot of s does not run where its placement rules want it, or "".

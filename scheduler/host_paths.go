@@ -98,6 +98,9 @@ func (h *hostPaths) index(in *Input, accepted *verified.View, nodes []node, serv
 			owner.paths.joiners = append(owner.paths.joiners, u)
 		}
 	}
+	for _, r := range h.used {
+		r.removeWriters(func(w cluster.PathWriter) bool { return h.hasLeft(services.byKey[w.ServiceKey], r.Path) })
+	}
 	if len(h.users) == 0 {
 		return
 	}
@@ -109,6 +112,22 @@ func (h *hostPaths) index(in *Input, accepted *verified.View, nodes []node, serv
 		u.rolledBack = accepted.Deployments[u.key.Deployment].Revision != u.accepted.Revision
 		h.adoptReplicas(u)
 	}
+}
+
+// hasLeft reports whether a service has run a converged revision without a path that no service mounts any more. The
+// path then no longer has the service's data. The service may be nil.
+func (h *hostPaths) hasLeft(s *service, path string) bool {
+	if s == nil || s.spec == nil || !s.converged || s.spec.Mode == desired.Global || !h.in.View.Cluster.MayHoldData(path) {
+		return false
+	}
+	if _, kept := s.accepted.Kept[s.key.Service]; kept || s.paths != nil && slices.Contains(s.paths.data, desired.HostPath{Path: path}) {
+		return false
+	}
+	var newest *cluster.Replica
+	for _, r := range s.replicas {
+		newest = laterReplica(newest, r)
+	}
+	return newest != nil && newest.SpecHash == s.spec.SpecHash && !newest.StartedAt.IsZero() && !h.in.View.MountsPath(path)
 }
 
 // add inserts a record into the indexes.
@@ -185,7 +204,7 @@ func (h *hostPaths) adoptReplicas(u *pathUser) {
 		}
 		slot = r.Slot
 		for _, path := range a.Desired.HostPaths(spec, &h.in.View.Cluster) {
-			if own := h.find(r.Node, path.Path); path.ReadOnly || own != nil && own.hasWriter(u.key, slot) {
+			if own := h.find(r.Node, path.Path); path.ReadOnly || own != nil && own.hasWriter(u.key, slot) || h.hasLeft(u.service, path.Path) {
 				continue
 			}
 			if !slices.ContainsFunc(h.written(path.Path), func(o *pathRecord) bool { return o.Node != r.Node && o.newerThan(r) }) {

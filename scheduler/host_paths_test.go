@@ -234,6 +234,7 @@ func TestHostPathWaitsForItsNode(t *testing.T) {
 	remedies := map[string]func(*testing.T, *sim, string){
 		"constraint": func(t *testing.T, m *sim, reason string) {
 			m.wantPathReason(t, "shop/db", "`node.hostname == NODE` in deploy.placement.constraints of shop/app and shop/db")
+			m.paths["n3/srv/db"], m.paths["n3/srv/db/files"] = cluster.PathFilled, cluster.PathFilled
 			m.accept("shop", services(onHost("n3"))...)
 			m.wantPlacement(t, "app@n3 backup@n3 db@n3")
 		},
@@ -333,6 +334,7 @@ func TestHostPathMovesWithConstraint(t *testing.T) {
 	m.accept("shop", svc("db", "v1", 1, writes("/srv/db")))
 	m.wantPlacement(t, "backup@n1 cron@n1 db@n1")
 
+	m.paths["n2/srv/db"] = cluster.PathFilled
 	m.accept("shop", svc("db", "v1", 1, writes("/srv/db"), onHost("n2")))
 	m.wantPlacement(t, "backup@n1 cron@n1 db@n1")
 	m.wantPathReason(t, "shop/db", "`node.hostname == n2` in deploy.placement.constraints of tools/cron")
@@ -366,7 +368,7 @@ func TestFrozenServiceKeepsItsHostPath(t *testing.T) {
 }
 
 func TestRollbackDoesNotReturnToOldHostPath(t *testing.T) {
-	m := newPathSim(t)
+	m := newPathSim(t, "n2/srv/db")
 	m.accept("shop", pathDB("v1", onHost("n1")))
 	m.wantPlacement(t, "db@n1")
 	m.fate["v2-db"] = turnsUnhealthy
@@ -398,6 +400,7 @@ func TestHostPathPinsNetworkOwner(t *testing.T) {
 	m.wantPlacement(t, "db@n3 vpn@n3")
 	m.setAvailability("n3", desired.NodeDrain)
 	m.wantPlacement(t, "db@n3 vpn@n3")
+	m.paths["n1/srv/db"] = cluster.PathFilled
 	m.accept("shop", pathDB("v1", joins, onHost("n1")), svc("vpn", "v1", 1))
 	m.wantPlacement(t, "db@n1 vpn@n1")
 }

@@ -28,6 +28,7 @@ type pass struct {
 	lost map[*cluster.Replica]bool
 	// backupHolds are the deployments whose newest revision waits for a backup.
 	backupHolds map[string]*verified.BackupHold
+	pathHolds   pathHolds
 
 	mesh         *meshPass
 	images       *imageChecker
@@ -77,10 +78,13 @@ func newPass(in Input) *pass {
 	p.rollbacks.findKept()
 	p.rollbacks.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
 	in.View = in.View.InForce(in.Deployments).WithoutHeld(p.backupHolds)
+	p.pathHolds = PathHolds(in)
+	in.View = in.View.WithoutPathHolds(p.pathHolds)
 	p.indexNodes()
 	p.actions.index()
 	p.indexServices(indexed)
 	p.freezeHeld()
+	p.pathHolds.freeze(p.services)
 	p.freezeQuarantined()
 	p.services.indexNetworkUsers()
 	p.paths.index(p.in, p.accepted, p.nodes.all, p.services)

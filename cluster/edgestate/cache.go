@@ -40,7 +40,7 @@ type viewSummary struct {
 	certificates  []Certificate
 	passwordFiles []PasswordFile
 
-	// The running view depends only on these two inputs, unless a revision may wait for a backup.
+	// The running view depends only on these two inputs, unless a revision may be held.
 	accepted *verified.View
 	statuses cluster.Version
 	mayHold  bool
@@ -58,7 +58,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),
 		}
 	}
-	c.accepted, c.statuses, c.mayHold = accepted, statuses, accepted.BacksUpBeforeUpdate()
+	c.accepted, c.statuses, c.mayHold = accepted, statuses, accepted.MayHold(s)
 }
 
 // members holds State.Nodes, with the inputs from which it was computed.

@@ -158,7 +158,7 @@ func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, st
 	case len(h.Writers) == 0:
 		return HostPathUnused, "has content that no service has selected; JACO never deletes a host path"
 	case h.Missing:
-		return HostPathMissing, "is empty or not mounted, but had data; put the data back, or mount another path to start empty"
+		return HostPathMissing, "is empty or not mounted, but had data; mount its disk, or " + cluster.RefillAdvice(h.Path, h.Node) + "; to start empty, mount another path"
 	case !member:
 		return HostPathLive, "the node is no longer a cluster member; copy the data to another node, and name that node in a node.hostname constraint"
 	}

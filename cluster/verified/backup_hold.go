@@ -115,13 +115,13 @@ func RunningView(s *cluster.Snapshot, accepted *View) *View {
 }
 
 // ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted
-// view, and replaces each revision that was rolled back or that waits for a before_update backup.
+// view, and replaces each revision that was rolled back, or that waits for a backup or a host path.
 func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 	if accepted == nil {
 		return nil
 	}
 	var statuses []cluster.DeploymentStatus // InForce ignores converged deployments, but BackupHolds does not
-	mayHold := accepted.BacksUpBeforeUpdate()
+	mayHold := accepted.MayHold(s)
 	for d := range s.AllDeploymentStatuses() {
 		if a := accepted.Deployments[d.Name]; mayHold || a != nil && a.Revision != d.Converged {
 			statuses = append(statuses, *d)
@@ -131,8 +131,12 @@ func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 	if !mayHold {
 		return view
 	}
-	return view.WithoutHeld(accepted.BackupHolds(HoldState{
-		Format: s.Format(), Statuses: statuses, Services: s.Services(), Volumes: s.Volumes(), Results: s.BackupResults(),
+	services := s.Services()
+	view = view.WithoutHeld(accepted.BackupHolds(HoldState{
+		Format: s.Format(), Statuses: statuses, Services: services, Volumes: s.Volumes(), Results: s.BackupResults(),
+	}))
+	return view.WithoutPathHolds(view.PathHolds(PathState{
+		Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: services, HostPaths: s.HostPaths(),
 	}))
 }
 

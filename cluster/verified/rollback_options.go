@@ -1,6 +1,7 @@
 package verified
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -148,7 +149,7 @@ func (r *Rollbacks) checkChange(running, back *Accepted) error {
 	}
 	for i := range back.Desired.Services {
 		spec := &back.Desired.Services[i]
-		if err := r.checkPlacement(back, spec, running.Desired.Service(spec.Name)); err != nil {
+		if err := cmp.Or(r.checkPlacement(back, spec, running.Desired.Service(spec.Name)), r.checkMovedService(running, back, spec)); err != nil {
 			return err
 		}
 	}
@@ -176,6 +177,26 @@ func (r *Rollbacks) checkPlacement(back *Accepted, spec, now *desired.Service) e
 		return nil
 	}
 	return fmt.Errorf("revision %s does not allow service %s on %s, and %s", back.Revision.Short(), spec.Name, cluster.ListNames(nodes), why)
+}
+
+// checkMovedService returns an error if a volume of spec, a service of the revision back, has moved since that revision, and
+// spec needs something on the new node that the running revision does not. The move has not checked that requirement.
+func (r *Rollbacks) checkMovedService(running, back *Accepted, spec *desired.Service) error {
+	now := running.Desired.Service(spec.Name)
+	for _, u := range VolumesOf(back.Desired, spec) {
+		live := cluster.LiveCopy(r.Volumes, u.DockerName)
+		if now == nil || live == nil || live.Origin != cluster.OriginMove || !live.AsOf.After(back.RequestedAt) || u.Node == live.Node {
+			continue
+		}
+		met := r.View.Requirements(MovingService{running, now})
+		for _, needed := range r.View.Requirements(MovingService{back, spec}) {
+			if !slices.Contains(met, needed) {
+				return fmt.Errorf("service %s of revision %s needs %s, which may not exist on %s, and a rollback does not move data",
+					spec.Name, back.Revision.Short(), needed.Subject(), live.Node)
+			}
+		}
+	}
+	return nil
 }
 
 // dataNodes returns the nodes that have the volumes or host paths to which a service of d writes, sorted.

@@ -52,6 +52,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string) ([]reviewGrou
 		omitServices(back, release.Kept)
 		notes = append(notes, "These services stay on the newer revision, to protect their data: "+cluster.ListNames(release.Kept))
 	}
+	notes = append(notes, unmovedNotes(d.Name, review.Before(c), review.After(c), r.status.HostPaths)...)
 	notes = append(notes, r.otherReleases(ctx, d, release.Revision)...)
 	name := r.deploymentName()
 	return []reviewGroup{{

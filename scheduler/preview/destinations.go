@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // RequirementChecker asks a node whether it meets the requirements. It returns one result for each requirement.
@@ -21,8 +22,16 @@ type nodeRequirement struct {
 	verified.Requirement
 }
 
+// notChecked returns the start of a warning about an unknown result.
+func (r nodeRequirement) notChecked(view *verified.View) string {
+	return view.DisplayName(r.Deployment) + "/" + r.Service + ": not checked whether node " + r.node + " has " + r.Subject()
+}
+
 // checkAll asks all the nodes concurrently. The results of a node that does not answer are unknown.
 func (check RequirementChecker) checkAll(ctx context.Context, all []nodeRequirement) map[nodeRequirement]verified.Presence {
+	if check == nil {
+		return nil
+	}
 	byNode := map[string][]verified.Requirement{}
 	for _, r := range all {
 		byNode[r.node] = append(byNode[r.node], r.Requirement)
@@ -94,7 +103,7 @@ func checkMoves(ctx context.Context, check RequirementChecker, view *verified.Vi
 		switch presence := results[r.nodeRequirement]; {
 		case presence == verified.Present:
 		case presence != verified.Absent:
-			warnings = append(warnings, service+": not checked whether node "+r.node+" has "+r.Subject()+"; if it is missing, the move waits")
+			warnings = append(warnings, r.notChecked(view)+"; if it is missing, the move waits")
 		case r.pulled:
 			warnings = append(warnings, service+": node "+r.node+" does not have "+r.Subject()+" yet, so the move waits until the node has pulled it")
 		default:
@@ -108,6 +117,42 @@ func checkMoves(ctx context.Context, check RequirementChecker, view *verified.Vi
 // checkDestinations asks the real nodes whether they can take the services that a view moves to them, and makes the
 // simulated nodes report the same. It returns warnings.
 func (w *simulation) checkDestinations(ctx context.Context, check RequirementChecker, view *verified.View) (warnings []string) {
-	w.problems, warnings = checkMoves(ctx, check, view.InForce(w.state.DeploymentStatuses()), w.state.Volumes())
+	view = view.InForce(w.state.DeploymentStatuses())
+	warnings = w.checkNewPaths(ctx, check, view)
+	holds := scheduler.PathHolds(w.input(view))
+	for name, hold := range holds {
+		warnings = append(warnings, "the new revision of "+view.DisplayName(name)+" would be held: "+hold.Verdict().String())
+	}
+	problems, unsure := checkMoves(ctx, check, view, w.state.Volumes())
+	w.problems = problems
+	return append(warnings, unsure...)
+}
+
+// checkNewPaths records the content of the host paths to which a view switches services. If a node does not answer, it
+// assumes that the data is there, and returns a warning.
+func (w *simulation) checkNewPaths(ctx context.Context, check RequirementChecker, view *verified.View) (warnings []string) {
+	var asked []nodeRequirement
+	for _, s := range view.PathSwitches(w.state.DeploymentStatuses(), w.state.HostPaths()) {
+		if r := (nodeRequirement{s.Node, verified.Requirement{ServiceKey: s.ServiceKey, Kind: verified.RequiresContent, Name: s.Path}}); s.Node != "" && !slices.Contains(asked, r) {
+			asked = append(asked, r)
+		}
+	}
+	results := check.checkAll(ctx, asked)
+	for _, r := range asked {
+		record := cluster.HostPath{Node: r.node, Path: r.Name}
+		if i := slices.IndexFunc(w.state.HostPaths(), func(h cluster.HostPath) bool { return h.Key() == record.Key() }); i >= 0 {
+			record = w.state.HostPaths()[i]
+		}
+		record.Content, record.Claim, record.Era, record.ModifyIndex = cluster.PathFilled, view.Claim, w.fixed.Era.Since, w.state.Index()+1
+		switch results[r] {
+		case verified.Present:
+			w.filled[record.Key()] = true
+		case verified.Absent:
+			record.Content = cluster.PathEmpty
+		default:
+			warnings = append(warnings, r.notChecked(view)+"; if the path is empty, the revision is held")
+		}
+		w.store(cluster.Records{HostPaths: []cluster.HostPath{record}})
+	}
 	return warnings
 }

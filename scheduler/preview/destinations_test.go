@@ -74,3 +74,39 @@ volumes: {data: {x-jaco-node: node-1}}
 		t.Errorf("without an answer, the warnings are %q", got)
 	}
 }
+
+func TestPlanChecksTheNewHostPath(t *testing.T) {
+	f := newHostFleet(t)
+	compose := func(path, node string) {
+		f.write("deployments/blog/compose.yaml", `services: {db: {image: "db:1", volumes: ["`+path+`:/d"], deploy: {placement: {constraints: ["node.hostname == `+node+`"]}}}}`)
+		f.write("deployments/blog/jaco.yaml", "routes: [{domain: "+node+".example.com, service: db, port: 80}]\n")
+	}
+	report := func(node, path string, content cluster.PathContent) {
+		f.apply(&cluster.ReportVolumes{Node: node, Paths: []cluster.PathReport{{Path: path, Content: content, Claim: f.verifier.View().Claim}}})
+	}
+	compose("/srv/hq", "node-2")
+	f.push()
+	f.settle()
+	report("node-2", "/srv/hq", cluster.PathFilled)
+	for _, c := range []struct{ path, node string }{{"/srv/new", "node-2"}, {"/srv/hq", "node-1"}} {
+		compose(c.path, c.node)
+		f.lacks(c.node + " " + c.path)
+		p := f.plan()
+		if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "would be held: service db would start on the empty host path "+c.path) || len(p.Replicas) > 0 {
+			t.Errorf("before the copy: the warnings are %q, and the replicas %q", p.Warnings, planned(p))
+		}
+		f.lacks()
+		p = f.plan()
+		if got := strings.Join(p.Warnings, "\n"); !strings.Contains(got, "it will use the content") || strings.Contains(got, "copy") || len(p.Replicas) != 1 {
+			t.Errorf("after the copy: the warnings are %q, and the replicas %q", got, planned(p))
+		}
+	}
+
+	f.push()
+	for content, domain := range []string{"node-2.example.com", "node-1.example.com"} {
+		report("node-1", "/srv/hq", []cluster.PathContent{cluster.PathEmpty, cluster.PathFilled}[content])
+		if routes := verified.ScheduledView(f.state.Read(), f.verifier.View()).Deployments["blog"].Desired.Routes; routes[0].Domain != domain {
+			t.Errorf("the edge serves %+v, want %s", routes, domain)
+		}
+	}
+}

@@ -508,7 +508,7 @@ func TestPlanWarnsOfARenamedServiceOnAHostPath(t *testing.T) {
 	pg := desired.Service{Name: "pg"}
 	pg.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: "/srv/db", Target: "/data"}}
 	next := &desired.Deployment{Name: "shop", Services: []desired.Service{pg}}
-	warnings := replacedMounts(&verified.Accepted{Name: "shop", Claim: h.view.Claim + 1, Desired: next}, h.world.input(h.view), h.view, nil)
+	warnings := replacedMounts(&verified.Accepted{Name: "shop", Claim: h.view.Claim + 1, Desired: next}, h.world.input(h.view), h.view, nil, nil)
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "shop/pg will no longer see the data in volume jaco_shop_data") {
 		t.Errorf("the warnings are %q", warnings)
 	}

@@ -13,8 +13,11 @@ import (
 )
 
 // hostPathWarnings returns the effects of a change on the data in host paths. The parameters are the
-// simulated cluster before and after the change.
-func hostPathWarnings(before, after scheduler.Input) []string {
+// simulated cluster before and after the change, and simulation.filled.
+func hostPathWarnings(before, after scheduler.Input, filled map[string]bool) []string {
+	inForce := after
+	inForce.View = after.View.InForce(after.Deployments)
+	after.View = after.View.WithoutPathHolds(scheduler.PathHolds(inForce))
 	old, next := status.PathMounts(before.View, before.Replicas), status.PathMounts(after.View, after.Replicas)
 	detected := cluster.DetectedPaths(after.HostPaths, after.Nodes)
 	warnings := map[string]bool{}
@@ -27,13 +30,12 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 			if saw {
 				verb = "will no longer see"
 			}
-			warnings[fmt.Sprintf("%s/%s will run on node %s, and %s the data in host path %s on node %s; "+
-				"JACO does not copy host paths, so copy any data that it needs first",
-				m.Service.Deployment, m.Service.Service, m.Node, verb, m.Path, from)] = true
+			warnings[fmt.Sprintf("%s/%s will run on node %s, and %s the data in host path %s on node %s; %s",
+				m.Service.Deployment, m.Service.Service, m.Node, verb, m.Path, from, newPathAdvice(m.Path, []string{m.Node}, filled))] = true
 		}
 	}
 	for _, a := range after.View.Deployments {
-		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), replacedMounts(a, before, after.View, data)) {
+		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), replacedMounts(a, before, after.View, data, filled)) {
 			warnings[text] = true
 		}
 	}
@@ -50,6 +52,15 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(warnings))
+}
+
+// newPathAdvice returns the end of a warning about a service that starts on another host path, on one of the nodes. It
+// does not advise a copy if that would overwrite content.
+func newPathAdvice(path string, nodes []string, filled map[string]bool) string {
+	if i := slices.IndexFunc(nodes, func(node string) bool { return filled[node+path] }); i >= 0 {
+		return fmt.Sprintf("it will use the content that %s has on node %s, which JACO does not compare with that data", path, nodes[i])
+	}
+	return "JACO does not copy host paths, so copy any data that it needs first"
 }
 
 // idleMounts returns the future mounts of the services that have no running replica, such as scheduled
@@ -128,9 +139,13 @@ func uncheckedPaths(a *verified.Accepted, before scheduler.Input, settings *desi
 
 // replacedMounts returns a warning for each mount of a new revision that hides the data in a host path, and for each
 // host path that hides other data. The parameter data lists the host paths that services have written to.
-func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verified.View, data []cluster.HostPath) (warnings []string) {
+func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verified.View, data []cluster.HostPath, filled map[string]bool) (warnings []string) {
 	if a.Desired == nil || a.Claim <= before.View.Claim {
 		return nil
+	}
+	var nodes []string
+	for i := range before.Nodes {
+		nodes = append(nodes, before.Nodes[i].Name)
 	}
 	for name, old := range before.View.Deployments {
 		renamed := after.Deployments[name] == nil && before.View.Deployments[a.Name] == nil
@@ -145,11 +160,10 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 			}
 			for _, from := range mounts {
 				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
-				replaced := slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
-				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {
-					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; "+
-						"JACO does not copy host paths, so copy any data that it needs first (docs/data/host-paths.md)",
-						a.Name, s.Name, what, from.Target))
+				at := slices.IndexFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
+				if what := dataIn(from, old.Desired, before.Volumes, data); at >= 0 && what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {
+					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; %s (docs/data/host-paths.md)",
+						a.Name, s.Name, what, from.Target, newPathAdvice(s.Container.Mounts[at].Source, nodes, filled)))
 				}
 			}
 		}

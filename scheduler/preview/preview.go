@@ -593,7 +593,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.hiddenWrites(view, live, w)
 	p.heldRevisions(w)
 	p.drains(w, view)
-	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view))...)
+	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view), w.filled)...)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
 	for key, reason := range w.reasons() {

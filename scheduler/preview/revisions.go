@@ -11,12 +11,16 @@ import (
 )
 
 // baseline returns the view with which the change is compared. If the change replaces a revision that waits
-// for a backup, that revision never runs, so the view has the running revision instead.
+// for a backup or a host path, that revision never runs, so the view has the running revision instead.
 func (p *planner) baseline() *verified.View {
 	if p.current == nil {
 		holds := scheduler.BackupHolds(*p.State)
 		maps.DeleteFunc(holds, func(name string, _ *verified.BackupHold) bool { return p.next[name] == nil })
-		p.current = p.State.View.WithoutHeld(holds)
+		inForce := *p.State
+		inForce.View = inForce.View.InForce(inForce.Deployments).WithoutHeld(holds)
+		paths := scheduler.PathHolds(inForce)
+		maps.DeleteFunc(paths, func(name string, _ *verified.PathHold) bool { return p.next[name] == nil })
+		p.current = p.State.View.WithoutHeld(holds).WithoutPathHolds(paths)
 	}
 	return p.current
 }

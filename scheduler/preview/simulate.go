@@ -30,6 +30,7 @@ type simulation struct {
 	moved map[string]bool // the copies that a move has read completely, by VolumeKey
 	// problems holds the problems that block moves, by the VolumeKey of the new copy.
 	problems map[string]string
+	filled   map[string]bool // the new host paths in which a node has found content, by HostPath.Key
 	order    updateOrder
 	err      error // why the state machine refused a change; the simulation then stands still
 }
@@ -38,7 +39,7 @@ type simulation struct {
 // mesh, even a node whose edge (its network process) has not joined yet, so that the preview does not
 // depend on that timing.
 func newSimulation(in scheduler.Input) *simulation {
-	w := &simulation{now: in.Now, ready: map[string]bool{}, moved: map[string]bool{}, fixed: scheduler.Input{
+	w := &simulation{now: in.Now, ready: map[string]bool{}, moved: map[string]bool{}, filled: map[string]bool{}, fixed: scheduler.Input{
 		ClusterID: in.ClusterID, Era: in.Era, Format: in.Format, Pool: in.Pool, Nodes: in.Nodes, Inventories: in.Inventories,
 		Backups: in.Backups, MassLossUntil: in.MassLossUntil, Preview: true,
 	}}

@@ -1,0 +1,208 @@
+package verified
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// PathSwitch is a change, in a revision that has not converged, by which a service leaves a host path with content and
+// starts on another directory: the same path on another node, or another path.
+type PathSwitch struct {
+	cluster.ServiceKey
+	From *cluster.HostPath // the path that has the data
+	Path string
+	// Node is the node on which Path must have content. It is "" if the service names no node, and may not stay on From.Node.
+	Node string
+	// Claim is the claim of the revision. An earlier check of Path may be out of date.
+	Claim uint64
+}
+
+// PathSwitches lists the switches of all deployments, in a fixed order.
+func (v *View) PathSwitches(statuses []cluster.DeploymentStatus, records []cluster.HostPath) (all []PathSwitch) {
+	finder := newSwitchFinder(v, statuses, records)
+	for _, name := range finder.open {
+		all = append(all, finder.switchesOf(v.Deployments[name])...)
+	}
+	return all
+}
+
+// switchFinder compares revisions with the records of host paths.
+type switchFinder struct {
+	view     *View
+	records  []cluster.HostPath
+	statuses map[string]*cluster.DeploymentStatus
+	open     []string // the deployments that have not converged, sorted
+}
+
+func newSwitchFinder(v *View, statuses []cluster.DeploymentStatus, records []cluster.HostPath) *switchFinder {
+	f := &switchFinder{view: v, records: records}
+	if len(records) == 0 {
+		return f
+	}
+	f.statuses = make(map[string]*cluster.DeploymentStatus, len(statuses))
+	for i := range statuses {
+		f.statuses[statuses[i].Name] = &statuses[i]
+	}
+	for name, a := range v.Deployments {
+		if a.Desired != nil && !f.hasConverged(a) {
+			f.open = append(f.open, name)
+		}
+	}
+	slices.Sort(f.open)
+	return f
+}
+
+func (f *switchFinder) hasConverged(a *Accepted) bool {
+	status := f.statuses[a.Name]
+	return status != nil && status.Converged == a.Revision
+}
+
+// switchesOf returns the switches of a revision, sorted by service.
+func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
+	if f.hasConverged(a) {
+		return nil
+	}
+	var converged *Accepted
+	if status := f.statuses[a.Name]; status != nil {
+		converged = a.Find(status.Converged)
+	}
+	for i := range a.Desired.Services {
+		s := &a.Desired.Services[i]
+		next := pathWriter{cluster.ServiceKey{Deployment: a.Name, Service: s.Name}, NamedNode(a.Desired, s), writtenPaths(a.Desired, s, &f.view.Cluster)}
+		if !isPlaced(s) || len(next.paths) == 0 {
+			continue
+		}
+		for k := range f.records {
+			from := &f.records[k]
+			if !from.MayHaveData() || !f.view.Cluster.MayHoldData(from.Path) {
+				continue
+			}
+			node := cmp.Or(next.named, from.Node)
+			if next.named == "" && !s.Placement.Allows(node, f.view.Cluster.Nodes[node].Labels) {
+				node = ""
+			}
+			for _, path := range f.replacements(from, next, converged, a.Desired) {
+				if !f.record(node, path).MayHaveDataOf(next.key) {
+					found = append(found, PathSwitch{ServiceKey: next.key, From: from, Path: path, Node: node, Claim: a.Claim})
+				}
+			}
+		}
+	}
+	slices.SortFunc(found, func(x, y PathSwitch) int {
+		return cmp.Or(cmp.Compare(x.Service, y.Service), cmp.Compare(x.Path, y.Path), cmp.Compare(x.From.Key(), y.From.Key()))
+	})
+	return found
+}
+
+// pathWriter is a service of a new revision that writes to host paths.
+type pathWriter struct {
+	key   cluster.ServiceKey
+	named string            // the node that the revision names, or ""
+	paths map[string]string // the host paths, by their place in the container
+}
+
+// replacements returns the paths that the service next would use instead of the data in from. The last parameters are
+// the last converged revision, which may be nil, and the new revision.
+func (f *switchFinder) replacements(from *cluster.HostPath, next pathWriter, converged *Accepted, after *desired.Deployment) []string {
+	paths := slices.Compact(slices.Sorted(maps.Values(next.paths)))
+	var found []string
+	if slices.Contains(paths, from.Path) && next.named != "" && next.named != from.Node && f.continues(from, next) {
+		found = append(found, from.Path)
+	}
+	for _, w := range from.Writers {
+		isRenamed := w.Deployment == next.key.Deployment && converged != nil &&
+			converged.Desired.Service(w.Service) != nil && after.Service(w.Service) == nil && converged.Desired.Service(next.key.Service) == nil
+		if w.ServiceKey != next.key && !isRenamed {
+			continue
+		}
+		replaced := false
+		for _, target := range f.lastTargets(converged, w.Service, from.Path) {
+			if now := next.paths[target]; now != "" && now != from.Path {
+				found, replaced = append(found, now), true
+			}
+		}
+		if !replaced && !f.view.MountsPath(from.Path) { // any path that is new to the service may be the replacement
+			found = append(found, slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return f.hasWritten(next.key, path) })...)
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
+}
+
+// lastTargets returns the places in the container at which a service last wrote to a path, in revision a or before.
+func (f *switchFinder) lastTargets(a *Accepted, service, path string) (targets []string) {
+	for d := range a.Revisions() {
+		for target, source := range writtenPaths(d, d.Service(service), &f.view.Cluster) {
+			if source == path {
+				targets = append(targets, target)
+			}
+		}
+		if len(targets) > 0 {
+			break
+		}
+	}
+	return targets
+}
+
+// continues reports whether the data in from belongs to the service next. That is the case if the service has written
+// it, or if the service is new to the path and the writers are gone, as after a rename.
+func (f *switchFinder) continues(from *cluster.HostPath, next pathWriter) bool {
+	stillWrites := func(w cluster.PathWriter) bool {
+		a := f.view.Deployments[w.Deployment]
+		return a != nil && a.Desired != nil &&
+			slices.Contains(a.Desired.HostPaths(a.Desired.Service(w.Service), &f.view.Cluster), desired.HostPath{Path: from.Path})
+	}
+	return from.IsWrittenBy(next.key) || !f.hasWritten(next.key, from.Path) && !slices.ContainsFunc(from.Writers, stillWrites)
+}
+
+// hasWritten reports whether a service has been placed with write access to a path on any node.
+func (f *switchFinder) hasWritten(key cluster.ServiceKey, path string) bool {
+	return slices.ContainsFunc(f.records, func(h cluster.HostPath) bool { return h.Path == path && h.IsWrittenBy(key) })
+}
+
+// record returns the record of a path on a node, or an empty record.
+func (f *switchFinder) record(node, path string) *cluster.HostPath {
+	if i := slices.IndexFunc(f.records, func(h cluster.HostPath) bool { return h.Node == node && h.Path == path }); i >= 0 {
+		return &f.records[i]
+	}
+	return &cluster.HostPath{}
+}
+
+// MountsPath reports whether any service mounts exactly the given host path, even read-only.
+func (v *View) MountsPath(path string) bool {
+	for _, a := range v.Deployments {
+		for i := 0; a.Desired != nil && i < len(a.Desired.Services); i++ {
+			if slices.ContainsFunc(a.Desired.HostPaths(&a.Desired.Services[i], &v.Cluster), func(p desired.HostPath) bool { return p.Path == path }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// writtenPaths returns the host paths that a service writes to, by their place in the container. The service may be nil.
+func writtenPaths(d *desired.Deployment, s *desired.Service, c *desired.Cluster) map[string]string {
+	if len(d.HostPaths(s, c)) == 0 {
+		return nil
+	}
+	paths := map[string]string{}
+	for _, m := range s.Container.Mounts {
+		if source := d.HostSource(&m); source != "" && !m.ReadOnly && c.MayHoldData(source) {
+			paths[m.Target] = source
+		}
+	}
+	return paths
+}
+
+// NamedNode returns the node that a service's placement or volumes select by name, or "".
+func NamedNode(d *desired.Deployment, s *desired.Service) string {
+	node := cluster.NamedNode(s)
+	for _, u := range VolumesOf(d, s) {
+		node = cmp.Or(node, u.Home, u.Node)
+	}
+	return node
+}
