@@ -199,6 +199,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 		delay = f.cfg.backoff(f.failures)
 	case last:
 		r.Step, r.Copied, r.Size = cluster.CopyWhole, size, size
+		delay = f.cfg.BackoffMin // this node's state may not show the report yet
 	default:
 		f.failures, r.Copied, r.Size = 0, size, size
 		if time.Since(began) <= copyReadyThreshold || f.passes >= maxCopyPasses {
@@ -290,27 +291,37 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 
 // prepareTarget creates or checks the target volume and marks it as incomplete. It holds the
 // volume's lock, so that no replica starts between the check and the mark.
-func (f *volumeCopy) prepareTarget(ctx context.Context, v *cluster.Volume, mark engine.CopyMark) error {
+//
+// If the record asks for a final pass that has already succeeded, prepareTarget keeps the mark and
+// returns true. This node's state may be behind, and the cluster may have made this copy the live copy.
+func (f *volumeCopy) prepareTarget(ctx context.Context, v *cluster.Volume, mark engine.CopyMark) (complete bool, err error) {
 	unlock, err := f.volumes.lock(ctx, []string{v.DockerName})
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer unlock()
 	if err := f.ensureTarget(ctx, v); err != nil {
-		return err
+		return false, err
+	}
+	old, err := f.Data.VolumeMark(ctx, v.DockerName)
+	if err != nil {
+		return false, fmt.Errorf("read the copy status of volume %s: %w", v.DockerName, err)
+	}
+	if v.Step == cluster.CopyLast && old.Copied && old.Generation == v.Generation {
+		return true, nil
 	}
 	if err := f.Data.MarkVolume(ctx, v.DockerName, mark); err != nil {
-		return fmt.Errorf("mark volume %s as an incomplete copy: %w", v.DockerName, err)
+		return false, fmt.Errorf("mark volume %s as an incomplete copy: %w", v.DockerName, err)
 	}
-	return nil
+	return false, nil
 }
 
 // pass copies the volume once. The volume is marked as incomplete until the last pass has
 // succeeded.
 func (f *volumeCopy) pass(ctx context.Context, v *cluster.Volume) (int64, error) {
 	mark := engine.CopyMark{Generation: v.Generation, Partial: true}
-	if err := f.prepareTarget(ctx, v, mark); err != nil {
-		return 0, err
+	if complete, err := f.prepareTarget(ctx, v, mark); err != nil || complete {
+		return v.Size, err
 	}
 	var done, all atomic.Int64
 	telling, stop := context.WithCancel(ctx)
