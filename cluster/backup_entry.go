@@ -78,12 +78,16 @@ type BackupEntry struct {
 	FormerName string
 	// DockerName is the Docker name of the volume that was saved. Only ReportBackupList sets it.
 	DockerName string
+	// Environment is the environment in which the volume was saved, or "" if it is unknown or the cluster had
+	// none. It is written from FormatRelease5 on.
+	Environment string
 }
 
 func (w *encoder) backupEntry(v BackupEntry) *jacov1.BackupEntry {
 	return &jacov1.BackupEntry{
 		At: w.time(v.At), Size: v.Size, Cluster: w.text(v.Cluster), Branch: v.Branch, Verification: w.text(string(v.Verification)),
 		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason), FormerName: w.text(v.FormerName), Engine: w.text(v.DockerName),
+		Environment: w.text(v.Environment),
 	}
 }
 
@@ -91,5 +95,6 @@ func (r *decoder) backupEntry(m *jacov1.BackupEntry) BackupEntry {
 	return BackupEntry{
 		At: r.time(m.GetAt()), Size: m.GetSize(), Cluster: m.GetCluster(), Branch: m.GetBranch(), Verification: Verification(m.GetVerification()),
 		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(), FormerName: m.GetFormerName(), DockerName: m.GetEngine(),
+		Environment: m.GetEnvironment(),
 	}
 }

@@ -6663,7 +6663,9 @@ type BackupEntry struct {
 	// DEPLOYMENT/VOLUME, for a backup from before a rename.
 	FormerName string `protobuf:"bytes,8,opt,name=former_name,json=formerName,proto3" json:"former_name,omitempty"`
 	// From format 14 on: the name on the engine of the volume that was saved.
-	Engine        string `protobuf:"bytes,9,opt,name=engine,proto3" json:"engine,omitempty"`
+	Engine string `protobuf:"bytes,9,opt,name=engine,proto3" json:"engine,omitempty"`
+	// From format 15 on: the environment in which the volume was saved.
+	Environment   string `protobuf:"bytes,10,opt,name=environment,proto3" json:"environment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6757,6 +6759,13 @@ func (x *BackupEntry) GetFormerName() string {
 func (x *BackupEntry) GetEngine() string {
 	if x != nil {
 		return x.Engine
+	}
+	return ""
+}
+
+func (x *BackupEntry) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
 	}
 	return ""
 }
@@ -9377,7 +9386,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04path\x126\n" +
-	"\bbaseline\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bbaseline\"\xaf\x02\n" +
+	"\bbaseline\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bbaseline\"\xd1\x02\n" +
 	"\vBackupEntry\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
@@ -9389,7 +9398,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
 	"formerName\x12\x16\n" +
-	"\x06engine\x18\t \x01(\tR\x06engine\"\xf6\x04\n" +
+	"\x06engine\x18\t \x01(\tR\x06engine\x12 \n" +
+	"\venvironment\x18\n" +
+	" \x01(\tR\venvironment\"\xf6\x04\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
