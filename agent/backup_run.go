@@ -72,9 +72,11 @@ func (k *backupKeeper) save(ctx context.Context, set backup.Set) (results []save
 }
 
 func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents backup.Contents) (saved backup.Info, err error) {
-	if contents.Directory, err = k.Data.VolumePath(ctx, r.DockerName); err != nil {
-		return backup.Info{}, fmt.Errorf("volume %s: %w", r.DockerName, err)
+	var release func()
+	if contents.Directory, release, err = k.openSource(ctx, r); err != nil {
+		return backup.Info{}, err
 	}
+	defer release()
 	k.checker.markSaving(ctx, r.DockerName)
 	saved, err = k.Archive.Save(ctx, r.Target, r.Name, contents)
 	if errors.Is(err, backup.ErrDamaged) && !contents.Repair { // the previous backup is damaged

@@ -323,7 +323,10 @@ func (s *scratch) spec(r *restoration, a *action, img engine.Image) engine.Conta
 	c.Mounts = slices.Clone(c.Mounts)
 	for i := range c.Mounts {
 		switch m := &c.Mounts[i]; {
-		case m.Kind == desired.VolumeMount && m.Volume == r.volume.Name:
+		case r.volume.IsMountedBy(*m):
+			if m.Kind == desired.BindMount {
+				*m = desired.Mount{Kind: desired.VolumeMount, Volume: r.volume.Name, Target: m.Target, ReadOnly: m.ReadOnly}
+			}
 			spec.Volumes[m.Volume] = r.into
 		case m.Kind == desired.VolumeMount:
 			c.Mounts[i] = desired.Mount{Kind: desired.TmpfsMount, Target: m.Target}

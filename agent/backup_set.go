@@ -24,21 +24,21 @@ type saveResult struct {
 // returns results only for the due volumes.
 func (k *backupKeeper) savePaused(ctx context.Context, set backup.Set) []saveResult {
 	results := make([]saveResult, len(set.Runs))
-	var volumes []string
+	var drafted []*backup.Run
 	for i, r := range set.Runs {
-		if i == set.Due && len(volumes) == 0 {
+		if i == set.Due && len(drafted) == 0 {
 			break
 		}
 		draft := r.Contents()
 		draft.Draft = true
 		if results[i].saved, results[i].err = k.saveFiles(ctx, r, draft); results[i].err == nil {
-			volumes = append(volumes, r.DockerName)
+			drafted = append(drafted, r)
 		}
 	}
-	if len(volumes) == 0 {
+	if len(drafted) == 0 {
 		return results[:set.Due]
 	}
-	thaw, err := k.freeze(ctx, volumes)
+	thaw, err := k.freeze(ctx, drafted)
 	defer thaw()
 	frozenAt := time.Now()
 	for i, r := range set.Runs {
@@ -54,9 +54,9 @@ func (k *backupKeeper) savePaused(ctx context.Context, set backup.Set) []saveRes
 	return results
 }
 
-// freeze pauses the containers that can write to any of the volumes. The returned function unpauses
+// freeze pauses the containers that can write to the data of any run. The returned function unpauses
 // them, and works even after ctx is done. The caller must call that function even after an error.
-func (k *backupKeeper) freeze(ctx context.Context, volumes []string) (thaw func(), err error) {
+func (k *backupKeeper) freeze(ctx context.Context, runs []*backup.Run) (thaw func(), err error) {
 	var frozen []engine.Container
 	thaw = func() {
 		for _, c := range frozen {
@@ -68,7 +68,7 @@ func (k *backupKeeper) freeze(ctx context.Context, volumes []string) (thaw func(
 			k.scratch.put(frozenChanged{c.Labels[engine.LabelReplica], false})
 		}
 	}
-	writers, err := k.runningWriters(ctx, volumes...)
+	writers, err := k.runningWriters(ctx, runs...)
 	if err != nil {
 		return thaw, err
 	}
@@ -82,13 +82,13 @@ func (k *backupKeeper) freeze(ctx context.Context, volumes []string) (thaw func(
 	return thaw, nil
 }
 
-// runningWriters returns the running containers that can write to any of the volumes.
-func (k *backupKeeper) runningWriters(ctx context.Context, volumes ...string) ([]engine.Container, error) {
+// runningWriters returns the running containers that can write to the data of any run.
+func (k *backupKeeper) runningWriters(ctx context.Context, runs ...*backup.Run) ([]engine.Container, error) {
 	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
 	if err != nil {
 		return nil, fmt.Errorf("list the containers that use the volume: %w", err)
 	}
 	return slices.DeleteFunc(all, func(c engine.Container) bool {
-		return c.Status != engine.StatusRunning || !slices.ContainsFunc(volumes, c.WritesTo)
+		return c.Status != engine.StatusRunning || !slices.ContainsFunc(runs, func(r *backup.Run) bool { return k.writesTo(&c, r) })
 	}), nil
 }

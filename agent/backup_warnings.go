@@ -36,13 +36,18 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 	}
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
 	defer cancel()
-	writers, err := k.runningWriters(ctx, r.DockerName)
+	writers, err := k.runningWriters(ctx, r)
 	if err != nil || len(writers) == 0 {
 		return nil
 	}
 	scan := engine.FileScan{Bytes: saved.Size}
 	if !r.Volume.Backup.Pause {
-		if scan, err = k.scanVolume(ctx, inspector, r.DockerName, saved.At); err != nil {
+		directory, release, err := k.openSource(ctx, r)
+		if err != nil {
+			return nil
+		}
+		defer release()
+		if scan, err = inspector.ScanFiles(ctx, directory, saved.At); err != nil {
 			return nil
 		}
 	}

@@ -44,7 +44,8 @@ type executor struct {
 	scratch      *scratch          // nil if backups cannot be restored
 	lister       *backupLister     // nil if backups cannot be read
 	checker      *copyChecker      // nil if backups cannot be read
-	checkedPaths sync.Map          // the host paths that have passed checkHostPaths
+	paths        *pathReader
+	checkedPaths sync.Map // the host paths that have passed checkHostPaths
 	choices      backupChoices
 	fence        *fence // nil if this node does not fence
 	state        State
@@ -66,6 +67,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		put:      put,
 		lister:   a.lister,
 		checker:  a.checker,
+		paths:    newPathReader(a),
 		gate:     a.Gate,
 		state:    a.State,
 		traffic:  a.Traffic,

@@ -97,7 +97,8 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolum
 	r := &restoration{
 		name: name, target: target, volume: v.declared, accepted: a.accepted, into: v.Name, container: engine.RestorePrefix + name.Deployment + "_" + name.Volume,
 	}
-	if err := x.fill(ctx, v, record.Generation, r, saved); err != nil {
+	v.Labels[LabelRestored] = saved.At.UTC().Format(time.RFC3339)
+	if err := x.fill(ctx, v, record.Generation, func() error { return x.scratch.restore(ctx, r, saved) }); err != nil {
 		x.discardRestore(ctx, v.Name)
 		if err = restoreError(ctx, name, err); errors.As(err, new(*finalError)) {
 			x.choices.forget(v.Name)
@@ -109,10 +110,10 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolum
 	return saved, nil
 }
 
-// fill creates a volume and restores a backup into it. At every step, the volume's on-disk status
-// (engine.CopyMark) shows whether the restore is complete. A volume with a driver cannot store that
+// fill creates a volume and calls write to put its first data into it. At every step, the volume's on-disk status
+// (engine.CopyMark) shows whether that data is complete. A volume with a driver cannot store that
 // status.
-func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64, r *restoration, saved *backup.Info) error {
+func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64, write func() error) error {
 	mark := func(m engine.CopyMark) error {
 		if v.Driver != "" {
 			return nil
@@ -120,7 +121,6 @@ func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64
 		v.Mark = m
 		return x.data.MarkVolume(ctx, v.Name, m)
 	}
-	v.Labels[LabelRestored] = saved.At.UTC().Format(time.RFC3339)
 	if v.Driver == "" {
 		v.Labels[engine.LabelRestoring] = "true"
 		v.Mark = engine.EffectiveMark(v.Labels, engine.CopyMark{})
@@ -131,7 +131,7 @@ func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64
 	if err := mark(engine.CopyMark{Generation: generation, Partial: true, Restoring: true}); err != nil {
 		return err
 	}
-	if err := x.scratch.restore(ctx, r, saved); err != nil {
+	if err := write(); err != nil {
 		return err
 	}
 	return mark(engine.CopyMark{Generation: generation, Restored: true, Unused: true})

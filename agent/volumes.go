@@ -160,6 +160,9 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 	if a.command != nil {
 		return x.findCommandVolumes(ctx, a, volumes)
 	}
+	if err := x.lister.checkPathBackups(ctx, x.paths, a); err != nil {
+		return x.retryLater(err)
+	}
 	if err := x.checkHostPaths(ctx, a); err != nil {
 		return err
 	}
@@ -175,14 +178,18 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 	var restored []string
 	for i := range volumes {
 		v, record := &volumes[i], a.records[volumes[i].Name]
-		saved, err := x.prepareVolume(ctx, a, v, record)
+		var saved *backup.Info
+		copied, err := pathCopy{x, a, v, record}.run(ctx)
+		if err == nil && !copied {
+			saved, err = x.prepareVolume(ctx, a, v, record)
+		}
 		if err != nil {
 			for _, name := range restored {
 				x.discardRestore(ctx, name)
 			}
 			return err
 		}
-		if saved != nil {
+		if saved != nil || copied {
 			restored = append(restored, v.Name)
 			x.checker.markSaved(ctx, v.Name, true)
 		}
@@ -303,6 +310,9 @@ func (x *executor) confirmRestores(ctx context.Context, a *action, restored []st
 // creating it is allowed.
 func (x *executor) mustNotCreate(a *action, v *replicaVolume, record *cluster.Volume) string {
 	switch {
+	case v.declared != nil && v.declared.CopiesPath():
+		return fmt.Sprintf("volume %s is not on this node, and JACO copies host path %s only once; to start empty, write `x-jaco-from: %s`",
+			v.Name, v.declared.FromPath(), desired.FromNothing)
 	case a.format < cluster.FormatRelease2:
 	case v.target != "" && a.service.Mode != desired.Global:
 		// The agent must check this, because the scheduler does not know which volumes an image

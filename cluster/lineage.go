@@ -12,7 +12,8 @@ type Origin string
 // The origins of a copy. Records written before formatLineage have none.
 const (
 	OriginEmpty  Origin = "empty"
-	OriginBackup Origin = "backup" // restored by x-jaco-restore or by a failover
+	OriginBackup Origin = "backup"    // restored by x-jaco-restore or by a failover
+	OriginPath   Origin = "host-path" // copied from the host path in Parent
 	OriginMove   Origin = "move"
 	OriginFound  Origin = "found" // reported by a node; this cluster did not create it
 )

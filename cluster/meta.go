@@ -89,5 +89,5 @@ func (e Era) FirstGeneration() uint64 {
 // Created reports whether the cluster has created or selected a copy in this era. Such a copy cannot have
 // been replaced in the lost part of the log. The era must have begun with a recovery.
 func (e Era) Created(v *Volume) bool {
-	return v.Generation >= e.FirstGeneration() || v.CreatedAt.After(e.Since) && (v.Origin == OriginEmpty || v.Origin == OriginBackup)
+	return v.Generation >= e.FirstGeneration() || v.CreatedAt.After(e.Since) && (v.Origin == OriginEmpty || v.Origin == OriginBackup || v.Origin == OriginPath)
 }

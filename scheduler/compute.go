@@ -166,6 +166,7 @@ func Compute(in Input) Result {
 	p.mesh.grow()
 	p.mesh.release()
 	p.recordVolumes()
+	newPathConversions(p).releasePaths()
 	p.paths.record(p.out)
 	p.actions.retryPulls()
 	p.converge()
@@ -207,6 +208,7 @@ func (p *pass) reconcile(s *service) bool {
 	s.recordCompletion(p.in)
 	p.addWaitReasons(s)
 	p.stopWriters(s)
+	newPathConversions(p).stopBlockers(s, p.stopReplica)
 	p.checkMove(s)
 	if why := p.mesh.missingAddresses(s); why != "" {
 		s.addReason(reasonAddresses, noAddressReason(why))

@@ -53,8 +53,8 @@ func (p *pass) assignBranches() {
 	}
 }
 
-// planOrigin records whether a volume copy that a replica is about to create will start empty or
-// from a backup.
+// planOrigin records whether a volume copy that a replica is about to create will start empty,
+// from a backup or from a host path.
 func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 	if d.State != cluster.VolumePlanned {
 		return
@@ -62,6 +62,9 @@ func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 	l := cluster.Lineage{Origin: cluster.OriginEmpty, Branch: d.Branch, Path: d.Path}
 	if u.Restores() || !d.Restored.IsZero() {
 		l.Origin, l.Parent, l.AsOf = cluster.OriginBackup, d.Parent, d.AsOf // see cluster.ReportBackupChoice
+	}
+	if v := p.declaration(u.DockerName); v != nil && v.CopiesPath() && d.Restored.IsZero() {
+		l.Origin, l.Parent = cluster.OriginPath, v.FromPath()
 	}
 	if l.Branch == 0 {
 		l.Branch = p.newBranch()

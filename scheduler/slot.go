@@ -130,9 +130,14 @@ func (p *pass) chooseSlots(s *service) {
 		s.chooseReplicated(groups, p.nodes)
 	}
 	p.pinSlotsToData(s)
+	conversions := newPathConversions(p)
+	if why := conversions.pin(s); why != "" && !s.converged && !s.refused {
+		p.refuseSwitch(s, why)
+	}
 	p.pinSharedNetwork(s)
 	for i := range s.slots {
 		p.paths.pin(s, &s.slots[i])
+		conversions.adviseRestore(s, &s.slots[i])
 		s.slots[i].dataRecord = p.dataRecordOf(s, &s.slots[i])
 		s.classify(&s.slots[i], p.nodes)
 	}

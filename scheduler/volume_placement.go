@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -283,7 +284,7 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 		return why
 	}
 	// If a copy exists, this is just an additional replica.
-	if u.From != "" && !u.Restores() && p.volumes.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) {
+	if u.From != "" && !path.IsAbs(u.From) && !u.Restores() && p.volumes.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) {
 		why := fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
 			u.DockerName, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
 		if v := p.declaration(u.DockerName); p.in.Preview && v != nil && v.Backup != nil {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	kopiafs "github.com/kopia/kopia/fs"
@@ -33,9 +34,10 @@ type folder struct {
 	rereadFrom time.Time
 }
 
-// openFolder opens the top directory of a snapshot.
+// openFolder opens the top directory of a snapshot. It leaves symbolic links in the path to the kernel,
+// because a descriptor in /proc may refer to a directory of another mount namespace.
 func openFolder(path string) (*folder, error) {
-	path, err := filepath.EvalSymlinks(path)
+	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +49,24 @@ func openFolder(path string) (*folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &folder{Directory: directory, root: root, path: ".", name: "/"}, nil
+	return &folder{Directory: topDirectory{directory, info}, root: root, path: ".", name: "/"}, nil
+}
+
+// topDirectory has the metadata of a directory, even if kopia has found a symbolic link to it.
+type topDirectory struct {
+	kopiafs.Directory
+	info fs.FileInfo
+}
+
+func (d topDirectory) IsDir() bool        { return d.info.IsDir() }
+func (d topDirectory) Mode() fs.FileMode  { return d.info.Mode() }
+func (d topDirectory) ModTime() time.Time { return d.info.ModTime() }
+
+func (d topDirectory) Owner() kopiafs.OwnerInfo {
+	if stat, ok := d.info.Sys().(*syscall.Stat_t); ok {
+		return kopiafs.OwnerInfo{UserID: stat.Uid, GroupID: stat.Gid}
+	}
+	return d.Directory.Owner()
 }
 
 func (f *folder) Name() string { return f.name }

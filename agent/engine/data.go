@@ -25,6 +25,21 @@ type DataEngine interface {
 	Pipe(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) (status int, problems string, err error)
 }
 
+// HostDirectory is a directory of the node that a revision may mount.
+type HostDirectory struct {
+	Path string
+	// Root is the directory that symbolic links must not leave, or ""; see ContainerSpec.HostRoots.
+	Root       string
+	Privileges []string // of the revision
+}
+
+// DirectoryOpener is implemented by a DataEngine that can read the directories of its host.
+type DirectoryOpener interface {
+	// OpenDirectory fails unless the privileges allow mounting the directory. Otherwise it returns a path
+	// at which this process and its children can read the directory, until release is called.
+	OpenDirectory(ctx context.Context, d HostDirectory) (path string, release func(), err error)
+}
+
 // CopyMark is a node's own record of whether a volume's data is complete, and whether it was moved
 // or restored. The mark is stored beside the volume's files, so it survives the loss of the
 // cluster, and no leader or other node can change it. The zero value describes a volume that was

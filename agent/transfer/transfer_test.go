@@ -1,11 +1,9 @@
 package transfer
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -19,87 +17,6 @@ import (
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
-
-// pipe connects both ends of a copy in memory.
-type pipe struct {
-	ctx       context.Context
-	requests  chan *jacov1.CopyRequest
-	responses chan *jacov1.CopyResponse
-	ended     chan struct{}
-	err       error // the result of Serve, valid once ended is closed
-}
-
-func (p *pipe) Send(m *jacov1.CopyRequest) error {
-	select {
-	case p.requests <- m:
-		return nil
-	case <-p.ended:
-		return io.EOF
-	case <-p.ctx.Done():
-		return p.ctx.Err()
-	}
-}
-
-func (p *pipe) CloseSend() error { close(p.requests); return nil }
-
-func (p *pipe) Recv() (*jacov1.CopyResponse, error) {
-	select {
-	case m := <-p.responses:
-		return m, nil
-	case <-p.ended:
-	case <-p.ctx.Done():
-		return nil, p.ctx.Err()
-	}
-	select {
-	case m := <-p.responses:
-		return m, nil
-	default:
-	}
-	if p.err != nil {
-		return nil, p.err
-	}
-	return nil, io.EOF
-}
-
-type served struct{ *pipe }
-
-func (s served) Send(m *jacov1.CopyResponse) error {
-	if b := m.GetBlock(); b != nil { // copy the data, as a real network would
-		m = &jacov1.CopyResponse{Block: &jacov1.CopyBlock{Offset: b.GetOffset(), Data: bytes.Clone(b.GetData()), Zeros: b.GetZeros(), Hole: b.GetHole()}}
-	}
-	select {
-	case s.responses <- m:
-		return nil
-	case <-s.ctx.Done():
-		return s.ctx.Err()
-	}
-}
-
-func (s served) Recv() (*jacov1.CopyRequest, error) {
-	select {
-	case m, open := <-s.requests:
-		if !open {
-			return nil, io.EOF
-		}
-		return m, nil
-	case <-s.ctx.Done():
-		return nil, s.ctx.Err()
-	}
-}
-
-// opened returns an open function for Pull that serves a directory for one pass.
-func opened(from string, still bool) func(context.Context) (Requests, error) {
-	return func(ctx context.Context) (Requests, error) {
-		p := &pipe{ctx: ctx, requests: make(chan *jacov1.CopyRequest), responses: make(chan *jacov1.CopyResponse, 4), ended: make(chan struct{})}
-		go func() {
-			defer close(p.ended)
-			if _, p.err = (served{p}).Recv(); p.err == nil {
-				p.err = Serve(context.WithoutCancel(ctx), from, still, served{p})
-			}
-		}()
-		return p, nil
-	}
-}
 
 func pass(t *testing.T, from, to string, last bool, memory *Memory) Pass {
 	t.Helper()

@@ -48,7 +48,8 @@ func backupRequestStatuses(in Input) []BackupRequest {
 	}
 	state := verified.HoldState{
 		Format: in.Snapshot.Format(), Statuses: in.Snapshot.DeploymentStatuses(), Services: in.Snapshot.Services(),
-		Volumes: in.Snapshot.Volumes(), Results: in.Snapshot.BackupResults(), Nodes: in.Snapshot.Nodes(),
+		Volumes: in.View.WithPathSources(in.Snapshot.Volumes(), in.Snapshot.HostPaths()),
+		Results: in.Snapshot.BackupResults(), Nodes: in.Snapshot.Nodes(),
 	}
 	holds := in.View.BackupHolds(state)
 	for _, name := range slices.Sorted(maps.Keys(holds)) {
@@ -82,8 +83,8 @@ func backupRequestStatuses(in Input) []BackupRequest {
 func backupTagStatuses(s *verified.HoldState, q *cluster.TagRequest, a *verified.Accepted, now time.Time) []BackupRequest {
 	var out []BackupRequest
 	status := BackupRequest{Deployment: q.Deployment, Tag: q.Tag, Signer: q.Signer}
-	for _, v := range a.Desired.Volumes {
-		if v.Backup == nil || !slices.Contains(q.Volumes, v.Name) {
+	for _, v := range a.Desired.BackedUp() {
+		if !slices.Contains(q.Volumes, v.Name) {
 			continue
 		}
 		result := cluster.FindBackupResult(s.Results, cluster.DataName{Deployment: q.Deployment, Volume: v.Name}, cluster.BackupCause{Request: q.ID})

@@ -144,6 +144,9 @@ func (c *volumeCopies) origin(v *cluster.Volume) string {
 		}
 		return text
 	}
+	if v.Origin == cluster.OriginPath && v.State == cluster.VolumePresent {
+		return "copied from host path " + v.Parent
+	}
 	if v.Origin != cluster.OriginEmpty || c.accepted == nil {
 		return ""
 	}

@@ -162,10 +162,8 @@ func (v *View) BackupVolumes(deployment string) ([]string, error) {
 		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", v.DisplayName(deployment))
 	}
 	var names []string
-	for i := range a.Desired.Volumes {
-		if volume := &a.Desired.Volumes[i]; volume.Backup != nil {
-			names = append(names, volume.Name)
-		}
+	for _, volume := range a.Desired.BackedUp() {
+		names = append(names, volume.Name)
 	}
 	if len(names) == 0 {
 		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", v.DisplayName(deployment))

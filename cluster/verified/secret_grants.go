@@ -90,13 +90,14 @@ func GrantsOf(s *cluster.Snapshot, view *View, node string) SecretGrants {
 type nodeNeeds struct {
 	node     string
 	services map[cluster.ServiceKey]bool
-	givenUp  []string         // the node's copies that a Give-Up trailer names
-	all      []cluster.Volume // on all nodes
-	runs     map[string]bool  // the deployments that have a replica on the node
-	live     map[string]bool  // the node has the live copy
-	used     map[string]bool  // this cluster has used the node's copy
-	planned  map[string]bool  // the node is to create or restore the volume
-	incoming map[string]bool  // the volume is being copied to the node
+	givenUp  []string           // the node's copies that a Give-Up trailer names
+	all      []cluster.Volume   // on all nodes
+	paths    []cluster.HostPath // on all nodes
+	runs     map[string]bool    // the deployments that have a replica on the node
+	live     map[string]bool    // the node has the live copy
+	used     map[string]bool    // this cluster has used the node's copy
+	planned  map[string]bool    // the node is to create or restore the volume
+	incoming map[string]bool    // the volume is being copied to the node
 }
 
 func needsOf(s *cluster.Snapshot, node string) nodeNeeds {
@@ -113,7 +114,7 @@ func needsOf(s *cluster.Snapshot, node string) nodeNeeds {
 		n.services[cluster.ServiceKey{Deployment: service.Deployment, Service: service.Name}] = true
 	}
 	all := s.Volumes()
-	n.all = all
+	n.all, n.paths = all, s.HostPaths()
 	for _, v := range s.VolumesOnNode(node) {
 		live := cluster.LiveCopy(all, v.DockerName)
 		n.live[v.DockerName], n.planned[v.DockerName], n.incoming[v.DockerName] = live != nil && live.Node == node, v.State == cluster.VolumePlanned, v.IsFollowing()
@@ -151,7 +152,8 @@ func (g SecretGrants) addRegistries(c *desired.Cluster, deployment string, d *de
 		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool {
 			return needs.holds(deployment, u.DockerName) || needs.incoming[u.DockerName]
 		})
-		if !usesVolume && !needs.services[cluster.ServiceKey{Deployment: deployment, Service: service.Name}] {
+		backsUpPath := slices.ContainsFunc(service.PathBackups, func(v desired.Volume) bool { return writesPathOn(needs.paths, needs.node, deployment, &v) })
+		if !usesVolume && !backsUpPath && !needs.services[cluster.ServiceKey{Deployment: deployment, Service: service.Name}] {
 			continue
 		}
 		if registry := c.Registry(service.Container.Image); registry != nil {
@@ -182,6 +184,11 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 			if old, found := g.Backups[series]; !found || old.DockerName != "" && engine == "" || old.DockerName == engine && old.Right < right {
 				g.Backups[series] = BackupGrant{right, engine}
 			}
+		}
+	}
+	for _, v := range d.BackedUp() {
+		if writesPathOn(needs.paths, needs.node, deployment, v) {
+			grant(v.Backup.Target, cluster.DataName{Deployment: deployment, Volume: v.Name}, BackupManage)
 		}
 	}
 	for i := range d.Volumes {

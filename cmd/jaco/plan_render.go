@@ -236,9 +236,14 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 		if v.Action == preview.VolumeMake {
 			action = "create"
 		}
-		if v.Restored {
+		switch {
+		case v.Restored:
 			note = "restored from a backup"
-		} else if v.Action == preview.VolumeUse || v.Action == preview.VolumeMake {
+		case v.HostPath != "" && v.Action == preview.VolumeMake:
+			note = "copied from host path " + v.HostPath + " while its services are stopped; the path is kept"
+		case v.HostPath != "":
+			note = "has the files of host path " + v.HostPath
+		case v.Action == preview.VolumeUse || v.Action == preview.VolumeMake:
 			note = cmp.Or(uncertainDataNote(&v, p.Offline), note)
 		}
 		name := environmentPrefix(v.Environment) + v.Engine

@@ -44,7 +44,7 @@ func (p *planner) searchedVolumes() (all []searchedVolume) {
 		d := p.next[name]
 		for i := range d.Volumes {
 			switch v := &d.Volumes[i]; {
-			case recorded[v.EngineName(name)] || v.From != "" || v.Restores() || v.Folder:
+			case recorded[v.EngineName(name)] || v.From != "" || v.Restores() || v.Folder || d.BoundPath(v.Name) != "":
 			case v.Engine != "":
 				all = append(all, searchedVolume{d, v, v.Engine})
 			case !declared[d.ComposeVolume(v.Name)]:

@@ -172,6 +172,8 @@ type Volume struct {
 	Data        []VolumeCopy `json:"data"`               // the existing copies
 	To          string       `json:"to,omitempty"`       // the target node of a move
 	Restored    bool         `json:"restored,omitempty"` // a new volume is created from a backup
+	// HostPath is the host path that is copied into a new volume, or that the volume binds.
+	HostPath string `json:"host_path,omitempty"`
 	// Unchecked lists the nodes that may have existing data for the volume, but did not answer.
 	Unchecked []string `json:"unchecked,omitempty"`
 }

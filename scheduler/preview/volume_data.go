@@ -198,12 +198,12 @@ func (p *planner) isMember(node string) bool {
 // matches reports whether two values are equal, or either is unknown (empty).
 func matches(a, b string) bool { return a == b || a == "" || b == "" }
 
-// explicitlyEmpty reports whether the compose file explicitly starts a volume empty or from a
-// backup.
+// explicitlyEmpty reports whether the compose file explicitly starts a volume empty, from a
+// backup or from a host path.
 func explicitlyEmpty(view *verified.View, v *cluster.Volume) bool {
 	a := view.Deployments[v.Deployment]
 	return a != nil && a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(d desired.Volume) bool {
-		return d.Name == v.Name && (d.From == desired.FromNothing || d.Restores())
+		return d.Name == v.Name && (d.From == desired.FromNothing || d.Restores() || d.CopiesPath() || a.Desired.BoundPath(d.Name) != "")
 	})
 }
 

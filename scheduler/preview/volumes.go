@@ -227,17 +227,26 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		}
 	}
 	add := func(v desired.Volume, engine string, action VolumeAction) {
+		hostPath := after.BoundPath(v.Name)
+		if action == VolumeMake && v.CopiesPath() {
+			hostPath = v.FromPath()
+		} else if action != VolumeUse {
+			hostPath = ""
+		}
 		p.plan.Volumes = append(p.plan.Volumes, Volume{
 			Deployment: name, Environment: p.environmentOf(name), Name: v.Name, Engine: engine, Action: action,
-			Data: []VolumeCopy{}, Restored: action == VolumeMake && v.Restores(),
+			Data: []VolumeCopy{}, Restored: action == VolumeMake && v.Restores(), HostPath: hostPath,
 		})
 	}
 	for _, v := range after.Volumes {
 		engine := after.EngineVolume(v.Name)
-		_, known := had[engine]
+		old, known := had[engine]
+		if v.CopiesPath() && known && old.From != v.From && (p.State == nil || p.holdsData(engine)) {
+			p.warnf("volume %s/%s already exists, so host path %s is not copied into it; to copy the path, give the volume a new name", name, v.Name, v.FromPath())
+		}
 		delete(had, engine)
 		switch {
-		case !known && !v.External && (p.holdsData(engine) || p.hasCopy(v.Home, engine) || v.FromEngine() != "" && !v.Restores()):
+		case !known && !v.External && (p.holdsData(engine) || after.BoundPath(v.Name) != "" || p.hasCopy(v.Home, engine) || v.FromEngine() != "" && !v.Restores()):
 			add(v, engine, VolumeUse)
 		case !known && !v.External:
 			add(v, engine, VolumeMake)

@@ -52,6 +52,19 @@ func (g *Grant) checkBind(source string, readOnly bool) error {
 	return g.require("bind:"+source, "a bind mount")
 }
 
+// CheckRead checks that the agent may read a host path for a backup or a copy, which needs the privilege to mount
+// the path. The parameter root is the directory that confines the read, or "".
+func (g *Grant) CheckRead(source, root string) error {
+	parent := strings.TrimSuffix(root, "/") + "/"
+	switch {
+	case root == "":
+		return g.checkBind(source, false)
+	case !isClean(source) || !strings.HasPrefix(source, parent) || source == root:
+		return refuse("%q is not below %q", source, root)
+	}
+	return g.require("bind:"+parent+"**", "reading a path below a host directory")
+}
+
 // anonymousVolume matches the volume names that the engine generates. Early JACO releases let the
 // engine create the volumes that an image declares, and replicas keep using those volumes.
 var anonymousVolume = regexp.MustCompile(`^[0-9a-f]{64}$`)

@@ -1,0 +1,80 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/backup"
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// openSource returns the directory of the volume or host path that a run backs up. It is valid until
+// release is called.
+func (k *backupKeeper) openSource(ctx context.Context, r *backup.Run) (directory string, release func(), err error) {
+	if p := r.Volume.HostPath; p != nil {
+		if err := k.scratch.paths.checkCurrent(p.Path); err != nil {
+			return "", nil, err
+		}
+		return k.scratch.paths.open(ctx, r.Accepted, p.Path)
+	}
+	if directory, err = k.Data.VolumePath(ctx, r.DockerName); err != nil {
+		return "", nil, fmt.Errorf("volume %s: %w", r.DockerName, err)
+	}
+	return directory, func() {}, nil
+}
+
+// writesTo reports whether a container can write to the volume or host path that a run backs up.
+func (k *backupKeeper) writesTo(c *engine.Container, r *backup.Run) bool {
+	if p := r.Volume.HostPath; p != nil {
+		return k.scratch.paths.writes(c, p.Path)
+	}
+	return c.WritesTo(r.DockerName)
+}
+
+// checkPathBackups returns an error if a start would write to an empty host path that has backups, as in a
+// rebuilt cluster. The receiver may be nil.
+func (l *backupLister) checkPathBackups(ctx context.Context, paths *pathReader, a *action) error {
+	if l == nil || a.format < cluster.FormatRelease5 {
+		return nil
+	}
+	for _, v := range a.accepted.Desired.BackedUp() {
+		writes := slices.ContainsFunc(a.service.Container.Mounts, func(m desired.Mount) bool { return v.IsMountedBy(m) && !m.ReadOnly })
+		if v.HostPath == nil || !writes || paths.content(ctx, v.HostPath.Path) != cluster.PathEmpty {
+			continue
+		}
+		if why := l.pathObjection(ctx, a.replica.Deployment, v); why != "" {
+			return errors.New(why)
+		}
+	}
+	return nil
+}
+
+// pathObjection returns why this node must not start a service on an empty host path, or "". Only the first
+// start in a cluster needs the target, so that a restart does not depend on it.
+func (l *backupLister) pathObjection(ctx context.Context, deployment string, v *desired.Volume) string {
+	view, snapshot := l.views.View(), l.state.Read()
+	live := cluster.LivePath(snapshot.HostPaths(), deployment, v.HostPath)
+	target, err := backupTargetOf(view, v)
+	if err != nil || live == nil || live.Node != l.node || live.HadData() {
+		return "" // checkHostPaths decides about a path that has had data
+	}
+	name, w := DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
+	record, _ := snapshot.Backup(deployment, v.Name)
+	if record.Listing.At.After(w.Cluster.Since) && w.PathObjection(deployment, v) == "" {
+		return ""
+	}
+	report := l.readCached(ctx, w, target, name, v.EngineName(deployment)).complete()
+	_ = l.report(ctx, report, w) // the next start repeats it
+	if report.Listing.At.IsZero() {
+		return fmt.Sprintf("host path %s is empty, and JACO cannot check whether it has backups: %s; make the target available, or to start empty, create any file in the path",
+			v.HostPath.Path, report.Listing.Problem)
+	}
+	w.Records = slices.Insert(w.Records, 0, report.Update(record))
+	return w.PathObjection(deployment, v)
+}

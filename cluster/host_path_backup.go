@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// LivePath returns the record of the node on which a deployment writes to a backed-up host path, or nil. It
+// prefers the writes of the service that has x-jaco-backup, and then the most recent arrival.
+func LivePath(records []HostPath, deployment string, p *desired.BackedUpPath) *HostPath {
+	var live *HostPath
+	var best PathWriter
+	for i := range records {
+		for _, w := range records[i].Writers {
+			if records[i].Path != p.Path || w.Deployment != deployment {
+				continue
+			}
+			if own := w.Service == p.Service; live == nil || own && best.Service != p.Service || own == (best.Service == p.Service) && w.Since > best.Since {
+				live, best = &records[i], w
+			}
+		}
+	}
+	return live
+}
+
+// BackupSource returns the copy from which a volume or host path is backed up, or nil if no node has its
+// data. For a host path, only Node, DockerName, State and HasData are set.
+func BackupSource(all []Volume, paths []HostPath, deployment string, v *desired.Volume) *Volume {
+	if v.HostPath == nil {
+		return LiveCopy(all, v.EngineName(deployment))
+	}
+	h := LivePath(paths, deployment, v.HostPath)
+	if h == nil || !h.HadData() || h.Claim == 0 {
+		return nil
+	}
+	return &Volume{Node: h.Node, DockerName: v.EngineName(deployment), State: VolumePresent, HasData: true}
+}
+
+// holdsPathOf reports whether a backup's name and Docker name are those of a host path to which the
+// deployment writes on a node. It is false before FormatRelease5.
+func (t *applier) holdsPathOf(node, engine string, name DataName) bool {
+	if t.needFormat(FormatRelease5) != nil || desired.VolumeFrom(engine) != name.String() {
+		return false
+	}
+	return slices.ContainsFunc(hostPaths().list(t.tables, indexed("node", node)), func(h HostPath) bool {
+		writes := slices.ContainsFunc(h.Writers, func(w PathWriter) bool { return w.Deployment == name.Deployment })
+		return writes && desired.HostPathName(h.Path) == name.Volume
+	})
+}

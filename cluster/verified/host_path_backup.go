@@ -1,0 +1,102 @@
+package verified
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// PathBackupProblem returns why no node can back up a host path, whatever its content, or "". The result is
+// always "" for a volume.
+func PathBackupProblem(c *desired.Cluster, format uint32, v *desired.Volume) string {
+	switch {
+	case v.HostPath == nil:
+	case format < cluster.FormatRelease5:
+		return "some nodes run a version of jacod that cannot back up host paths: upgrade every node (jaco status nodes)"
+	case !c.MayHoldData(v.HostPath.Path):
+		return fmt.Sprintf("host path %s is in shared_paths, so no single node has its data: back it up on its storage server, and remove x-jaco-backup", v.HostPath.Path)
+	}
+	return ""
+}
+
+// writesPathOn reports whether a deployment writes to a backed-up host path on a node. It is false for a volume.
+func writesPathOn(paths []cluster.HostPath, node, deployment string, v *desired.Volume) bool {
+	if v == nil || v.HostPath == nil {
+		return false
+	}
+	live := cluster.LivePath(paths, deployment, v.HostPath)
+	return live != nil && live.Node == node
+}
+
+// holdsPath reports whether a revision backs up a host path under the given names, and the node has its data.
+func holdsPath(s *cluster.Snapshot, view *View, node, engine string, name cluster.DataName) bool {
+	for d := range view.Deployments[name.Deployment].Revisions() {
+		if d.EngineVolume(name.Volume) == engine && writesPathOn(s.HostPaths(), node, name.Deployment, d.Volume(name.Volume)) {
+			return true
+		}
+	}
+	return false
+}
+
+// WithPathSources returns the given copies, followed by the cluster.BackupSource of each host path that the newest
+// revisions back up.
+func (v *View) WithPathSources(copies []cluster.Volume, paths []cluster.HostPath) []cluster.Volume {
+	copies = slices.Clip(copies)
+	for name, a := range v.Deployments {
+		for _, declared := range a.Desired.BackedUp() {
+			if declared.HostPath == nil {
+				continue
+			}
+			if source := cluster.BackupSource(nil, paths, name, declared); source != nil {
+				copies = append(copies, *source)
+			}
+		}
+	}
+	return copies
+}
+
+// WritesPathOf reports whether v is the backup of a host path to which its service writes in the revision.
+func (a *Accepted) WritesPathOf(v *desired.Volume) bool {
+	return v.HostPath != nil && a.Desired.WritesPath(a.Desired.Service(v.HostPath.Service), v.HostPath.Path)
+}
+
+// isPathLost is IsLost for a host path.
+func (w *Witness) isPathLost(paths []cluster.HostPath, deployment string, v *desired.Volume) bool {
+	record := w.record(cluster.DataName{Deployment: deployment, Volume: v.Name})
+	hasBackups := len(w.ownEntries(&record)) > 0
+	live := cluster.LivePath(paths, deployment, v.HostPath)
+	switch {
+	case live == nil: // the service will start on any node that has content
+		return (hasBackups || w.Cluster.Recovered) && !slices.ContainsFunc(paths, func(h cluster.HostPath) bool {
+			return h.Path == v.HostPath.Path && h.Checked(w.Cluster) && h.Content != cluster.PathEmpty
+		})
+	case live.Missing || !w.IsMember(live.Node):
+		return true
+	}
+	return live.Content == cluster.PathEmpty && hasBackups
+}
+
+// PathObjection returns why a service must not start on an empty host path, or "" if the path has no backups.
+func (w *Witness) PathObjection(deployment string, v *desired.Volume) string {
+	record := w.record(cluster.DataName{Deployment: deployment, Volume: v.Name})
+	if len(w.ownEntries(&record)) == 0 && record.Listing.Locked == "" {
+		return ""
+	}
+	return fmt.Sprintf("host path %s is empty, although target %s has backups of it; %s; to start empty instead, create any file in the path",
+		v.HostPath.Path, record.Target, w.RestoreAdvice(deployment, v.Name).Text)
+}
+
+// WasGivenUp reports whether a commit has discarded a copy of a Docker volume.
+func (v *View) WasGivenUp(engine string) bool {
+	return slices.ContainsFunc(v.GiveUps, func(g GiveUp) bool { return g.Volume == engine })
+}
+
+// replacesPathOf reports whether a volume of the service kept, in the revision is, continues a host path that
+// the service old of the revision was mounts.
+func replacesPathOf(was *desired.Deployment, old *desired.Service, is *desired.Deployment, kept *desired.Service) bool {
+	return slices.ContainsFunc(was.HostPaths(old, &desired.Cluster{}), func(p desired.HostPath) bool {
+		return slices.ContainsFunc(VolumesOf(is, kept), func(u VolumeUse) bool { return is.Volume(u.Name).ReplacesPath(is.Name, p.Path) })
+	})
+}
