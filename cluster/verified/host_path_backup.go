@@ -68,6 +68,8 @@ func (w *Witness) isPathLost(paths []cluster.HostPath, deployment string, v *des
 	hasBackups := len(w.ownEntries(&record)) > 0
 	live := cluster.LivePath(paths, deployment, v.HostPath)
 	switch {
+	case PathBackupProblem(&w.View.Cluster, w.Format, v) != "":
+		return false
 	case live == nil: // the service will start on any node that has content
 		return (hasBackups || w.Cluster.Recovered) && !slices.ContainsFunc(paths, func(h cluster.HostPath) bool {
 			return h.Path == v.HostPath.Path && h.Checked(w.Cluster) && h.Content != cluster.PathEmpty

@@ -46,6 +46,10 @@ func Removable(setting string) bool { return setting == homeSetting || setting =
 
 // Apply returns the edited files. It does not change its argument.
 func (r *Restore) Apply(files Files) (Files, error) {
+	files, err := r.replacePaths(files)
+	if err != nil {
+		return nil, err
+	}
 	before, err := r.compile(files)
 	if err != nil {
 		return nil, err
