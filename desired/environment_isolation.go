@@ -96,7 +96,7 @@ func (b *builder) checkRestoreScope(d *Deployment, v *Volume) {
 	at, field := b.extension(v.Name, "x-jaco-restore").line, "volumes."+v.Name+".x-jaco-restore"
 	file, line := b.rep.splitLine(at)
 	if b.environmentName != "" && !strings.HasPrefix(file, path.Join(b.prefix, b.fsys.dir)+"/") {
-		b.rep.notef(at, field, "applies to every environment, because this file is shared; "+
+		b.rep.warnf(at, field, "applies to every environment, because this file is shared; "+
 			"to restore only one environment, put the line in an override file in %s/", b.fsys.dir)
 	}
 	if v.Restore.Cluster != "" {
