@@ -30,6 +30,7 @@ func (k *backupKeeper) runSet(ctx context.Context, set backup.Set) {
 		if result.err == nil {
 			result.err = k.complete(ctx, r, &result.saved, &b)
 		}
+		saveBackupOutput(k.SavedLogs, k.Log, r, result.err)
 		b.Problem, b.Ended = engine.ErrorReason(result.err), time.Now()
 		k.finish(ctx, r, b)
 	}
@@ -160,7 +161,9 @@ func (k *backupKeeper) verify(ctx context.Context, r *backup.Run, saved *backup.
 		verify = k.verifyState
 	}
 	b.Unproved = ""
-	switch err := verify(ctx, r, saved); {
+	err := verify(ctx, r, saved)
+	saveBackupOutput(k.SavedLogs, k.Log, r, err)
+	switch {
 	case err == nil && r.Volume.Backup.Check != nil:
 		b.Proved = saved.At
 		return cluster.VerifiedChecked
