@@ -28,6 +28,8 @@ type database struct {
 	image    string // plainImage or volumeImage
 	volume   string // a volume name, a path for an anonymous volume, or "" to declare none
 	hostPath string // mounted instead of a volume
+	nextPath string // another host path that the deployment may mount
+	file     string // a host file that is mounted read-only beside the volume
 	from     string // x-jaco-from of the named volume
 	to       string // x-jaco-node of the named volume
 	replicas int
@@ -49,6 +51,9 @@ func (d database) compose(deployment string) string {
 		}
 	}
 	backupMount := mount
+	if d.file != "" {
+		mount = strings.Replace(mount, "]", fmt.Sprintf(", \"%s:/init.sql:ro\"]", d.file), 1)
+	}
 	if d.hostPath != "" {
 		mount, backupMount = fmt.Sprintf("    volumes: [\"%s:/data\"]\n", d.hostPath), fmt.Sprintf("    volumes: [\"%s:/data:ro\"]\n", d.hostPath)
 		backupMount += "    depends_on: {" + d.service + ": {condition: service_healthy}}\n"

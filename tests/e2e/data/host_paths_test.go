@@ -75,8 +75,9 @@ func (f *fleet) grantHostPaths() {
 	f.T.Helper()
 	grants := ""
 	for name, d := range f.databases {
-		if d.hostPath != "" {
-			grants += "  - {deployment: " + name + ", privileges: [\"bind:" + d.hostPath + "\"]}\n"
+		paths := slices.DeleteFunc([]string{d.hostPath, d.nextPath, d.file}, func(path string) bool { return path == "" })
+		if len(paths) > 0 {
+			grants += "  - {deployment: " + name + ", privileges: [\"bind:" + strings.Join(paths, "\", \"bind:") + "\"]}\n"
 		}
 	}
 	if grants == "" {
