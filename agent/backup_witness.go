@@ -210,7 +210,7 @@ func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, targ
 	}
 	report.Listing.At, report.Listing.Claim = time.Now(), w.View.Claim
 	for _, r := range locked {
-		if w.IsOwn(r.Changed) && r.Changed.After(report.Listing.LockedAt) {
+		if w.IsOwn(name.Deployment, r.Changed) && r.Changed.After(report.Listing.LockedAt) {
 			report.Listing.Locked, report.Listing.LockedAt = r.Folder, r.Changed
 		}
 	}

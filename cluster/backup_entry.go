@@ -78,8 +78,8 @@ type BackupEntry struct {
 	FormerName string
 	// DockerName is the Docker name of the volume that was saved. Only ReportBackupList sets it.
 	DockerName string
-	// Environment is the environment in which the volume was saved, or "" if it is unknown or the cluster had
-	// none. It is written from FormatRelease5 on.
+	// Environment is the environment in which another cluster saved the volume, or "" if it is unknown or that
+	// cluster had none. It is written from FormatRelease5 on.
 	Environment string
 }
 

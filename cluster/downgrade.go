@@ -1,10 +1,13 @@
 package cluster
 
-// Downgrade returns c in a form that every member can read. Before FormatRelease3, it returns a copy
+// Downgrade returns c in a form that every member can read. In an older format, it returns a copy
 // without the fields that only add detail, such as reason codes. The texts then carry the same facts.
 // Every proposal passes through Downgrade, except for the records that have a method ForFormat.
 func (s *State) Downgrade(c Command) Command {
 	format := s.Read().Format()
+	if format < FormatRelease5 {
+		c = withoutBackupEnvironments(c)
+	}
 	if format >= FormatRelease3 {
 		return c
 	}
@@ -15,6 +18,22 @@ func (s *State) Downgrade(c Command) Command {
 		return &RecordEvents{Events: each(c.Events, Event.withoutTypedFields)}
 	case *ReportBackup:
 		return &ReportBackup{Node: c.Node, DockerName: c.DockerName, Backup: c.Backup.withoutDetails()}
+	}
+	return c
+}
+
+// withoutBackupEnvironments returns c, or a copy of a backup report without BackupEntry.Environment.
+func withoutBackupEnvironments(c Command) Command {
+	clearEnvironment := func(e BackupEntry) BackupEntry { e.Environment = ""; return e }
+	switch c := c.(type) {
+	case *ReportBackup:
+		report := *c
+		report.Backup.Entries = each(c.Backup.Entries, clearEnvironment)
+		return &report
+	case *ReportBackupList:
+		report := *c
+		report.Entries = each(c.Entries, clearEnvironment)
+		return &report
 	}
 	return c
 }

@@ -8,24 +8,26 @@ import (
 // Tags of a snapshot. These names are stored in repositories. kopia's CLI shows and filters the
 // tags that start with "tag:".
 const (
-	branchTag     = "tag:branch"
-	engineTag     = "tag:engine-volume"
-	generationTag = "tag:generation"
-	gapsTag       = "tag:gaps"
-	keepUntilTag  = "tag:keep-until"
-	pendingTag    = "tag:verification-pending"
-	reasonTag     = "tag:reason"
+	branchTag      = "tag:branch"
+	engineTag      = "tag:engine-volume"
+	environmentTag = "tag:environment"
+	generationTag  = "tag:generation"
+	gapsTag        = "tag:gaps"
+	keepUntilTag   = "tag:keep-until"
+	pendingTag     = "tag:verification-pending"
+	reasonTag      = "tag:reason"
 )
 
 // Labels are values that the caller stores with a snapshot. This package does not interpret them.
 type Labels struct {
-	Engine     string
-	Branch     uint64
-	Generation uint64
-	KeepUntil  time.Time
-	Reason     string
-	Gaps       int
-	Pending    bool
+	Engine      string
+	Environment string
+	Branch      uint64
+	Generation  uint64
+	KeepUntil   time.Time
+	Reason      string
+	Gaps        int
+	Pending     bool
 }
 
 // tags encodes the labels that are set.
@@ -33,6 +35,9 @@ func (l Labels) tags() map[string]string {
 	tags := map[string]string{}
 	if l.Engine != "" {
 		tags[engineTag] = l.Engine
+	}
+	if l.Environment != "" {
+		tags[environmentTag] = l.Environment
 	}
 	if l.Branch != 0 {
 		tags[branchTag] = strconv.FormatUint(l.Branch, 10)
@@ -57,7 +62,7 @@ func (l Labels) tags() map[string]string {
 
 // labelsOf decodes a snapshot's tags. A missing or malformed tag yields the zero value.
 func labelsOf(tags map[string]string) Labels {
-	l := Labels{Engine: tags[engineTag], Reason: tags[reasonTag], Pending: tags[pendingTag] != ""}
+	l := Labels{Engine: tags[engineTag], Environment: tags[environmentTag], Reason: tags[reasonTag], Pending: tags[pendingTag] != ""}
 	if branch, err := strconv.ParseUint(tags[branchTag], 10, 64); err == nil {
 		l.Branch = branch
 	}

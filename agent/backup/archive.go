@@ -75,13 +75,14 @@ type Contents struct {
 	Repair bool
 
 	// The fields below are stored with the backup; see Info.
-	At         time.Time // the backup's start time; zero means now
-	Engine     string
-	Branch     uint64
-	Generation uint64
-	KeepUntil  time.Time
-	Reason     string
-	Gaps       int
+	At          time.Time // the backup's start time; zero means now
+	Engine      string
+	Environment string
+	Branch      uint64
+	Generation  uint64
+	KeepUntil   time.Time
+	Reason      string
+	Gaps        int
 	// Pending gives the backup the result cluster.VerificationPending, until SetVerification replaces it.
 	Pending bool
 }
@@ -104,6 +105,7 @@ type Info struct {
 	Stream  bool      // the backup holds the output of a dump command
 
 	Engine       string // the engine's name of the saved volume; "" for the cluster's state and for older backups
+	Environment  string // of the volume's deployment; "" without environments, and for older backups
 	Branch       uint64 // Volume.Branch of the saved copy; 0 if unknown
 	Generation   uint64 // Volume.Generation of the saved copy; 0 if unknown
 	Verification cluster.Verification

@@ -174,7 +174,7 @@ func (h *History) Entries(name cluster.DataName) []cluster.BackupEntry {
 func (b *Info) Entry(name cluster.DataName, self string) cluster.BackupEntry {
 	e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: engine.Reason(b.Reason)}
 	if b.Cluster != self {
-		e.Cluster = b.Cluster
+		e.Cluster, e.Environment = b.Cluster, engine.Reason(b.Environment)
 	}
 	if b.Name != name {
 		e.FormerName = b.Name.String()

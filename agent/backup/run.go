@@ -11,14 +11,15 @@ import (
 
 // Run is a backup that is due.
 type Run struct {
-	Name       cluster.DataName
-	Volume     *desired.Volume
-	DockerName string // the volume's name on the engine
-	Accepted   *verified.Accepted
-	Target     *desired.BackupTarget
-	Before     cluster.Backup
-	Branch     uint64 // the volume's Branch, which identifies its history of writes, or a stateFingerprint
-	Generation uint64 // the volume's Generation
+	Name        cluster.DataName
+	Volume      *desired.Volume
+	DockerName  string // the volume's name on the engine
+	Environment string // the environment that the volume's deployment runs in, or ""
+	Accepted    *verified.Accepted
+	Target      *desired.BackupTarget
+	Before      cluster.Backup
+	Branch      uint64 // the volume's Branch, which identifies its history of writes, or a stateFingerprint
+	Generation  uint64 // the volume's Generation
 	// MarkPending is set if the backup is stored as cluster.VerificationPending at first.
 	MarkPending bool
 	// unchecked makes the backup due at once, because it begins with a check for a reverted disk.
@@ -81,7 +82,7 @@ func (r *Run) useRunning(running *verified.Accepted) {
 // Contents returns the options for saving a run's backup.
 func (r *Run) Contents() Contents {
 	return Contents{
-		Repair: r.Before.Unproved != "", Engine: r.DockerName, Branch: r.Branch,
+		Repair: r.Before.Unproved != "", Engine: r.DockerName, Environment: r.Environment, Branch: r.Branch,
 		Generation: r.Generation, KeepUntil: r.KeepUntil, Reason: r.Reason, Pending: r.MarkPending,
 	}
 }

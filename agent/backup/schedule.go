@@ -134,8 +134,9 @@ func (in *Input) volumeRun(deployment string, a *verified.Accepted, v *desired.V
 		return nil
 	}
 	name := cluster.DataName{Deployment: deployment, Volume: v.Name}
+	_, environment := in.View.Locate(deployment)
 	return &Run{
-		Name: name, Volume: v, DockerName: engineName, Accepted: a, Target: target, Before: in.Last(name),
+		Name: name, Volume: v, DockerName: engineName, Environment: environment, Accepted: a, Target: target, Before: in.Last(name),
 		Branch: live.Branch, Generation: live.Generation, created: live.CreatedAt, MarkPending: in.Format >= cluster.FormatRelease4,
 	}
 }

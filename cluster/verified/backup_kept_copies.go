@@ -77,7 +77,7 @@ func (w *Witness) UsedLatestWarning(deployment string, v *desired.Volume) string
 	if live.Origin != cluster.OriginBackup {
 		restoredAt = live.CreatedAt
 	}
-	i, err := cluster.ChooseRestore(entries, w.View.RestoreOf(v, w.Cluster.ID), w.Cluster.ID, w.Now)
+	i, err := w.View.ChooseRestore(deployment, v.Restore, entries, w.Cluster, w.Now)
 	if err != nil || !entries[i].At.After(restoredAt) {
 		return ""
 	}

@@ -42,11 +42,11 @@ func NewWitness(s WitnessState, view *View, now time.Time) *Witness {
 	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), IsMember: isMember, Cluster: s.Era(), Format: s.Format(), Now: now}
 }
 
-// IsOwn reports whether data that this cluster cannot identify may be its own, or that of a cluster
-// that it replaces. The parameter is the time of the data's last change. Another running cluster that
-// shares the target keeps changing its data.
-func (w *Witness) IsOwn(changed time.Time) bool {
-	return changed.Before(w.Cluster.Since) && (w.Cluster.Recovered || len(w.View.Environments) == 0)
+// IsOwn reports whether a deployment's repository that this cluster cannot open may be its own, or that of a
+// cluster that it replaces. The parameter changed is the time of the repository's last change. Another running
+// cluster that shares the target keeps changing its data.
+func (w *Witness) IsOwn(deployment string, changed time.Time) bool {
+	return changed.Before(w.Cluster.Since) && (w.Cluster.Recovered || w.View.ownsName(deployment))
 }
 
 // Applies reports whether the creation of a volume needs a check. It needs none if the cluster has used
@@ -190,7 +190,7 @@ func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *cl
 		return "", time.Time{}, w.Now
 	}
 	all := record.Listed()
-	i, err := cluster.ChooseRestore(all, w.View.RestoreOf(v, w.Cluster.ID), w.Cluster.ID, w.Now)
+	i, err := w.View.ChooseRestore(deployment, v.Restore, all, w.Cluster, w.Now)
 	if err != nil {
 		return "", time.Time{}, covered
 	}
@@ -226,22 +226,9 @@ func (w *Witness) record(name cluster.DataName) cluster.Backup {
 	return record
 }
 
-// ownEntries returns this cluster's backups in a record, newest first. If there are none, it returns
-// the backups of the cluster that this cluster may replace.
+// ownEntries is like View.ownEntries, for a record.
 func (w *Witness) ownEntries(record *cluster.Backup) []cluster.BackupEntry {
-	all := record.Listed()
-	of := func(id string) []cluster.BackupEntry {
-		return slices.DeleteFunc(slices.Clone(all), func(e cluster.BackupEntry) bool { return e.Cluster != id })
-	}
-	if own := of(""); len(own) > 0 || len(w.View.Environments) > 0 {
-		return own
-	}
-	for _, e := range all {
-		if other := of(e.Cluster); w.IsOwn(other[0].At) {
-			return other
-		}
-	}
-	return nil
+	return w.View.ownEntries(record.Deployment, record.Listed(), w.Cluster)
 }
 
 // wasRestored reports whether a restored volume has existed. Its name on the engine identifies the
@@ -322,7 +309,10 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		advice.Backup = entries[i]
 	}
 	line.Target, line.Cluster = source.Target, cmp.Or(advice.Backup.Cluster, line.Cluster)
-	advice.Restore = w.unusedLine(v.EngineName(deployment), &own, line, source.Listed(), advice.Backup)
+	if line.Volume == "" && advice.Backup.Environment != "" && len(w.View.Environments) > 0 {
+		line.Cluster = "" // naming the cluster would need a privilege
+	}
+	advice.Restore = w.unusedLine(deployment, v.EngineName(deployment), &own, line, source.Listed(), advice.Backup)
 	advice.Remove = w.obstacles(v)
 	advice.Text = "to restore the backup of " + advice.Backup.At.UTC().Format(time.DateTime) + " UTC"
 	if advice.Backup.Verification.Doubtful() {
@@ -444,11 +434,11 @@ func (w *Witness) unknownBackups(deployment string, v *desired.Volume, record *c
 
 // unusedLine returns a value for x-jaco-restore that selects a backup and has not been used yet. If the
 // exact time has been used, a later minute selects the same backup.
-func (w *Witness) unusedLine(engine string, own *cluster.Backup, r desired.VolumeRestore, all []cluster.BackupEntry, backup cluster.BackupEntry) string {
+func (w *Witness) unusedLine(deployment, engine string, own *cluster.Backup, r desired.VolumeRestore, all []cluster.BackupEntry, backup cluster.BackupEntry) string {
 	r.At, r.Started, r.Exact = backup.At.UTC().Truncate(time.Minute), ExactTime(all, backup.At), true
 	for range cluster.MaxKeptBackups {
 		next := r.EngineAfter(engine)
-		i, err := cluster.ChooseRestore(all, &r, w.Cluster.ID, w.Now)
+		i, err := w.View.ChooseRestore(deployment, &r, all, w.Cluster, w.Now)
 		if err == nil && all[i].At.Equal(backup.At) && !w.wasRestored(own, next) {
 			break
 		}

@@ -28,6 +28,8 @@ type View struct {
 	TrustVersion int
 	// Environments lists this node's pinned environments; see signing.Position.
 	Environments []string
+	// DeclaredEnvironments lists the environments of all clusters in trust.yaml. It is nil if they are unknown.
+	DeclaredEnvironments []string
 	// KeyRequests holds the newest requests in trust.yaml to rotate the cluster's own keys.
 	KeyRequests cluster.KeyRequests
 	// TokenOwners holds the current and former signers by name. It is nil while the node has

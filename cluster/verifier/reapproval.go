@@ -106,6 +106,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		for name, a := range view.Deployments {
 			a.Allowed = trust.UnitPrivileges(record.Position, name)
 		}
+		view.DeclaredEnvironments = trust.Environments
 		viewHolders(view, record, trust)
 		list, err = trust.Reapprovals(v.config.Objects, outdatedPart(view, record.Position), options)
 	}

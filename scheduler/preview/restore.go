@@ -20,7 +20,7 @@ func (p *planner) chooseBackup(view *verified.View, deployment string, v *desire
 	entries := slices.DeleteFunc(slices.Clone(record.Listed()), func(e cluster.BackupEntry) bool {
 		return !p.State.View.Deployments[deployment].MayRestore(v.Engine, e.At)
 	})
-	i, err := cluster.ChooseRestore(entries, view.RestoreOf(v, p.State.ClusterID), p.State.ClusterID, p.Now)
+	i, err := view.ChooseRestore(deployment, v.Restore, entries, p.State.Witness(view).Cluster, p.Now)
 	if err != nil {
 		return record, cluster.BackupEntry{}, err
 	}

@@ -157,7 +157,7 @@ func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.Da
 		}
 		b := s.addLocked(s.config.Cluster, name, began, s.engine.written[volume])
 		b.Engine, b.Branch, b.KeepUntil, b.Reason = from.Engine, from.Branch, from.KeepUntil, from.Reason
-		b.Generation = from.Generation
+		b.Generation, b.Environment = from.Generation, from.Environment
 		if from.Pending {
 			b.Verification = cluster.VerificationPending
 		}

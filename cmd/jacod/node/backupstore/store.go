@@ -94,7 +94,7 @@ func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of agent.Dat
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
 		Directory: from.Directory, Stream: from.Stream, Draft: from.Draft, Repair: from.Repair, At: from.At,
 		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil,
-			Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending},
+			Environment: from.Environment, Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending},
 	})
 	if err != nil {
 		return backup.Info{}, targetError(to, err)
@@ -289,7 +289,7 @@ func savedData(s *archive.Snapshot) backup.Info {
 		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
 		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Generation: s.Labels.Generation, Verification: verificationOf(s),
 		KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
-		Gaps: s.Labels.Gaps,
+		Gaps: s.Labels.Gaps, Environment: s.Labels.Environment,
 	}
 }
 
