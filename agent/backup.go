@@ -136,10 +136,10 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 		return in
 	}
 	statuses := snapshot.DeploymentStatuses()
-	in.View, in.Volumes = view.InForce(statuses), snapshot.Volumes()
+	in.View, in.Volumes, in.HostPaths = view.InForce(statuses), snapshot.Volumes(), snapshot.HostPaths()
 	in.HasFullState = k.Cluster != nil && k.Cluster.Complete()
 	if in.HasFullState {
-		in.Keys, in.HostPaths = k.Cluster.Keys(), snapshot.HostPaths()
+		in.Keys = k.Cluster.Keys()
 	}
 	in.Last = func(name DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)
@@ -157,7 +157,8 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	if in.Format >= cluster.FormatRelease3 {
 		results := snapshot.BackupResults()
 		if view.BacksUpBeforeUpdate() {
-			in.Holds = view.BackupHolds(verified.HoldState{Format: in.Format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.Volumes, Results: results})
+			sources := view.WithPathSources(in.Volumes, in.HostPaths)
+			in.Holds = view.BackupHolds(verified.HoldState{Format: in.Format, Statuses: statuses, Services: snapshot.Services(), Volumes: sources, Results: results})
 		}
 		in.Open = backup.OpenDemands(snapshot.TagRequests(), in.Holds, results, in.Now)
 	}

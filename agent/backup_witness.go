@@ -292,12 +292,7 @@ func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter fun
 func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before map[string]relisting) (after map[string]relisting, wake time.Time) {
 	after = map[string]relisting{}
 	for _, deployment := range slices.Sorted(maps.Keys(w.View.Deployments)) {
-		d := w.View.Deployments[deployment].Desired
-		if d == nil {
-			continue
-		}
-		for i := range d.Volumes {
-			v := &d.Volumes[i]
+		for _, v := range w.View.Deployments[deployment].Desired.BackedUp() {
 			target, err := backupTargetOf(w.View, v)
 			if err != nil || !w.IsLost(deployment, v) {
 				continue

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -68,6 +69,9 @@ func (r *Run) requested() bool { return r.cause != cluster.BackupCause{} }
 // fix those settings.
 func (r *Run) useRunning(running *verified.Accepted) {
 	old := running.VolumeOf(r.DockerName)
+	if running.WritesPathOf(r.Volume) {
+		old = cmp.Or(running.Desired.PathBackup(r.Volume.HostPath.Path), r.Volume)
+	}
 	if old == nil {
 		return
 	}

@@ -46,7 +46,7 @@ func IsConfigured(view *verified.View) bool {
 		return true
 	}
 	for _, a := range view.Deployments {
-		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return v.Backup != nil }) {
+		if len(a.Desired.BackedUp()) > 0 {
 			return true
 		}
 	}
@@ -112,11 +112,7 @@ func (in *Input) deploymentRuns(name string) []*Run {
 
 // revisionRuns returns the results of volumeRun for a revision. If a volume gets no backup, status explains why.
 func (in *Input) revisionRuns(name string, a *verified.Accepted) (runs []*Run) {
-	for i := 0; a.Desired != nil && i < len(a.Desired.Volumes); i++ {
-		v := &a.Desired.Volumes[i]
-		if v.Backup == nil {
-			continue
-		}
+	for _, v := range a.Desired.BackedUp() {
 		if r := in.volumeRun(name, a, v); r != nil {
 			runs = append(runs, r)
 		}
@@ -128,9 +124,9 @@ func (in *Input) revisionRuns(name string, a *verified.Accepted) (runs []*Run) {
 // valid target, and this node holds its live copy.
 func (in *Input) volumeRun(deployment string, a *verified.Accepted, v *desired.Volume) *Run {
 	engineName := a.Desired.EngineVolume(v.Name)
-	live := cluster.LiveCopy(in.Volumes, engineName)
+	live := cluster.BackupSource(in.Volumes, in.HostPaths, deployment, v)
 	target, err := in.View.Cluster.BackupTarget(v.Backup.Target)
-	if err != nil || live == nil || live.Node != in.Node {
+	if err != nil || live == nil || live.Node != in.Node || verified.PathBackupProblem(&in.View.Cluster, in.Format, v) != "" {
 		return nil
 	}
 	name := cluster.DataName{Deployment: deployment, Volume: v.Name}
@@ -255,13 +251,12 @@ func pausedWith(r *Run) []*desired.Volume {
 	}
 	d := r.Accepted.Desired
 	mounts := func(s *desired.Service, v *desired.Volume) bool {
-		return slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume == v.Name })
+		return slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy)
 	}
 	found := []*desired.Volume{r.Volume}
 	for next := 0; next < len(found); next++ {
-		for i := range d.Volumes {
-			v := &d.Volumes[i]
-			if v.Backup != nil && v.Backup.Pause && !slices.ContainsFunc(found, func(f *desired.Volume) bool { return f.Name == v.Name }) &&
+		for _, v := range d.BackedUp() {
+			if v.Backup.Pause && !slices.ContainsFunc(found, func(f *desired.Volume) bool { return f.Name == v.Name }) &&
 				slices.ContainsFunc(d.Services, func(s desired.Service) bool { return mounts(&s, found[next]) && mounts(&s, v) }) {
 				found = append(found, v)
 			}

@@ -15,12 +15,14 @@ import (
 // Backup describes the backups of one volume. Each voter also backs up the cluster's own state. For
 // those backups, Deployment is cluster.StateBackup and Volume is the node's name.
 type Backup struct {
-	Deployment string     `json:"deployment"`
-	Volume     string     `json:"volume"`
-	Node       string     `json:"node"`   // the node with the copy that services use, or ""
-	Target     string     `json:"target"` // the name in cluster.yaml
-	Schedule   string     `json:"schedule"`
-	Next       *time.Time `json:"next"`
+	Deployment string `json:"deployment"`
+	Volume     string `json:"volume"`
+	// HostPath is set if a host path is backed up under the name Volume.
+	HostPath string     `json:"host_path,omitempty"`
+	Node     string     `json:"node"`   // the node with the copy that services use, or ""
+	Target   string     `json:"target"` // the name in cluster.yaml
+	Schedule string     `json:"schedule"`
+	Next     *time.Time `json:"next"`
 	// BeganAt and EndedAt describe the last run, successful or not; null before the first.
 	BeganAt *time.Time `json:"began_at"`
 	EndedAt *time.Time `json:"ended_at"`
@@ -111,7 +113,7 @@ const (
 // overdue.
 const backupOverdueDelay = time.Hour
 
-// backupStatuses describes every volume with x-jaco-backup and each voter's state backups, ordered
+// backupStatuses describes every volume and host path with x-jaco-backup and each voter's state backups, ordered
 // by deployment and volume.
 func backupStatuses(in Input) []Backup {
 	out := []Backup{}
@@ -122,18 +124,18 @@ func backupStatuses(in Input) []Backup {
 	var queue []dueBackup
 	witness := verified.NewWitness(in.Snapshot, in.View, in.Now)
 	for name, a := range view.Deployments {
-		if a.Desired == nil {
-			continue
-		}
-		for i := range a.Desired.Volumes {
-			if v := &a.Desired.Volumes[i]; v.Backup != nil {
-				s, due := volumeBackupStatus(in, view, records, name, v, a.Desired.EngineVolume(v.Name))
-				s.Lost, s.RestoreSteps = lostVolume(witness, name, v), witness.RestoreSteps(name, v)
-				if !due.IsZero() && !due.After(in.Now) {
-					queue = append(queue, dueBackup{len(out), due})
-				}
-				out = append(out, s)
+		for _, v := range a.Desired.BackedUp() {
+			s, due := volumeBackupStatus(in, view, records, name, v, a.Desired.EngineVolume(v.Name))
+			s.Lost, s.RestoreSteps = lostVolume(witness, name, v), witness.RestoreSteps(name, v)
+			if v.HostPath != nil {
+				s.HostPath = v.HostPath.Path
 			}
+			if problem := verified.PathBackupProblem(&view.Cluster, in.Snapshot.Format(), v); problem != "" {
+				s.State, s.Reason = BackupFailed, problem
+			} else if !due.IsZero() && !due.After(in.Now) {
+				queue = append(queue, dueBackup{len(out), due})
+			}
+			out = append(out, s)
 		}
 	}
 	markQueued(out, queue)
@@ -163,7 +165,7 @@ func volumeBackupStatus(
 	}
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved
-	if holder := cluster.LiveCopy(in.Snapshot.VolumeCopies(engine), engine); holder != nil {
+	if holder := cluster.BackupSource(in.Snapshot.VolumeCopies(engine), in.Snapshot.HostPaths(), deployment, v); holder != nil {
 		record.Node, since = holder.Node, latestTime(since, holder.CreatedAt)
 	}
 	if next := v.Backup.Schedule.Next(since); record.Node != "" && record.Problem == "" && !next.IsZero() && !v.Backup.Schedule.SkipMissed {

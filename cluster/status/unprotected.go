@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -110,12 +111,19 @@ func lastGoodBackup(entries []cluster.BackupEntry) *time.Time {
 	return nil
 }
 
+// backsUpPath reports whether a deployment backs up a host path, or the files of a parent.
+func backsUpPath(d *desired.Deployment, path string) bool {
+	return slices.ContainsFunc(d.BackedUp(), func(v *desired.Volume) bool {
+		return v.HostPath != nil && (v.HostPath.Path == path || v.Backup.Dump == nil && strings.HasPrefix(path, v.HostPath.Path+"/"))
+	})
+}
+
 // hostPaths includes shared paths and the paths of global services. A volume that is bound to a path counts as a volume.
 func (n *dataInventory) hostPaths(d *desired.Deployment) (out []Unprotected) {
 	for i := range d.Services {
 		for _, m := range d.Services[i].Container.Mounts {
 			holdsData := m.Kind == desired.BindMount && !m.ReadOnly && new(desired.Cluster).MayHoldData(m.Source) && n.detected[m.Source] != cluster.PathSpecial
-			if !holdsData || slices.ContainsFunc(out, func(u Unprotected) bool { return u.HostPath == m.Source }) {
+			if !holdsData || backsUpPath(d, m.Source) || slices.ContainsFunc(out, func(u Unprotected) bool { return u.HostPath == m.Source }) {
 				continue
 			}
 			u := Unprotected{Deployment: d.Name, HostPath: m.Source, Nodes: []string{}}

@@ -18,6 +18,8 @@ type Witness struct {
 	View    *View // includes rolled-back revisions
 	Records []cluster.Backup
 	Volumes []cluster.Volume
+	// HostPaths is needed only for questions about the backups of a host path.
+	HostPaths []cluster.HostPath
 	// IsMember reports whether a node is in the cluster.
 	IsMember func(node string) bool
 	Cluster  cluster.Era
@@ -32,6 +34,7 @@ type WitnessState interface {
 	Node(name string) (cluster.Node, bool)
 	Backups() []cluster.Backup
 	Volumes() []cluster.Volume
+	HostPaths() []cluster.HostPath
 	Era() cluster.Era
 	Format() uint32
 }
@@ -39,7 +42,7 @@ type WitnessState interface {
 // NewWitness returns the Witness of a snapshot.
 func NewWitness(s WitnessState, view *View, now time.Time) *Witness {
 	isMember := func(name string) bool { _, found := s.Node(name); return found }
-	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), IsMember: isMember, Cluster: s.Era(), Format: s.Format(), Now: now}
+	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), HostPaths: s.HostPaths(), IsMember: isMember, Cluster: s.Era(), Format: s.Format(), Now: now}
 }
 
 // IsOwn reports whether a deployment's repository that this cluster cannot open may be its own, or that of a
@@ -90,7 +93,7 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 // skippedRename returns an objection if a volume without backups may be the new name of a volume that exists only in
 // its backups. With a copy on a node, the scheduler would wait for x-jaco-from in the same way.
 func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *cluster.Backup) string {
-	if v.From != "" || v.Restore != nil || len(w.ownEntries(record)) > 0 {
+	if v.From != "" || v.Restore != nil || v.HostPath != nil || len(w.ownEntries(record)) > 0 {
 		return ""
 	}
 	candidates := w.formerVolumes(deployment, v)
@@ -472,7 +475,7 @@ func (w *Witness) RestoreSteps(deployment string, v *desired.Volume) string {
 	switch {
 	case len(remove) > 0:
 		return text + ", and " + w.View.RemovalAdvice(deployment, remove)
-	case hasEnvironment:
+	case hasEnvironment || v.HostPath != nil:
 		return text
 	}
 	return ""
@@ -591,6 +594,9 @@ func (v *View) nameOf(engine string) (name cluster.DataName, found bool) {
 // IsLost reports whether no member has the data of a declared volume, although the data has existed or
 // may have existed before a recovery.
 func (w *Witness) IsLost(deployment string, v *desired.Volume) bool {
+	if v.HostPath != nil {
+		return w.isPathLost(w.HostPaths, deployment, v)
+	}
 	engine := v.EngineName(deployment)
 	if live := cluster.LiveCopy(w.Volumes, engine); live != nil && w.IsMember(live.Node) {
 		return false

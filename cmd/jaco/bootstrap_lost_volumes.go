@@ -23,6 +23,7 @@ type lostVolume struct {
 	edit       composeedit.Volume
 	backup     time.Time
 	note       string
+	steps      string // status.Backup.RestoreSteps of a host path
 	problem    string // why the volume is left out, or ""
 }
 
@@ -44,9 +45,25 @@ func findLostVolumes(st *status.Status) []lostVolume {
 				all = append(all, lostVolume{label: d.DisplayName() + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", reason)})
 			}
 		}
+		all = append(all, lostPathsWithoutBackup(st, d)...)
 	}
 	slices.SortFunc(all, func(a, b lostVolume) int { return cmp.Compare(a.label, b.label) })
 	return all
+}
+
+// lostPathsWithoutBackup returns the host paths of a deployment whose data is gone, and that have no backups.
+func lostPathsWithoutBackup(st *status.Status, d *status.Deployment) (lost []lostVolume) {
+	for _, u := range st.Unprotected {
+		for _, h := range st.HostPaths {
+			gone := h.State == status.HostPathMissing ||
+				h.State == status.HostPathLive && !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == h.Node })
+			if u.Deployment == d.Name && u.HostPath == h.Path && slices.Contains(u.Nodes, h.Node) && gone {
+				lost = append(lost, lostVolume{label: d.DisplayName() + u.Label(), deployment: d,
+					problem: cluster.JoinReasons("the host path has no x-jaco-backup", "on node "+h.Node+": "+h.Reason)})
+			}
+		}
+	}
+	return lost
 }
 
 // missingVolumes returns the volumes of a deployment that have a lost copy and no copy in use. It maps each
@@ -90,6 +107,10 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 			v.note = fmt.Sprintf("skips the backup of %s (verification: %s)", b.Entries[i].At.UTC().Format(time.DateTime), b.Entries[i].Verification.Describe())
 		}
 		v.note = cluster.JoinReasons(v.note, lost.Note)
+		if b.HostPath != "" {
+			v.steps = b.RestoreSteps
+			v.note = cluster.JoinReasons(v.note, "a volume replaces host path "+b.HostPath+"; if the path's disk is only unmounted, mount it instead")
+		}
 		if slices.Contains(lost.Remove, "x-jaco-home") {
 			v.note = cluster.JoinReasons(v.note, "x-jaco-home selected one of several copies, and this backup may be from another copy")
 		}
@@ -115,6 +136,9 @@ func editLostVolumes(tree []preview.File, volumes []lostVolume) []fileChange {
 		if err := editDeployment(after, byDeployment[name]); err != nil {
 			for _, v := range byDeployment[name] {
 				v.problem = fmt.Sprintf("%v\nFix this and run the command again, or set `x-jaco-restore: %s` manually.", err, v.edit.Value)
+				if v.steps != "" {
+					v.problem += " To do that, " + v.steps + "."
+				}
 			}
 		}
 	}
