@@ -33,6 +33,9 @@ func (u Unprotected) Label() string {
 	return "/" + u.Volume
 }
 
+// Label is like Unprotected.Label.
+func (s *Backup) Label() string { return Unprotected{Volume: s.Volume, HostPath: s.HostPath}.Label() }
+
 // dataInventory finds the data of the revisions in force that has no backups.
 type dataInventory struct {
 	snapshot *cluster.Snapshot

@@ -206,9 +206,10 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 		if b.Verification.Passed() {
 			verified += " (" + b.Verification.Describe() + ")"
 		}
-		t.add(textCell(c.DisplayName(b.Deployment+"/"+b.Volume)), textCell(b.Node), textCell(b.Target),
+		label := c.DisplayName(b.Deployment) + b.Label()
+		t.add(textCell(label), textCell(b.Node), textCell(b.Target),
 			textCell(backupStateText(b.State)), textCell(timeText(b.SavedAt)), textCell(took),
-			textCell(size), textCell(added), textCell(verified), textCell(timeText(b.Next)), t.reason(c.DisplayName(b.Deployment+"/"+b.Volume), b.Reason))
+			textCell(size), textCell(added), textCell(verified), textCell(timeText(b.Next)), t.reason(label, b.Reason))
 	}
 	for _, u := range unprotected {
 		none := textCell("")
