@@ -41,7 +41,7 @@ func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
 		writes := slices.ContainsFunc(h.Writers, func(w cluster.PathWriter) bool {
 			return w.Deployment == a.replica.Deployment && w.Service == a.replica.Service
 		})
-		if h.Node != x.cfg.Node || !writes {
+		if h.Node != x.cfg.Node || !writes || a.service != nil && !a.accepted.Desired.WritesPath(a.service, h.Path) {
 			continue
 		}
 		if x.expectsData(snapshot, &h, &a.replica) && inspector.InspectPath(ctx, h.Path) == cluster.PathEmpty {
@@ -98,12 +98,20 @@ func (x *executor) completeSpec(ctx context.Context, a *action, spec *engine.Con
 	return x.classifyEngineError(ctx, a.runsOnce(), "cannot prepare the mounts", err)
 }
 
-// dataFolders returns the service's volumes that replace relative bind mounts, by name.
+// dataFolders returns the service's volumes that replace bind mounts, by name.
 func dataFolders(d *desired.Deployment, s *desired.Service) map[string]engine.DataFolder {
 	var folders map[string]engine.DataFolder
+	for _, v := range d.BackedUp() { // a verification mounts a volume in place of the host path
+		if v.HostPath != nil && slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy) {
+			if folders == nil {
+				folders = map[string]engine.DataFolder{}
+			}
+			folders[v.Name] = engine.DataFolder{}
+		}
+	}
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
-		if !v.Folder || v.External || !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Volume == v.Name }) {
+		if !v.Folder && !v.MayComeFromPath() || v.External || !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Volume == v.Name }) {
 			continue
 		}
 		var folder engine.DataFolder

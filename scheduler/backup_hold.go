@@ -11,7 +11,8 @@ import (
 // BackupHolds returns the deployments whose newest revision waits for a backup.
 func BackupHolds(in Input) map[string]*verified.BackupHold {
 	return in.View.BackupHolds(verified.HoldState{
-		Format: in.Format, Statuses: in.Deployments, Services: in.Services, Volumes: in.Volumes, Results: in.BackupResults, Nodes: in.Nodes,
+		Format: in.Format, Statuses: in.Deployments, Services: in.Services, Results: in.BackupResults, Nodes: in.Nodes,
+		Volumes: in.View.WithPathSources(in.Volumes, in.HostPaths),
 	})
 }
 

@@ -38,7 +38,7 @@ type HoldState struct {
 	Format   uint32
 	Statuses []cluster.DeploymentStatus
 	Services []cluster.Service
-	Volumes  []cluster.Volume
+	Volumes  []cluster.Volume // the result of View.WithPathSources
 	Results  []cluster.BackupResult
 	Nodes    []cluster.Node // optional; only used for PendingBackup.Problem
 }
@@ -61,7 +61,7 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 	holds := map[string]*BackupHold{}
 	var deployed map[cluster.ServiceKey]string
 	for name, a := range v.Deployments {
-		if a.Desired == nil || a.Previous == nil || a.Previous.Desired == nil || !slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
+		if a.Desired == nil || a.Previous == nil || a.Previous.Desired == nil || !hasBeforeUpdate(a.Desired) {
 			continue
 		}
 		if slices.ContainsFunc(s.Statuses, func(d cluster.DeploymentStatus) bool { return d.Name == name && a.RolledBack(d) }) {
@@ -133,7 +133,7 @@ func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 	}
 	services := s.Services()
 	view = view.WithoutHeld(accepted.BackupHolds(HoldState{
-		Format: s.Format(), Statuses: statuses, Services: services, Volumes: s.Volumes(), Results: s.BackupResults(),
+		Format: s.Format(), Statuses: statuses, Services: services, Volumes: accepted.WithPathSources(s.Volumes(), s.HostPaths()), Results: s.BackupResults(),
 	}))
 	return view.WithoutPathHolds(view.PathHolds(PathState{
 		Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: services, HostPaths: s.HostPaths(),
@@ -143,7 +143,7 @@ func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 // BacksUpBeforeUpdate reports whether any volume has before_update, so that a hold is possible.
 func (v *View) BacksUpBeforeUpdate() bool {
 	for _, a := range v.Deployments {
-		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
+		if hasBeforeUpdate(a.Desired) {
 			return true
 		}
 	}
@@ -151,6 +151,11 @@ func (v *View) BacksUpBeforeUpdate() bool {
 }
 
 func backsUpBeforeUpdate(v desired.Volume) bool { return v.Backup != nil && v.Backup.BeforeUpdate }
+
+// hasBeforeUpdate reports whether a volume or host path of d has before_update. The deployment may be nil.
+func hasBeforeUpdate(d *desired.Deployment) bool {
+	return slices.ContainsFunc(d.BackedUp(), func(v *desired.Volume) bool { return v.Backup.BeforeUpdate })
+}
 
 // backupHold returns the hold on revision a, or nil. The map deployed is the result of
 // deployedSpecs, so a revision whose rollout has started is never held again.
@@ -160,8 +165,8 @@ func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]stri
 		return nil
 	}
 	hold := &BackupHold{Revision: a.Revision, Running: s.runningRevision(a, deployed)}
-	for _, v := range a.Desired.Volumes {
-		if !backsUpBeforeUpdate(v) || !slices.ContainsFunc(changed, func(spec *desired.Service) bool { return mayWrite(spec, v.Name) }) {
+	for _, v := range a.Desired.BackedUp() {
+		if !v.Backup.BeforeUpdate || !slices.ContainsFunc(changed, func(spec *desired.Service) bool { return mayWrite(spec, v) }) {
 			continue
 		}
 		engine := a.Desired.EngineVolume(v.Name)
@@ -169,7 +174,7 @@ func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]stri
 		if !slices.ContainsFunc(s.Volumes, func(c cluster.Volume) bool { return c.DockerName == engine && c.HasData && c.GivenUp.IsZero() }) {
 			continue // there is no data yet
 		}
-		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil {
+		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil && !hold.Running.WritesPathOf(v) {
 			continue // the revision switches to another copy and leaves the current copy untouched
 		}
 		if result := cluster.FindBackupResult(s.Results, cluster.DataName{Deployment: a.Name, Volume: v.Name}, cluster.BackupCause{Revision: a.Revision}); !result.Done() {
@@ -196,8 +201,8 @@ func changedServices(a *Accepted, deployed map[cluster.ServiceKey]string) []*des
 
 // mayWrite reports whether rolling out a service can change a volume's data. Every one-shot job
 // counts, because a migration usually reaches its database over the network.
-func mayWrite(spec *desired.Service, volume string) bool {
-	return spec.Job || slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Volume == volume && !m.ReadOnly })
+func mayWrite(spec *desired.Service, volume *desired.Volume) bool {
+	return spec.Job || slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return volume.IsMountedBy(m) && !m.ReadOnly })
 }
 
 // runningRevision returns the newest predecessor of revision a that the scheduler has rolled out,

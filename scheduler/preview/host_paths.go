@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -161,9 +162,12 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 			for _, from := range mounts {
 				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
 				at := slices.IndexFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
-				if what := dataIn(from, old.Desired, before.Volumes, data); at >= 0 && what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {
+				if at < 0 || keepsPathData(old.Desired, &from, a.Desired, &s.Container.Mounts[at]) {
+					continue
+				}
+				if what, to := dataIn(from, old.Desired, before.Volumes, data), &s.Container.Mounts[at]; what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {
 					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; %s (docs/data/host-paths.md)",
-						a.Name, s.Name, what, from.Target, newPathAdvice(s.Container.Mounts[at].Source, nodes, filled)))
+						a.Name, s.Name, what, from.Target, cmp.Or(conversionAdvice(a.Desired, &from, to, before.Volumes), newPathAdvice(to.Source, nodes, filled))))
 				}
 			}
 		}

@@ -1,0 +1,65 @@
+package preview_test
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+)
+
+// newPathFleet returns a cluster in which blog/db has data in /srv/db, and a removed deployment has left a volume named data.
+func newPathFleet(t *testing.T) (f *fleet, mountData func(settings string)) {
+	f = newFleet(t)
+	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+	for _, node := range []string{"node-1", "node-2", "node-3"} {
+		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
+	}
+	f.apply(&cluster.ReportVolumes{Node: "node-3", Complete: true, Volumes: []cluster.VolumeReport{{DockerName: "jaco_old_data", Deployment: "old", Name: "data"}}})
+	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/db\"]}\n")
+	f.push()
+	const db = `services: {db: {image: "db:1", volumes: ["%s:/d"], deploy: {placement: {constraints: [node.hostname == node-2]}}}}` + "\n"
+	f.write("deployments/blog/compose.yaml", fmt.Sprintf(db, "/srv/db"))
+	f.push()
+	f.settle()
+	f.apply(&cluster.ReportVolumes{Node: "node-2", Paths: []cluster.PathReport{{Path: "/srv/db", Content: cluster.PathFilled, Claim: 1}}})
+	return f, func(settings string) {
+		f.write("deployments/blog/compose.yaml", fmt.Sprintf(db, "data")+"volumes: {data: {"+settings+"}}\n")
+	}
+}
+
+func TestPlanOfConversion(t *testing.T) {
+	f, mountData := newPathFleet(t)
+	wantQuiet := func(action preview.VolumeAction) {
+		t.Helper()
+		p := f.plan()
+		if len(p.Warnings) > 0 || len(p.Volumes) != 1 || p.Volumes[0].Action != action || p.Volumes[0].HostPath != "/srv/db" {
+			t.Errorf("the plan has the warnings %q and the volumes %+v", p.Warnings, p.Volumes)
+		}
+	}
+	mountData("driver_opts: {type: none, o: bind, device: /srv/db}")
+	wantQuiet(preview.VolumeUse)
+
+	mountData("")
+	advice := regexp.MustCompile("write `(x-jaco-from: /[^`]+)` under volumes.data in deployments/blog/compose.yaml").FindStringSubmatch(strings.Join(f.plan().Warnings, "\n"))
+	if advice == nil {
+		t.Fatalf("no warning names the line: %q", f.plan().Warnings)
+	}
+	mountData(advice[1])
+	wantQuiet(preview.VolumeMake)
+	f.check("conversion", "", f.plan())
+}
+
+func TestPlanOfLateConversion(t *testing.T) {
+	f, mountData := newPathFleet(t)
+	mountData("x-jaco-from: none")
+	f.push()
+	f.settle()
+	mountData("x-jaco-from: /srv/db")
+	if got := f.plan().Warnings; !slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, "already exists, so host path /srv/db is not copied") }) {
+		t.Errorf("the warnings are %q", got)
+	}
+}
