@@ -577,7 +577,7 @@ func (p *planner) simulate(ctx context.Context) {
 	}
 	w := newSimulation(*p.State)
 	baseline := p.baseline()
-	settled := w.run(ctx, baseline)
+	settled := w.catchUp(ctx, baseline)
 	before, earlier, volumes := w.running(), w.reasons(), w.volumes()
 	view, live := p.nextView(), liveCopies(w.input(baseline))
 	unchanged := w.input(baseline)

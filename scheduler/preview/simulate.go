@@ -23,11 +23,12 @@ const (
 // simulation is a simulated cluster, to which the real state machine applies plans. On Ready nodes,
 // every replica starts and stops successfully.
 type simulation struct {
-	fixed scheduler.Input // the inputs that neither plans nor agents change
-	now   time.Time
-	state *cluster.Snapshot
-	ready map[string]bool // by node name
-	moved map[string]bool // the copies that a move has read completely, by VolumeKey
+	fixed    scheduler.Input // the inputs that neither plans nor agents change
+	now      time.Time
+	activeAt time.Time // when an agent last did something
+	state    *cluster.Snapshot
+	ready    map[string]bool // by node name
+	moved    map[string]bool // the copies that a move has read completely, by VolumeKey
 	// problems holds the problems that block moves, by the VolumeKey of the new copy.
 	problems map[string]string
 	filled   map[string]bool // the new host paths in which a node has found content, by HostPath.Key
@@ -39,7 +40,7 @@ type simulation struct {
 // mesh, even a node whose edge (its network process) has not joined yet, so that the preview does not
 // depend on that timing.
 func newSimulation(in scheduler.Input) *simulation {
-	w := &simulation{now: in.Now, ready: map[string]bool{}, moved: map[string]bool{}, filled: map[string]bool{}, fixed: scheduler.Input{
+	w := &simulation{now: in.Now, activeAt: in.Now, ready: map[string]bool{}, moved: map[string]bool{}, filled: map[string]bool{}, fixed: scheduler.Input{
 		ClusterID: in.ClusterID, Era: in.Era, Format: in.Format, Pool: in.Pool, Nodes: in.Nodes, Inventories: in.Inventories,
 		Backups: in.Backups, MassLossUntil: in.MassLossUntil, Preview: true,
 	}}
@@ -81,7 +82,10 @@ func (w *simulation) run(ctx context.Context, view *verified.View) bool {
 		if busy {
 			w.apply(result.Plan)
 		}
-		busy = w.runAgents(view) || busy || result.More
+		if w.runAgents(view) {
+			busy, w.activeAt = true, w.now
+		}
+		busy = busy || result.More
 		switch {
 		case busy:
 			w.now = w.now.Add(tick)
@@ -92,6 +96,13 @@ func (w *simulation) run(ctx context.Context, view *verified.View) bool {
 		}
 	}
 	return false
+}
+
+// catchUp is like run, but then sets the clock back to the last activity of an agent. The run also waits for cleanups
+// that are hours away, and the planned change must not be dated after them.
+func (w *simulation) catchUp(ctx context.Context, view *verified.View) bool {
+	defer func() { w.now = w.activeAt }()
+	return w.run(ctx, view)
 }
 
 func (w *simulation) input(view *verified.View) scheduler.Input {
