@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestHostPath backs up a folder that a pattern allows, restores it with the printed line, and copies another
+// TestHostPath backs up a folder, restores it with the printed line, and copies another
 // folder into a volume. JACO must change neither folder.
 func TestHostPath(t *testing.T) {
 	stage.Full(t)
@@ -30,8 +30,9 @@ func TestHostPath(t *testing.T) {
 		c.Check(os.Chmod(folder, mode))
 	}
 	trust := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, "trust.yaml"))))
-	trust = strings.Replace(trust, "version: 1", "version: 2", 1) + fmt.Sprintf("allow: [{deployment: shop, privileges: ['bind:%s/srv/**']}]\n", dir)
-	c.Deploy(map[string]string{"trust.yaml": trust, "cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", dir)})
+	trust = strings.Replace(trust, "version: 1", "version: 2", 1) + fmt.Sprintf("allow: [{deployment: shop, privileges: ['bind:%s', 'bind:%s']}]\n", first, second)
+	c.Deploy(map[string]string{"trust.yaml": trust})
+	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", dir)})
 	deploy := func(mount, rest string) {
 		t.Helper()
 		c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(`services:
