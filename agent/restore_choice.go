@@ -61,7 +61,7 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 	if failover {
 		i, err = x.chooseForFailover(c.entries, v.Failover, record)
 	} else {
-		i, err = cluster.ChooseRestore(c.entries, a.view.RestoreOf(v, x.cluster), x.cluster, time.Now())
+		i, err = a.view.ChooseRestore(a.replica.Deployment, v.Restore, c.entries, cluster.Era{ID: x.cluster, Since: x.state.Read().Era().Since}, time.Now())
 	}
 	if c.incomplete != nil && (err != nil || !c.isExact(i, v, record, x.cluster)) {
 		return nil, nil, c.incomplete
@@ -153,7 +153,7 @@ func (x *executor) listCandidates(ctx context.Context, view *verified.View, targ
 	c.incomplete, c.newest = err, record.Saved
 	known := record.Listed()
 	for _, s := range c.saved {
-		e := cluster.BackupEntry{At: s.At, Cluster: s.Cluster, Branch: s.Branch, Verification: s.Verification}
+		e := cluster.BackupEntry{At: s.At, Cluster: s.Cluster, Environment: s.Environment, Branch: s.Branch, Verification: s.Verification}
 		if e.Cluster == x.cluster {
 			e.Cluster = ""
 		}

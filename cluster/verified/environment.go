@@ -29,17 +29,6 @@ func (v *View) DisplayName(deployment string) string {
 	return signing.QualifiedName(v.Locate(deployment))
 }
 
-// RestoreOf returns the x-jaco-restore setting of a volume for ChooseRestore. A cluster with
-// environments never falls back to another cluster's backups, which may be from another
-// environment. The parameter self is this cluster's id.
-func (v *View) RestoreOf(volume *desired.Volume, self string) *desired.VolumeRestore {
-	r := *volume.Restore
-	if r.Cluster == "" && len(v.Environments) > 0 {
-		r.Cluster = self
-	}
-	return &r
-}
-
 // definition returns a deployment's newest revision for use in advice. If there is none, it returns a
 // deployment that has only a name.
 func (v *View) definition(deployment string) *desired.Deployment {

@@ -12,15 +12,15 @@ import (
 // target.
 func TestRestoreDoesNotFallBackAcrossEnvironments(t *testing.T) {
 	now := time.Date(2026, 12, 19, 3, 15, 0, 0, time.UTC)
-	entries, volume := []cluster.BackupEntry{{At: now, Cluster: "production"}}, &desired.Volume{Restore: &desired.VolumeRestore{}}
-	if _, err := cluster.ChooseRestore(entries, (&View{}).RestoreOf(volume, "self"), "self", now); err != nil {
+	entries, latest, era := []cluster.BackupEntry{{At: now, Cluster: "production"}}, &desired.VolumeRestore{}, cluster.Era{ID: "self", Since: now.Add(time.Hour)}
+	if _, err := new(View).ChooseRestore("shop", latest, entries, era, now); err != nil {
 		t.Errorf("a rebuilt cluster without environments: %v", err)
 	}
 	view := &View{Environments: []string{"staging"}}
-	if _, err := cluster.ChooseRestore(entries, view.RestoreOf(volume, "self"), "self", now); err == nil {
+	if _, err := view.ChooseRestore("shop", latest, entries, era, now); err == nil {
 		t.Error("staging restores production's backup")
 	}
-	if _, err := cluster.ChooseRestore(append(entries, cluster.BackupEntry{At: now}), view.RestoreOf(volume, "self"), "self", now); err != nil {
+	if _, err := view.ChooseRestore("shop", latest, append(entries, cluster.BackupEntry{At: now}), era, now); err != nil {
 		t.Errorf("staging's own backup: %v", err)
 	}
 }

@@ -5,13 +5,53 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // environments are the names that the environment under test has in turn.
 var environments = []string{"staging", "qa", "demo"}
+
+// TestRebuiltClusterRestoresItsEnvironment starts a new cluster on a target that has the backups of its predecessor, and
+// newer backups of another environment under the same name.
+func TestRebuiltClusterRestoresItsEnvironment(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 1, func(d *dataRun) {
+		d.declareEnvironments()
+		c := composeFile{folder: folders[0], environment: environments[0], web: "web:0", keep: 3}
+		own := d.writes.add(write{at: simStart})
+		d.archive.set(func() {
+			for i, environment := range environments[:2] {
+				holds := []int{own, d.writes.add(write{at: simStart, foreign: true})}[i]
+				b := d.archive.addLocked(fmt.Sprintf("%016d", i), agent.DataName{Deployment: c.name(), Volume: "data"}, simStart.Add(time.Duration(i-2)*time.Hour), holds)
+				b.Environment, b.Verification = environment, cluster.VerifiedReadBack
+			}
+		})
+		d.submit(c, "Deploy")
+		if d.pass(time.Minute); d.serving {
+			d.fail("the service has started without its data")
+		}
+		if !slices.ContainsFunc(d.status().Backups, func(b status.Backup) bool { return b.Lost != nil && b.Lost.Restore != "" }) {
+			d.fail("status offers `jaco bootstrap restore volumes` no line: %+v", d.status().Backups)
+		}
+		if d.obey(); len(d.writes.missing(own, d.live.holds)) > 0 || d.git.allow != "" {
+			d.fail("the service runs on %s without its data, or needed the privileges %q", d.live.place, d.git.allow)
+		}
+		if !d.await(3*backupTimeout, func() bool { return d.newestVerified >= 0 }) {
+			d.fail("the restored volume is not backed up")
+			return
+		}
+		d.archive.set(func() {
+			if got := d.archive.saved[d.newestVerified].Environment; got != c.environment {
+				d.fail("the new backup has the environment %q", got)
+			}
+		})
+	})
+}
 
 // declareEnvironments makes the cluster run production and the other environments.
 func (d *dataRun) declareEnvironments() {
