@@ -37,7 +37,7 @@ func BackupSource(all []Volume, paths []HostPath, deployment string, v *desired.
 	return &Volume{Node: h.Node, DockerName: v.EngineName(deployment), State: VolumePresent, HasData: true}
 }
 
-// holdsPathOf reports whether a backup's name and Docker name are those of a host path to which the
+// holdsPathOf reports whether a backup's name and Docker name belong to a host path to which the
 // deployment writes on a node. It is false before FormatRelease5.
 func (t *applier) holdsPathOf(node, engine string, name DataName) bool {
 	if t.needFormat(FormatRelease5) != nil || desired.VolumeFrom(engine) != name.String() {

@@ -120,7 +120,7 @@ func (b *builder) readMountBackups(svc types.ServiceConfig, s *Service) []Volume
 	return out
 }
 
-// mountBackupRefusal returns why a mount cannot have x-jaco-backup, or "". The name is that of the backups.
+// mountBackupRefusal returns why a mount cannot have x-jaco-backup, or "". The parameter name is the name of the backups.
 func (b *builder) mountBackupRefusal(m Mount, name string) string {
 	_, declared := b.project.Volumes[name]
 	switch other := b.mountBackups[name].place; {

@@ -120,7 +120,7 @@ func (b *builder) checkFailover(d *Deployment, v *Volume) {
 		for _, m := range mounts {
 			if m.Kind == BindMount && !m.ReadOnly {
 				b.failf(place, "service %s writes to the host path %s, which would stay behind; "+
-					"use a volume instead, or mount the path read-only if its data need not move",
+					"mount a volume with `x-jaco-from: %[2]s` instead, or mount the path read-only if its data need not move",
 					quoted(s.Name), m.Source)
 			}
 			if other := d.Volume(m.Volume); m.Volume != "" && other != nil && other.Failover == nil {

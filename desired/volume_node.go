@@ -47,7 +47,7 @@ func (b *builder) checkNode(d *Deployment, v *Volume) {
 		for _, m := range mounts {
 			if m.Kind == BindMount && !m.ReadOnly {
 				b.failf(place, "service %s writes to the host path %s, which would stay behind; "+
-					"use a volume instead, or mount the path read-only if its data need not move (sockets work on read-only mounts)",
+					"mount a volume with `x-jaco-from: %[2]s` instead, or mount the path read-only if its data need not move (sockets work on read-only mounts)",
 					quoted(s.Name), m.Source)
 			}
 			other := d.Volume(m.Volume)

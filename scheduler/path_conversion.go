@@ -122,7 +122,7 @@ func (c pathConversions) sourceWait(s *service, r *pathRecord, engine, empty str
 	case !r.Checked(c.in.Era):
 		return "the node has not checked the path yet"
 	case !r.HadData():
-		return "the path is empty or not mounted; put the data back; " + empty
+		return "the path is empty or not mounted; " + cluster.RefillAdvice(r.Path, r.Node) + "; " + empty
 	}
 	if wait := c.paths.unrecordedMove([]pathEvidence{{path: r.Path, nodes: []string{r.Node}}}); wait.text != "" && cluster.NamedNode(s.spec) != r.Node {
 		return wait.text
