@@ -160,6 +160,9 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 	if a.command != nil {
 		return x.findCommandVolumes(ctx, a, volumes)
 	}
+	if err := checkDataGate(x.state.Read(), a, volumes, time.Now()); err != nil {
+		return x.retryLater(err)
+	}
 	if err := x.lister.checkPathBackups(ctx, x.paths, a); err != nil {
 		return x.retryLater(err)
 	}

@@ -14,6 +14,22 @@ func (w *encoder) volume(v Volume) *jacov1.Volume {
 		Generation: v.Generation, Source: v.Source, Step: string(v.Step), SteppedAt: w.time(v.SteppedAt), Copied: v.Copied, Problem: w.text(v.Problem),
 		Fenced: v.Fenced, Restored: w.time(v.Restored),
 		Origin: string(v.Origin), Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Branch: v.Branch, Written: v.Written, Path: w.text(v.Path),
+		Binding: w.binding(v.Binding),
+	}
+}
+
+func (w *encoder) binding(b Binding) *jacov1.VolumeBinding {
+	if b == (Binding{}) {
+		return nil
+	}
+	return &jacov1.VolumeBinding{
+		State: string(b.State), Since: w.time(b.Since), ReleasedAt: w.time(b.ReleasedAt), From: w.text(b.From), RestoreNone: b.RestoreNone,
+	}
+}
+
+func (r *decoder) binding(m *jacov1.VolumeBinding) Binding {
+	return Binding{
+		State: BindingState(m.GetState()), Since: r.time(m.GetSince()), ReleasedAt: r.time(m.GetReleasedAt()), From: m.GetFrom(), RestoreNone: m.GetRestoreNone(),
 	}
 }
 
@@ -31,6 +47,7 @@ func (r *decoder) volume(m *jacov1.Volume) Volume {
 		Lineage: Lineage{
 			Origin: Origin(m.GetOrigin()), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Branch: m.GetBranch(), Written: m.GetWritten(), Path: m.GetPath(),
 		},
+		Binding: r.binding(m.GetBinding()),
 	}
 }
 

@@ -65,7 +65,7 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 // ForFormat is like Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
 	if format < FormatRelease5 {
-		d.Releases = d.Releases[:min(len(d.Releases), 1)]
+		d.Releases, d.Awaits = d.Releases[:min(len(d.Releases), 1)], nil
 	}
 	if format < FormatRelease4 {
 		d.Releases, d.FailedReplica = nil, ""

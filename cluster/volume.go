@@ -47,6 +47,7 @@ type Volume struct {
 	Fenced bool
 	VolumeCopy
 	Lineage
+	Binding Binding
 
 	CreateIndex uint64
 	ModifyIndex uint64

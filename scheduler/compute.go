@@ -82,6 +82,8 @@ type Input struct {
 	// snapshot is the state from which the Scheduler built this Input. It is nil for other callers
 	// of Compute.
 	snapshot *cluster.Snapshot
+	// readOnly is set for a pass that only reports, and writes no plan.
+	readOnly bool
 	// frozen names the deployments that the plan must not change (see quarantine).
 	frozen map[string]bool
 	// workspace is reused between the passes of a Scheduler. It is nil for other callers of Compute.
@@ -131,6 +133,7 @@ func Compute(in Input) Result {
 	if !actionable(in.View) {
 		return p.out.result() // nodes get address blocks even before a commit is accepted
 	}
+	p.holds.record(p.rollbacks)
 	services := p.services.schedulingOrder()
 	for _, s := range services {
 		if s.spec != nil && !s.runsCommands() && in.Format >= cluster.FormatRelease4 {

@@ -52,9 +52,10 @@ func Health(in Input) []DeploymentHealth {
 	if in.View == nil {
 		return nil
 	}
+	in.readOnly = true
 	p := newPass(in)
 	byName := map[string]*DeploymentHealth{}
-	for name := range in.View.Deployments {
+	for name := range p.accepted.Deployments {
 		byName[name] = &DeploymentHealth{Deployment: name}
 	}
 	for _, s := range p.services.schedulingOrder() {

@@ -38,6 +38,9 @@ func (m *rollbackSim) commit(engine string, services ...desired.Service) signing
 		}
 	}
 	revision := m.accept("shop", services...)
+	if engine != "" && engine == desired.BaseVolume(engine) {
+		engine += ".20261219T0315"
+	}
 	m.options("shop", desired.Volume{Name: "data", Engine: engine})
 	a := m.view.Deployments["shop"]
 	a.ClaimIndex = m.index + 1

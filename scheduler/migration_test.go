@@ -139,6 +139,9 @@ func TestGateRunsAgainOnOtherVolume(t *testing.T) {
 		web := gated("v1")
 		web.SpecHash += string(rune('a' + i))
 		revision := m.commit(engine, dbService("v1"), gateService("v1"), web)
+		if engine == "" {
+			m.view.Deployments["shop"].Desired.Volumes[0].Restore = &desired.VolumeRestore{Abandoned: true}
+		}
 		db := m.view.Deployments["shop"].Desired.Service("db").SpecHash
 		m.runUntil("the gate to run", func() bool { return m.startsOf("v1-migrate") == i+2 })
 		if m.inPhase(db, cluster.Healthy) == nil || m.startsOf(web.SpecHash) > 0 {

@@ -29,6 +29,7 @@ type pass struct {
 	// backupHolds are the deployments whose newest revision waits for a backup.
 	backupHolds map[string]*verified.BackupHold
 	pathHolds   pathHolds
+	holds       *dataHolds
 
 	mesh         *meshPass
 	images       *imageChecker
@@ -74,8 +75,10 @@ func newPass(in Input) *pass {
 		in.workspace = new(workspace)
 	}
 	indexed := in.workspace.reset(in.Services)
+	in.View = new(*in.View) // checkData modifies it
 	p := connectParts(&in)
 	p.rollbacks.findKept()
+	p.holds = checkData(&in)
 	p.rollbacks.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
 	in.View = in.View.InForce(in.Deployments).WithoutHeld(p.backupHolds)
 	p.pathHolds = PathHolds(in)

@@ -27,7 +27,12 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		}
 		running := fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(),
 			changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason))
-		h.Reason = strings.Join(slices.Concat(parts[:1], []string{running}, parts[1:], []string{rs.retryAdvice(a, d)}), "\n")
+		if len(d.Awaits) > 0 { // the failure has the remedies
+			parts[0] = fmt.Sprintf("revision %s is held: %s", d.RolledBack.Short(), d.Failure)
+		} else {
+			parts = append(parts, rs.retryAdvice(a, d))
+		}
+		h.Reason = strings.Join(slices.Insert(parts, 1, running), "\n")
 		if !d.OnRequest {
 			h.State = status.HealthDegraded
 		}

@@ -19,11 +19,11 @@ import (
 func (p *pass) pinSlotsToData(s *service) {
 	spec := s.fallback()
 	uses := s.usesOf(spec)
-	if len(uses) == 0 && p.volumes.unnamed[s.key] == nil {
+	if why := cmp.Or(p.holds.waitOf(s, p.accepted, uses), p.impossibleRestore(s, uses)); why != "" && spec == s.spec {
+		p.refuseSwitch(s, why)
 		return
 	}
-	if why := p.unintendedSwitch(s, spec, uses); why != "" {
-		p.refuseSwitch(s, why)
+	if len(uses) == 0 && p.volumes.unnamed[s.key] == nil {
 		return
 	}
 	global := s.spec.Mode == desired.Global
@@ -280,9 +280,6 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	case p.volumes.unreported != "":
 		return p.volumes.inventoryWait(u.DockerName)
 	}
-	if why := p.renameWait(s, u); why != "" {
-		return why
-	}
 	// If a copy exists, this is just an additional replica.
 	if u.From != "" && !path.IsAbs(u.From) && !u.Restores() && p.volumes.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) {
 		why := fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
@@ -291,34 +288,6 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 			why += "; if its data is in a backup, push this change as it is, and jaco status prints the line that restores it"
 		}
 		return why
-	}
-	return ""
-}
-
-// renameWait returns why a volume must not be created after its deployment was renamed, or "".
-func (p *pass) renameWait(s *service, u volumeUse) string {
-	for _, l := range p.in.View.LeftVolumes {
-		if l.Deployment != s.key.Deployment || l.Volume != u.Name {
-			continue
-		}
-		d := p.lastUsed(l)
-		if d == nil || p.nodes.named(d.Node) == nil && (l.Uncertain || u.Restores()) {
-			continue
-		}
-		if slices.ContainsFunc(p.volumes.family(u.DockerName), func(own *volumeCopy) bool { return own.Written && own.UsedAt.After(d.UsedAt) }) {
-			continue // the deployment has run on its own data since the rename
-		}
-		if u.Restores() && desired.BaseVolume(d.DockerName) == desired.BaseVolume(u.DockerName) {
-			continue // the rename was reverted, so x-jaco-from would name this volume itself
-		}
-		l.DockerName = d.DockerName
-		where := "the data is on node " + d.Node
-		if p.nodes.named(d.Node) == nil {
-			where += ", which is no longer a cluster member"
-		} else if !d.UsedAt.IsZero() {
-			where += ", last used " + timestamp(d.UsedAt)
-		}
-		return fmt.Sprintf("volume %s has not been created (%s): %s%s", u.DockerName, where, l.Advice(p.accepted), p.otherFormerNames(s, u, l.DockerName))
 	}
 	return ""
 }
@@ -423,6 +392,9 @@ func (vp *volumePass) conflictingCopy(q *request, n *node) *volumeCopy {
 // slot to that node. This plan may have just placed a service that shares the slot's volume or
 // host path. refreshDataPin reports whether the slot may run now.
 func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool {
+	if sl.home != nil && spec != s.spec && p.volumes.hasOtherData(sl, s.usesOf(spec)) {
+		sl.home, sl.data = nil, nil // the slot falls back to a spec whose data may be on another node
+	}
 	if sl.home != nil {
 		return true
 	}
@@ -450,6 +422,14 @@ func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool 
 		s.addReason(reasonVolume, sl.why)
 	}
 	return sl.why.text == ""
+}
+
+// hasOtherData reports whether one of the volumes has data, and the slot is not pinned to a copy of it.
+func (vp *volumePass) hasOtherData(sl *slot, uses []volumeUse) bool {
+	return slices.ContainsFunc(uses, func(u volumeUse) bool {
+		isPinned := slices.ContainsFunc(sl.data, func(d *volumeCopy) bool { return d.DockerName == u.DockerName })
+		return !isPinned && slices.ContainsFunc(vp.copies[u.DockerName], (*volumeCopy).binds)
+	})
 }
 
 // newSlotInventoryWait returns a reason to wait if the slot is new and a Ready node has not

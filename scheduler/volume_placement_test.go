@@ -128,9 +128,10 @@ func waits() map[string]dataWaitCase {
 		"the folder was renamed without x-jaco-from": {
 			func(m *sim) {
 				m.found("n2", "jaco_store_data", "db", 1)
+				m.options("shop", desired.Volume{Name: "data"})
 				m.view.LeftVolumes = []verified.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_store_data", Commit: signing.Hash{1}}}
 			},
-			"volume jaco_shop_data has not been created (the data is on node n2, last used 2026-03-01 12:00:00 UTC): volume data would start empty, but deployment store",
+			"volume data would start empty, and no service would use the data in jaco_store_data on node n2",
 			func(m *sim) {
 				m.view.LeftVolumes = nil
 				m.options("shop", desired.Volume{Name: "data", From: "store/data", Engine: "jaco_store_data"})

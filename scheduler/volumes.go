@@ -124,6 +124,7 @@ func (p *pass) indexVolumes() {
 	for _, sets := range v.unnamed {
 		slices.SortFunc(sets, compareCopyKeys)
 	}
+	p.holds.bind(v.copies, p.in.Format)
 	p.assignBranches()
 	p.finishFailovers()
 	p.finishVolumeMoves()
@@ -384,7 +385,7 @@ func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 	}
 	if s.spec == nil { // only the volume records show what a removed service mounted
 		for _, d := range p.volumes.copiesOwnedBy(s.key) {
-			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && !p.replaced(d, s.key) {
+			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && d.Binding.State == cluster.BindingCurrent {
 				left = append(left, d)
 			}
 		}
@@ -392,15 +393,6 @@ func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 	for _, d := range left {
 		d.UsedAt, d.serving, d.changed = p.now, false, true
 	}
-}
-
-// replaced reports whether a service has since used another volume in place of d. The other volume
-// is either a restore of the same base volume, or is mounted at the same path.
-func (p *pass) replaced(d *volumeCopy, owner cluster.ServiceKey) bool {
-	return slices.ContainsFunc(p.volumes.copiesOwnedBy(owner), func(o *volumeCopy) bool {
-		inPlace := desired.BaseVolume(o.DockerName) == desired.BaseVolume(d.DockerName) || o.Path != "" && o.Path == d.Path
-		return inPlace && o.DockerName != d.DockerName && o.Slot == d.Slot && o.HasData && o.UsedAt.After(d.UsedAt)
-	})
 }
 
 // ownerStillMounts reports whether the service that used d most recently still exists and mounts
@@ -434,6 +426,10 @@ func (p *pass) recordVolumes() {
 			p.out.more = true
 			return
 		}
-		p.out.volume(&d.Volume)
+		record := d.Volume
+		if p.in.Format < cluster.FormatRelease5 {
+			record.Binding = cluster.Binding{}
+		}
+		p.out.volume(&record)
 	}
 }

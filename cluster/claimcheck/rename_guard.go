@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -12,12 +11,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Renaming detects deployment folders and environments that a claim renames. Git does not record
-// renames, and volumes are named after their deployment. Without this check, a renamed database would
-// start with an empty volume while its data remains under the old name.
+// Renaming finds the deployments that a claim removes while it gives another deployment a volume. Git does not
+// record renames, so that may be one. A node then keeps the removed deployment's volumes despite x-jaco-prune, and
+// keeps its revisions, so that it can run while the verified.DataGate holds the other deployment.
 //
-// A rename is detected when it appears on the branch. The removal and the addition may be approved
-// later, in any order.
+// Both changes count when they appear on the branch. They may be approved later, in any order.
 type Renaming struct {
 	// Before and After hold the approval state of each deployment folder (and of cluster.yaml)
 	// before and after the claim.
@@ -28,9 +26,6 @@ type Renaming struct {
 	Commit   signing.Hash
 	// Environments lists the cluster's environments.
 	Environments []string
-	// Distance returns the number of the claim's commits that have both deployments or neither. It is 0
-	// if one commit removes and adds them. Nil means that the claim has one commit.
-	Distance func(removed, added string) int
 	// Rules is the version of the approval rules. Nodes that predate signing.RulesChanges cannot read
 	// the optional fields of a LeftVolume.
 	Rules signing.Rules
@@ -39,45 +34,132 @@ type Renaming struct {
 // maxLeftVolumes limits the renames in View.LeftVolumes. The oldest entries are dropped first.
 const maxLeftVolumes = 1000
 
-// Left returns the new value of View.LeftVolumes after the claim. The parameter known is the
-// previous value. A new deployment that does not run yet could declare any volume, so all its
-// candidate volumes stay listed until it runs.
-func (r Renaming) Left(known []verified.LeftVolume) []verified.LeftVolume {
-	all := slices.Clone(known)
-	for _, l := range r.found(known) {
-		if !slices.ContainsFunc(all, func(o verified.LeftVolume) bool { return o.Deployment == l.Deployment && o.DockerName == l.DockerName }) {
-			all = append(all, l)
+// Left returns the new value of View.LeftVolumes after the claim. The parameter known is the previous value.
+func (r Renaming) Left(known []verified.LeftVolume) (left []verified.LeftVolume) {
+	type pair struct{ removed, successor string }
+	var pairs []pair
+	volumes, continued, taken := map[pair][]verified.LeftVolume{}, r.continued(), map[string]bool{}
+	for _, l := range slices.Concat(known, r.found(known)) {
+		at := pair{l.From, l.Deployment}
+		if base := desired.BaseVolume(l.DockerName); continued[base] {
+			taken[base] = true
+			continue
 		}
-	}
-	for i, l := range all {
-		if d := r.New(l.Deployment); l.BeganEmpty && d != nil && d.Volume(l.Volume) != nil {
-			all[i].BeganEmpty = d.Volume(l.Volume).From == desired.FromNothing
+		if !IsOnBranch(r.After[l.Deployment]) || IsOnBranch(r.After[l.From]) {
+			continue
 		}
+		if volumes[at] == nil {
+			pairs = append(pairs, at)
+		}
+		volumes[at] = append(volumes[at], l)
 	}
-	all = slices.DeleteFunc(r.withoutExplained(all), r.settled)
-	return append(all[max(0, len(all)-maxLeftVolumes):], r.spared(known)...)
+	for _, at := range pairs {
+		left = append(left, r.undecided(volumes[at], taken)...)
+	}
+	return append(left[max(0, len(left)-maxLeftVolumes):], r.spared(known)...)
 }
 
-// withoutExplained removes the entries that the claim's other changes explain. Either another added deployment has taken
-// the old volume over, or the new volume is itself one of the old volumes, because a rename was reverted.
-func (r Renaming) withoutExplained(all []verified.LeftVolume) []verified.LeftVolume {
-	takenBy, continued := map[string]string{}, map[cluster.DataName]bool{}
-	for _, name := range r.added() {
-		for i := 0; r.New(name) != nil && i < len(r.New(name).Volumes); i++ {
-			if from := r.New(name).Volumes[i].FromEngine(); from != "" {
-				takenBy[desired.BaseVolume(from)] = name
+// continued returns the desired.BaseVolume of each volume that a new revision declares.
+func (r Renaming) continued() map[string]bool {
+	bases := map[string]bool{}
+	for name, u := range r.After {
+		if name == signing.ClusterUnit || !IsOnBranch(u) || u.Tree == r.Before[name].Tree || r.New(name) == nil {
+			continue
+		}
+		for _, v := range r.New(name).Volumes {
+			bases[desired.BaseVolume(v.EngineName(name))] = true
+		}
+	}
+	return bases
+}
+
+// found returns the volumes of the deployments that leave the branch, once for each deployment that the claim adds or
+// changes. If a removed and an added deployment have the same source, they are paired with no others.
+func (r Renaming) found(known []verified.LeftVolume) (found []verified.LeftVolume) {
+	removed, added := r.removed(), r.added()
+	if len(removed) == 0 {
+		return nil
+	}
+	unmatched := slices.DeleteFunc(slices.Clone(removed), func(from string) bool {
+		return slices.ContainsFunc(added, func(name string) bool { return r.sameSource(from, name) })
+	})
+	for _, name := range slices.Sorted(maps.Keys(r.After)) {
+		isChanged := name != signing.ClusterUnit && IsOnBranch(r.After[name]) && folderOf(r.After[name]) != folderOf(r.Before[name])
+		var sources []string
+		if slices.Contains(added, name) {
+			sources = slices.DeleteFunc(slices.Clone(removed), func(from string) bool { return !r.sameSource(from, name) })
+		}
+		if len(sources) == 0 && isChanged {
+			sources = slices.DeleteFunc(slices.Clone(unmatched), func(from string) bool {
+				return !IsOnBranch(r.Before[from]) || !verified.MayShareData(r.Environments, name, from)
+			})
+		}
+		for i := 0; i < len(sources) && len(found) < maxLeftVolumes; i++ {
+			found = append(found, r.volumesLeft(known, sources[i], name)...)
+		}
+	}
+	return found
+}
+
+// volumesLeft returns an entry for each volume of the removed deployment "from". If that deployment was itself
+// waiting for the data of an earlier folder, the result has the volumes of that folder too.
+func (r Renaming) volumesLeft(known []verified.LeftVolume, from, successor string) (left []verified.LeftVolume) {
+	for _, l := range known {
+		if l.Deployment == from {
+			left = append(left, l)
+		}
+	}
+	if old := r.Old(from); old != nil {
+		for _, v := range old.Volumes {
+			if !v.External {
+				beganEmpty := v.From == desired.FromNothing && r.Rules >= signing.RulesChanges
+				left = append(left, verified.LeftVolume{Volume: v.Name, From: from, DockerName: v.EngineName(from), Commit: r.Commit, BeganEmpty: beganEmpty})
 			}
 		}
 	}
-	for _, l := range all {
-		if d := r.New(l.Deployment); d != nil && d.Volume(l.Volume) != nil && d.EngineVolume(l.Volume) == l.DockerName {
-			continued[cluster.DataName{Deployment: l.Deployment, Volume: l.Volume}] = true
+	for i := range left {
+		if left[i].Deployment = successor; r.Old(successor) != nil {
+			left[i].Volume = "" // the successor's volume of that name is not new
 		}
 	}
-	return slices.DeleteFunc(all, func(l verified.LeftVolume) bool {
-		taker := takenBy[desired.BaseVolume(l.DockerName)]
-		return taker != "" && taker != l.Deployment || continued[cluster.DataName{Deployment: l.Deployment, Volume: l.Volume}]
-	})
+	return left
+}
+
+// undecided takes the entries of one removed deployment and one successor. It returns an entry for each new volume of the
+// successor that has no request. It returns the entries unchanged while the successor's volumes are unknown. The
+// parameter taken holds the desired.BaseVolume of the removed volumes that are still declared.
+func (r Renaming) undecided(entries []verified.LeftVolume, taken map[string]bool) (open []verified.LeftVolume) {
+	name := entries[0].Deployment
+	d, old := r.New(name), r.Old(name)
+	if d == nil || entries[0].Volume == "" && !r.After[name].Since.IsZero() {
+		return entries
+	}
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		at := slices.IndexFunc(entries, func(l verified.LeftVolume) bool { return l.Volume == v.Name })
+		isNew := !(&cluster.Volume{DockerName: v.EngineName(name)}).DeclaredBy(old)
+		l := entries[max(at, 0)]
+		l.Volume, l.BeganEmpty = v.Name, l.BeganEmpty && v.From == desired.FromNothing
+		if (at >= 0 || isNew) && !taken[desired.BaseVolume(v.EngineName(name))] && !r.hasRequest(v, l) {
+			open = append(open, l)
+		}
+	}
+	return open
+}
+
+// hasRequest reports whether a volume has a line that selects its data, and that it has not inherited from l.
+func (r Renaming) hasRequest(v *desired.Volume, l verified.LeftVolume) bool {
+	_, environment := signing.SplitUnitName(r.Environments, l.Deployment)
+	_, former := signing.SplitUnitName(r.Environments, l.From)
+	switch {
+	case v.From == desired.FromNothing && !l.BeganEmpty:
+		return true
+	case v.FromEngine() != "" && environment != former: // an inherited line now refers to a volume of the new environment
+		return desired.BaseVolume(v.FromEngine()) == desired.BaseVolume(l.DockerName)
+	case v.Restores() && v.FromEngine() == "":
+		return verified.RestoreSuffix(v.Engine) != verified.RestoreSuffix(l.DockerName)
+	}
+	return v.Engine != "" || v.CopiesPath() || v.Options["device"] != ""
 }
 
 // spared returns an entry for each volume that must survive the approval of a waiting removal.
@@ -126,18 +208,22 @@ func isReplaced(before, after *desired.Deployment, volume string) bool {
 	return false
 }
 
-// mayBeRenamed reports whether a removed deployment's volume may belong to an added deployment. A wrong
-// "no" deletes data, so it considers more deployments than Renaming.found does.
+// mayBeRenamed reports whether a removed deployment's volume may belong to another deployment. A wrong
+// "no" deletes data, so it also considers the deployments that have a request.
 func (r Renaming) mayBeRenamed(known []verified.LeftVolume, deployment, volume string) bool {
-	if !folderOf(r.After[deployment]).IsZero() {
+	if IsOnBranch(r.After[deployment]) {
 		return false
 	}
 	mayDeclare := func(name string) bool { return r.New(name) == nil || r.New(name).Volume(volume) != nil }
+	hasSuccessor := func(l verified.LeftVolume) bool {
+		if l.From != deployment || l.Deployment == "" {
+			return l.From == deployment && l.Volume == volume
+		}
+		return l.Volume == volume && mayDeclare(l.Deployment) || len(r.undecided([]verified.LeftVolume{l}, nil)) > 0
+	}
 	return slices.ContainsFunc(r.added(), func(name string) bool {
 		return (r.together(deployment, name) || r.sameSource(deployment, name)) && mayDeclare(name)
-	}) || slices.ContainsFunc(known, func(l verified.LeftVolume) bool {
-		return l.From == deployment && l.Volume == volume && (l.Deployment == "" || mayDeclare(l.Deployment))
-	})
+	}) || slices.ContainsFunc(known, hasSuccessor) || slices.ContainsFunc(r.found(known), hasSuccessor)
 }
 
 // removed returns the sorted names of the deployments that were approved before the claim, or were on
@@ -175,112 +261,6 @@ func (r Renaming) sameSource(removed, added string) bool {
 	folder, environment := signing.SplitUnitName(r.Environments, removed)
 	newFolder, newEnvironment := signing.SplitUnitName(r.Environments, added)
 	return folder == newFolder || environment == newEnvironment && lastContent(r.Before[removed]) == folderOf(r.After[added])
-}
-
-// found returns the volumes that renames may leave behind. For each added deployment, it lists the
-// volumes of every removed deployment that could be its former name.
-func (r Renaming) found(known []verified.LeftVolume) []verified.LeftVolume {
-	removed, added := r.removed(), r.added()
-	unmatched := slices.DeleteFunc(slices.Clone(removed), func(from string) bool {
-		return slices.ContainsFunc(added, func(name string) bool { return r.sameSource(from, name) })
-	})
-	var out []verified.LeftVolume
-	for _, deployment := range added {
-		names := slices.DeleteFunc(slices.Clone(removed), func(from string) bool { return !r.sameSource(from, deployment) })
-		certain := len(names) > 0
-		if !certain {
-			names = r.guesses(deployment, unmatched, added)
-		}
-		for _, from := range names {
-			if len(out) >= maxLeftVolumes {
-				return out
-			}
-			left, distance := r.volumesLeft(known, from, deployment), 0
-			if len(left) > 0 && !certain && r.Distance != nil && r.Rules >= signing.RulesChanges {
-				distance = r.Distance(from, deployment)
-			}
-			for i := 0; i < len(left) && distance <= 1; i++ {
-				left[i].Uncertain = distance > 0
-				out = append(out, left[i])
-			}
-		}
-	}
-	return out
-}
-
-// guesses returns the deployments that this claim removes in the environment of a deployment that it
-// adds. If there are none, it returns those of the environments in which no deployment is added.
-func (r Renaming) guesses(deployment string, removed, added []string) []string {
-	environmentOf := func(name string) string { _, e := signing.SplitUnitName(r.Environments, name); return e }
-	var same, other []string
-	for _, from := range removed {
-		switch environment := environmentOf(from); {
-		case !r.together(from, deployment):
-		case environment == environmentOf(deployment):
-			same = append(same, from)
-		case environment != r.Environments[0] && environmentOf(deployment) != r.Environments[0] &&
-			!slices.ContainsFunc(added, func(name string) bool { return environmentOf(name) == environment }):
-			other = append(other, from)
-		}
-	}
-	if same != nil {
-		return same
-	}
-	return other
-}
-
-// volumesLeft returns one LeftVolume for each non-external volume of a removed deployment. The
-// parameter from names the removed deployment, and deployment names the added deployment that may
-// be its new name.
-func (r Renaming) volumesLeft(known []verified.LeftVolume, from, deployment string) []verified.LeftVolume {
-	old := r.Old(from)
-	if old == nil {
-		return nil
-	}
-	var out []verified.LeftVolume
-	for _, v := range old.Volumes {
-		if v.External {
-			continue
-		}
-		left := verified.LeftVolume{Deployment: deployment, Volume: v.Name, From: from, DockerName: old.EngineVolume(v.Name), Commit: r.Commit}
-		left.BeganEmpty = v.From == desired.FromNothing && r.Rules >= signing.RulesChanges
-		// If the folder was renamed twice, the data is still under the first name.
-		for _, l := range known {
-			if l.Deployment == from && l.Volume == v.Name {
-				left.From, left.DockerName = l.From, l.DockerName
-			}
-		}
-		out = append(out, left)
-	}
-	return out
-}
-
-// settled reports whether l can be dropped from View.LeftVolumes, because the user no longer has to
-// choose between the old data and an empty volume.
-func (r Renaming) settled(l verified.LeftVolume) bool {
-	if folderOf(r.After[l.Deployment]).IsZero() || !folderOf(r.After[l.From]).IsZero() {
-		return true
-	}
-	d := r.New(l.Deployment)
-	if d == nil {
-		return false
-	}
-	v := d.Volume(l.Volume)
-	if v != nil && l.BeganEmpty && v.From == desired.FromNothing {
-		return false
-	}
-	if v != nil && v.FromEngine() != "" && l.CrossesEnvironments(r.Environments) {
-		// An inherited x-jaco-from now refers to a volume of the new environment.
-		return desired.BaseVolume(v.FromEngine()) == desired.BaseVolume(l.DockerName)
-	}
-	if v != nil && v.From == "" && v.Restores() && v.Restore.Volume == "" && v.Restore.Cluster == "" {
-		return false // x-jaco-restore was carried over with the folder, but the backups have the old name
-	}
-	restoreOf := func(engine string) string { return strings.TrimPrefix(engine, desired.BaseVolume(engine)) }
-	if v != nil && v.From == "" && v.Restores() && restoreOf(v.Engine) == restoreOf(l.DockerName) && r.Rules >= signing.RulesChanges {
-		return false // a used x-jaco-restore of another volume's backup was carried over, and would run again
-	}
-	return v == nil || v.From != "" || v.Engine != ""
 }
 
 // folderOf returns the hash of a deployment's folder as it is on the git branch, whether approved

@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -52,7 +51,8 @@ func TestRenaming(t *testing.T) {
 	}{
 		{"nothing", []string{"a:1 data"}, []string{"a:1 data"}, ""},
 		{"renamed", []string{"a:1 data more"}, []string{"b:2 data"}, "b data a"},
-		{"another name", []string{"a:1 data"}, []string{"b:2 more"}, ""},
+		{"another name", []string{"a:1 data"}, []string{"b:2 more"}, "b more a"},
+		{"merged", []string{"a:1 data", "b:2 data"}, []string{"b:3 data more"}, "b more a"},
 		{"a copy", []string{"a:1 data"}, []string{"a:1 data", "b:1 data"}, ""},
 		{"gone", []string{"a:1 data", "b:2 data"}, []string{"b:3 data"}, ""},
 		{"the same content decides", []string{"a:1 data", "c:3 data"}, []string{"b:1 data", "d:3 data"}, "b data a; d data c"},
@@ -74,7 +74,7 @@ func TestRenaming(t *testing.T) {
 			var got []string
 			for _, l := range left {
 				got = append(got, l.Deployment+" "+l.Volume+" "+l.From)
-				if l.DockerName != "jaco_"+l.From+"_"+l.Volume || !r.Keeps(nil, l.From, l.Volume) {
+				if !r.Keeps(nil, l.From, strings.TrimPrefix(l.DockerName, "jaco_"+l.From+"_")) {
 					t.Errorf("%+v is not kept", l)
 				}
 			}
@@ -104,19 +104,6 @@ func TestManyLeftVolumes(t *testing.T) {
 	r.Old, r.New = func(name string) *desired.Deployment { return olds[name] }, func(name string) *desired.Deployment { return news[name] }
 	if n := len(r.Left(nil)); n != maxLeftVolumes {
 		t.Errorf("%d", n)
-	}
-}
-
-// TestLeftVolumeAdvice checks that the advice includes the compose file line that takes over the
-// data.
-func TestLeftVolumeAdvice(t *testing.T) {
-	for engine, want := range map[string]string{"jaco_old_data": "`x-jaco-from: old/data`", "pg": "`name: pg`"} {
-		text := verified.LeftVolume{Deployment: "new", Volume: "data", From: "old", DockerName: engine}.Advice(&verified.View{})
-		for _, part := range []string{want, "deployments/new/compose.yaml", "volumes.data", "`x-jaco-from: none`"} {
-			if !strings.Contains(text, part) {
-				t.Errorf("%q does not say %s", text, part)
-			}
-		}
 	}
 }
 

@@ -86,6 +86,7 @@ type Soft struct {
 // Build computes the status document from its input only. Lists have a fixed order and are
 // never null in JSON.
 func Build(in Input) *Status {
+	in.View = in.View.WithoutRetired(in.Snapshot)
 	uses := newVolumeUses(VolumeInput{
 		Backups: in.Snapshot.Backups(), Era: in.Snapshot.Meta().Era(), Now: in.Now,
 		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),
@@ -101,6 +102,7 @@ func Build(in Input) *Status {
 		Jobs:        jobStatuses(in),
 	}
 	addFailoverNotes(in, status.Deployments)
+	addDataWaits(in, status.Deployments)
 	addActions(in, status.Deployments)
 	addRollbacks(in, status.Deployments)
 	status.Cluster = Cluster{
@@ -309,6 +311,10 @@ func setSyncAxis(state *Deployment, accepted *verified.Accepted, pending *Pendin
 		if accepted.Outdated.Suspect {
 			state.Sync = AxisSuspect
 		}
+		return
+	}
+	if accepted != nil && accepted.Removed {
+		state.Sync, state.Reason = AxisHeld, "the deployment was removed, and keeps running while another deployment waits for its data"
 		return
 	}
 	if accepted != nil && state.Revision == state.Target {

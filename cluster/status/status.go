@@ -7,6 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -181,6 +182,8 @@ type Deployment struct {
 	Withdrawn string `json:"withdrawn,omitempty"`
 	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
 	KeptServices []string `json:"kept_services,omitempty"`
+	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
+	DataWaits []verified.Verdict `json:"data_waits,omitempty"`
 	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
 	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
 	// Rollback is set if an earlier revision has run.

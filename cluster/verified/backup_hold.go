@@ -111,7 +111,11 @@ func (v *View) WithoutHeld(holds map[string]*BackupHold) *View {
 // RunningView returns the desired state that the edge serves: the result of ScheduledView, with the
 // logins of the accepted revisions, and without the routes that other deployments have taken since.
 func RunningView(s *cluster.Snapshot, accepted *View) *View {
-	return ScheduledView(s, accepted).withRoutesOf(accepted)
+	if accepted == nil {
+		return nil
+	}
+	accepted = accepted.WithoutRetired(s)
+	return ScheduledView(s, accepted).withRoutesOf(accepted).withRoutesOfRemoved()
 }
 
 // ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted

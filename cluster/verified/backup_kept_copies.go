@@ -2,8 +2,6 @@ package verified
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -13,33 +11,9 @@ import (
 // SwitchAdvice describes the edit that makes a volume in a compose file use the given Docker
 // volume.
 func (v *View) SwitchAdvice(deployment string, current *desired.Volume, engine string) string {
-	name, from := deployment+"/"+current.Name, desired.VolumeFrom(engine)
-	var lines, replaced []string
-	if from != name && from != current.From {
-		lines = append(lines, "`"+v.TakeOverLine(deployment, engine)+"`")
-	}
-	// Returning to the original volume needs `x-jaco-restore: none`. Without that line, the
-	// scheduler treats the change as a mistake.
-	if engine == desired.BaseVolume(engine) || len(lines) == 0 {
-		lines = append(lines, "`x-jaco-restore: none`")
-	}
-	if current.From != "" && current.From != from {
-		replaced = append(replaced, "x-jaco-from")
-	}
-	if current.Restore != nil {
-		replaced = append(replaced, "x-jaco-restore")
-	}
-	if current.Engine != "" && current.FromEngine() == "" && !current.Restores() {
-		replaced = slices.Insert(replaced, 0, "name", "external")
-	}
-	replaced = slices.DeleteFunc(replaced, func(setting string) bool {
-		return slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "`"+setting+":") })
-	})
-	text := "set " + strings.Join(lines, " and ") + " " + v.VolumePlace(deployment, current.Name)
-	if len(replaced) > 0 {
-		text += ", and " + v.RemovalAdvice(deployment, replaced)
-	}
-	return text
+	d := v.definition(deployment)
+	set, remove := selecting(d, current, engine)
+	return Remedy{}.Edit(d, current.Name, append(set, Setting{KeyRestore, "none"}), remove).step()
 }
 
 // keptCopyAdvice returns how to return to the copy from before a restore, or "". That copy is the best source if the

@@ -1,7 +1,6 @@
 package verified
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -66,44 +65,16 @@ func (v *View) FolderPath(deployment string) string {
 
 // GiveUpAdvice returns instructions for discarding the volume's data.
 func GiveUpAdvice(v *cluster.Volume, view *View) string {
-	return "give up the data with a commit from a root signer that has the trailer " + GiveUpTrailer(v, view)
+	return giveUpInstruction + GiveUpTrailer(v, view)
 }
 
 // GiveUpTrailer returns the quoted commit trailer that discards the volume's data. The view
 // supplies the cluster's environments, and may be nil.
 func GiveUpTrailer(v *cluster.Volume, view *View) string {
-	_, environment := view.Locate(v.Deployment)
-	return fmt.Sprintf(`"Give-Up: %s"`, signing.QualifiedName(signing.GiveUp{Node: v.Node, Volume: v.DockerName}.String(), environment))
+	return `"` + giveUpLine(v, view) + `"`
 }
 
-// Advice explains why the volume is blocked, and which line unblocks it. It never leads the cluster's
-// first environment, which is production, to the data of another environment.
-func (l LeftVolume) Advice(view *View) string {
-	d := view.definition(l.Deployment)
-	text := fmt.Sprintf("volume %s would start empty, but deployment %s, which had a volume of that name, was removed when this deployment was added; %s, ",
-		l.Volume, l.From, d.VolumePlace(l.Volume))
-	empty := "`x-jaco-from: " + desired.FromNothing + "` to start empty"
-	if v := d.Volume(l.Volume); v != nil && v.Restores() {
-		empty = "`x-jaco-from: " + desired.FromNothing + "` to restore its own backup instead"
-	}
-	if l.BeganEmpty {
-		empty = "set `x-jaco-from: !reset null`, push, and then set " + empty
-		if d.Environment == "" {
-			empty = "remove x-jaco-from, push, and then add `x-jaco-from: " + desired.FromNothing + "` again to start empty"
-		}
-	}
-	keep := "set `" + d.TakeOverLine(l.DockerName) + "` to keep the data, or "
-	switch folder, _ := signing.SplitUnitName(view.Environments, l.Deployment); {
-	case !l.CrossesEnvironments(view.Environments):
-		return text + keep + empty
-	case folder == l.Deployment && l.BeganEmpty:
-		return text + empty
-	case folder == l.Deployment:
-		return text + "set " + empty + "; the old data belongs to another environment (docs/deploy/environments.md)"
-	}
-	var granted []string
-	if a := view.Deployments[l.Deployment]; a != nil {
-		granted = a.Privileges
-	}
-	return text + keep + empty + "; the data of another environment needs a privilege first, and " + d.VolumeGrantAdvice(granted, l.DockerName)
+func giveUpLine(v *cluster.Volume, view *View) string {
+	_, environment := view.Locate(v.Deployment)
+	return "Give-Up: " + signing.QualifiedName(signing.GiveUp{Node: v.Node, Volume: v.DockerName}.String(), environment)
 }

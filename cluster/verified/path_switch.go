@@ -153,7 +153,7 @@ func (f *switchFinder) lastTargets(a *Accepted, service, path string) (targets [
 func (f *switchFinder) continues(from *cluster.HostPath, next pathWriter) bool {
 	stillWrites := func(w cluster.PathWriter) bool {
 		a := f.view.Deployments[w.Deployment]
-		return a != nil && a.Desired != nil &&
+		return a != nil && a.Desired != nil && !a.Leaving &&
 			slices.Contains(a.Desired.HostPaths(a.Desired.Service(w.Service), &f.view.Cluster), desired.HostPath{Path: from.Path})
 	}
 	return from.IsWrittenBy(next.key) || !f.hasWritten(next.key, from.Path) && !slices.ContainsFunc(from.Writers, stillWrites)
@@ -175,7 +175,7 @@ func (f *switchFinder) record(node, path string) *cluster.HostPath {
 // MountsPath reports whether any service mounts exactly the given host path, even read-only.
 func (v *View) MountsPath(path string) bool {
 	for _, a := range v.Deployments {
-		for i := 0; a.Desired != nil && i < len(a.Desired.Services); i++ {
+		for i := 0; a.Desired != nil && !a.Leaving && i < len(a.Desired.Services); i++ {
 			if slices.ContainsFunc(a.Desired.HostPaths(&a.Desired.Services[i], &v.Cluster), func(p desired.HostPath) bool { return p.Path == path }) {
 				return true
 			}

@@ -1,7 +1,6 @@
 package verified
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -42,7 +41,7 @@ type Remedy struct {
 	Files   []string  `json:"files,omitempty"`
 	Set     []Setting `json:"set,omitempty"`
 	Remove  []string  `json:"remove,omitempty"`
-	// Trailer is a trailer for a commit by a root signer.
+	// Trailer is a Give-Up trailer for a commit by a root signer.
 	Trailer string `json:"trailer,omitempty"`
 	// Note describes a further step or a limit, or is "".
 	Note string `json:"note,omitempty"`
@@ -64,6 +63,8 @@ const (
 	KeyNode    = "x-jaco-node"
 )
 
+const giveUpInstruction = "give up the data with a commit from a root signer that has the trailer "
+
 // resetValue cancels a setting of an earlier compose file.
 const resetValue = "!reset null"
 
@@ -83,26 +84,30 @@ func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove
 
 // String returns the remedy as a part of a message.
 func (r Remedy) String() string {
+	if step := r.step(); step != "" {
+		return cluster.JoinReasons("to "+r.Purpose+", "+step, r.Note)
+	}
+	return cluster.JoinReasons(r.Purpose, r.Note)
+}
+
+// step describes the edit or the trailer. It returns "" for a manual step.
+func (r Remedy) step() string {
 	var lines []string
 	for _, s := range r.Set {
 		lines = append(lines, "`"+s.Key+": "+s.Value+"`")
 	}
 	place := desired.SettingsFile{Path: r.File, Overlay: r.Overlay, Files: r.Files}.Place(r.Volume)
-	step := ""
 	switch {
 	case len(lines) > 0 && len(r.Remove) > 0:
-		step = "write " + strings.Join(lines, " and ") + " " + place + ", and remove its " + strings.Join(r.Remove, " and ")
+		return "write " + strings.Join(lines, " and ") + " " + place + ", and remove its " + strings.Join(r.Remove, " and ")
 	case len(lines) > 0:
-		step = "write " + strings.Join(lines, " and ") + " " + place
+		return "write " + strings.Join(lines, " and ") + " " + place
 	case len(r.Remove) > 0:
-		step = "remove " + strings.Join(r.Remove, " and ") + " " + place
+		return "remove " + strings.Join(r.Remove, " and ") + " " + place
 	case r.Trailer != "":
-		step = `push a commit from a root signer that has the trailer "` + r.Trailer + `"`
+		return giveUpInstruction + `"` + r.Trailer + `"`
 	}
-	if step != "" {
-		step = "to " + r.Purpose + ", " + step
-	}
-	return cluster.JoinReasons(cmp.Or(step, r.Purpose), r.Note)
+	return ""
 }
 
 // String returns the problem and its remedies as one message.

@@ -61,6 +61,10 @@ func resourcesOf(s *cluster.Snapshot, v *View, name string) resources {
 	for _, record := range s.VolumesOf(name) {
 		r.volumes[record.DockerName] = true
 	}
+	status, _ := s.DeploymentStatus(name)
+	for _, released := range status.Awaits {
+		r.volumes[released] = true
+	}
 	for _, replica := range s.ReplicasOf(name) {
 		for network := range replica.Addresses.All() {
 			r.networks[network] = true

@@ -72,8 +72,7 @@ type View struct {
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.
 	GiveUpProblems []GiveUpProblem
-	// LeftVolumes lists the volumes that must not be created empty without the user's confirmation,
-	// because their data probably exists under another name.
+	// LeftVolumes lists the new volumes that may be meant to continue the data of a removed deployment.
 	LeftVolumes []LeftVolume
 	// Pending lists the changes to deployments and to cluster.yaml that are waiting for approvals.
 	Pending []signing.Pending
@@ -152,19 +151,21 @@ type GiveUpProblem struct {
 	At     time.Time    `json:"at"` // time of the claim that introduced Commit
 }
 
-// LeftVolume is a volume that was probably left behind by renaming a deployment's folder or environment:
-// the volume's deployment was removed, and another deployment with a volume of the same name was added.
+// LeftVolume pairs a volume of a removed deployment with a volume that another deployment gained in the same
+// change, and whose compose file does not select its data.
 type LeftVolume struct {
-	// Deployment is the added deployment. It is "" in an entry that only suspends x-jaco-prune for a
+	// Deployment has gained the volume. It is "" in an entry that only suspends x-jaco-prune for a
 	// removal that is not approved yet.
-	Deployment string       `json:"deployment"`
-	Volume     string       `json:"volume"` // the declared name in both deployments
+	Deployment string `json:"deployment"`
+	// Volume is the name of the new volume. Until the change of Deployment is approved, it is the name of the
+	// old volume, or "" if Deployment already ran.
+	Volume     string       `json:"volume"`
 	From       string       `json:"from"`   // the removed deployment
 	DockerName string       `json:"engine"` // the engine name of the removed deployment's volume
 	Commit     signing.Hash `json:"commit"`
-	// Uncertain is set if two commits made the change, and the folders' contents differ.
+	// Uncertain is set only by released versions, whose checkpoints must decode without loss.
 	Uncertain bool `json:"uncertain,omitempty"`
-	// BeganEmpty is set if the removed deployment had `x-jaco-from: none`. The added deployment may have
+	// BeganEmpty is set if the old volume had `x-jaco-from: none`. The new volume may have
 	// inherited that line, so it is no decision to start empty.
 	BeganEmpty bool `json:"began_empty,omitempty"`
 }
@@ -216,6 +217,9 @@ type Accepted struct {
 	Invalid *Invalid
 	// Unstarted belongs to that newer revision.
 	Unstarted Unstarted
+	// Leaving is set if the branch no longer has the deployment. Removed is also set once that removal is
+	// approved; see View.WithoutRemoved.
+	Leaving, Removed bool
 	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
 	// cluster accepted that restore. Later backups cannot be restored. The key is the Docker name.
 	RestoreLimits map[string]time.Time

@@ -8,7 +8,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // VolumeUse is a volume that a service mounts by name.
@@ -101,22 +100,6 @@ func (v *View) Wants(k cluster.ServiceKey) bool {
 	return a != nil && a.Desired != nil && a.Desired.Service(k.Service) != nil
 }
 
-// LastUsed returns the copy that has the newest data of a left volume, or nil. The result's Engine can
-// differ from l.DockerName, for example if the revision that declared that name was rolled back, or its
-// restore did not finish.
-func (l LeftVolume) LastUsed(all []cluster.Volume) *cluster.Volume {
-	var last *cluster.Volume
-	for i := range all {
-		v := &all[i]
-		related := desired.BaseVolume(v.DockerName) == desired.BaseVolume(l.DockerName) || v.Deployment == l.From && v.Name == l.Volume
-		if related && v.HasData && (v.PinsService() || v.FailingOver()) &&
-			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.DockerName == l.DockerName) {
-			last = v
-		}
-	}
-	return last
-}
-
 // FailsOver returns the engine names of the volumes that have failover enabled in any revision that
 // may still run.
 func (v *View) FailsOver() map[string]bool {
@@ -144,13 +127,6 @@ func (v *View) FencedAfter(deployment, volume string) time.Duration {
 		after = max(after, d.FencedAfter(volume))
 	}
 	return after
-}
-
-// CrossesEnvironments reports whether the two deployments belong to different environments.
-func (l LeftVolume) CrossesEnvironments(environments []string) bool {
-	_, from := signing.SplitUnitName(environments, l.From)
-	_, to := signing.SplitUnitName(environments, l.Deployment)
-	return from != to
 }
 
 // EngineVolumes returns the Docker names of the named volumes that a replica mounts. If the view

@@ -166,9 +166,13 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 // activate replaces the record's units with the evaluated units, and updates the volume lists,
 // rollback floors and standings that depend on them.
 func (v *Verifier) activate(record *Record, e *Evaluation, claim cluster.Claim, at time.Time, newTrust bool) error {
-	v.updateVolumes(record, e, claim, at)
 	before := record.Units
+	record.Units = withoutRemoved(before)
+	v.updateVolumes(record, e, claim, at)
 	record.Units = e.Units
+	if e.Rules >= signing.RulesRelease5 {
+		record.retainRemoved(before, v.config.State.Read())
+	}
 	for name, unit := range record.Units { // check all units, because a new policy can activate a revision that was approved earlier but invalid
 		if unit.Active != nil && unit.Active.Claim == 0 {
 			unit.Active.Claim, unit.Active.Index = claim.Number, claim.Index

@@ -121,6 +121,8 @@ type compiled struct {
 func evaluate(
 	src signing.Source, record *Record, tip signing.Hash, options signing.Options, cache compileCache, previous *cluster.Content,
 ) (*Evaluation, error) {
+	record = new(*record)
+	record.Units = withoutRemoved(record.Units)
 	verdict, err := signing.Verify(src, record.Position, tip, options)
 	if err != nil {
 		return nil, fmt.Errorf("verify %s: %w", tip.Short(), err)

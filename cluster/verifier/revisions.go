@@ -15,6 +15,8 @@ type UnitRecord struct {
 	Previous *Pin        `json:"previous,omitempty"`
 	Earlier  []*Pin      `json:"earlier,omitempty"` // newest first
 	Invalid  *InvalidPin `json:"invalid,omitempty"`
+	// Removed is verified.Accepted.Removed. It is set from signing.RulesRelease5 on.
+	Removed bool `json:"removed,omitempty"`
 }
 
 // recentEarlier is the number of recent revisions in UnitRecord.Earlier.

@@ -28,6 +28,8 @@ func checkIdentity[V any](t *testing.T, identical func(a, b *V) bool) {
 				field.Index(n).SetUint(1)
 			case field.Kind() == reflect.String:
 				field.SetString("ab"[:n])
+			case field.Kind() == reflect.Bool:
+				field.SetBool(n == 1)
 			default:
 				field.Set(reflect.ValueOf(time.Unix(int64(n), 0)))
 			}

@@ -199,7 +199,7 @@ func identicalUnits(a, b *signing.Unit) bool {
 }
 
 func identicalRecords(a, b *UnitRecord) bool {
-	return a.Active == b.Active && a.Previous == b.Previous && a.Invalid == b.Invalid && identicalSlices(a.Earlier, b.Earlier)
+	return a.Active == b.Active && a.Previous == b.Previous && a.Invalid == b.Invalid && a.Removed == b.Removed && identicalSlices(a.Earlier, b.Earlier)
 }
 
 func identicalPinned(a, b *PinnedUnit) bool {

@@ -43,6 +43,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		if err := v.linkEarlier(accepted, &record, fresh, known); err != nil {
 			return err
 		}
+		accepted.Removed, accepted.Leaving = unit.Removed, unit.Removed || isLeaving(record.Position.Units[name])
 		if unit.Invalid != nil {
 			accepted.Invalid = &verified.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
 			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}

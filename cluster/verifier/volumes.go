@@ -2,7 +2,6 @@ package verifier
 
 import (
 	"cmp"
-	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -20,8 +19,8 @@ import (
 func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Claim, at time.Time) {
 	renaming := claimcheck.Renaming{
 		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit, Environments: e.Verdict.Position.Environments,
-		Rules: e.Rules, Distance: func(removed, added string) int { return e.distance(v.config.Objects, removed, added) },
-		Old: func(name string) *desired.Deployment { return v.cache(nil).deployment(name, record.Units[name].Active) },
+		Rules: e.Rules,
+		Old:   func(name string) *desired.Deployment { return v.cache(nil).deployment(name, record.Units[name].Active) },
 		New: func(name string) *desired.Deployment {
 			return v.cache(e.compiled).deployment(name, e.Units[name].Active)
 		},
@@ -56,33 +55,6 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 			}
 		}
 	}
-}
-
-// distance implements claimcheck.Renaming.Distance, for values up to 2. It follows first parents, and stops
-// at a commit that it cannot read.
-func (e *Evaluation) distance(src signing.Source, removed, added string) int {
-	has := func(files fs.FS, name string, u signing.Unit) bool {
-		folder, environment := signing.SplitUnitName(e.Verdict.Position.Environments, name)
-		if folder != name || u.Environment != "" {
-			folder += "/" + desired.EnvironmentPath(environment, "")
-		}
-		_, err := fs.Stat(files, "deployments/"+folder)
-		return err == nil
-	}
-	n := 0
-	for id, left := e.Verdict.Position.Commit, len(e.Verdict.Commits); id != e.From.Commit && left > 0 && n < 2; left-- {
-		commit, err := signing.ReadCommit(src, id)
-		if err != nil || len(commit.Parents) == 0 {
-			break
-		}
-		watched := &errorRecordingSource{Source: src}
-		files := signing.NewTreeFS(watched, commit.Tree)
-		if has(files, removed, e.From.Units[removed]) == has(files, added, e.Verdict.Position.Units[added]) && watched.err == nil {
-			n++
-		}
-		id = commit.Parents[0]
-	}
-	return n
 }
 
 // maxGiveUps limits the length of Record.GiveUps. The oldest entries are dropped.

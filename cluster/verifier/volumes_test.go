@@ -183,9 +183,9 @@ func TestLeftVolumes(t *testing.T) {
 		"begins empty":                   {[]change{{"old", file("new", "x-jaco-from: none")}}, "", ""},
 		"the old one is back":            {[]change{rename, {"", file("old", flagged)}}, "", ""},
 		"the new one goes":               {[]change{rename, {"new", file("keep", "x-jaco-home: n1")}}, "", "jaco_new_data"},
-		"another volume":                 {[]change{{"old", map[string]string{"deployments/new/compose.yaml": strings.ReplaceAll(volumeFile(""), "data", "files")}}}, "", "jaco_old_data"},
+		"another volume":                 {[]change{{"old", map[string]string{"deployments/new/compose.yaml": strings.ReplaceAll(volumeFile(""), "data", "files")}}}, "new files old jaco_old_data", ""},
 		"nothing comes":                  {[]change{{"old", file("keep", "x-jaco-home: n1")}}, "", "jaco_old_data"},
-		"renamed twice":                  {[]change{rename, {"new", file("newer", "")}}, "newer data old jaco_old_data", ""},
+		"renamed twice":                  {[]change{rename, {"new", file("newer", "")}}, "newer data old jaco_old_data; newer data new jaco_new_data", ""},
 		"broken at first, and then good": {[]change{{"old", map[string]string{"deployments/new/compose.yaml": "services: x\n"}}, {"", file("new", "")}}, "new data old jaco_old_data", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -61,7 +61,8 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 		}
 	}
 	records := volumesByKey(end.Volumes)
-	warned := map[string]bool{} // by Docker volume name
+	replaced := replacedCopies(*p.State, end)
+	maps.Copy(before, replaced)
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
 		if _, stays := after[key]; stays || w.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
@@ -75,50 +76,24 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 		}
 		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.DockerName, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
-		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
+		if _, isReplaced := replaced[key]; p.existing(&old) != nil && (next != nil || isReplaced) { // a copy that is only planned has no writes yet
 			p.warn(p.describeHidden(hidden, next))
-			warned[old.DockerName] = true
 		}
 	}
-	p.warnOfIdleCopies(w, warned)
-	p.warnOfNewerCopies(before, after, warned)
 }
 
-// warnOfNewerCopies warns if a service starts on an existing copy, although another unused copy of that volume was
-// written to later. That happens if a removed deployment is added again. The maps hold the copies in use.
-func (p *planner) warnOfNewerCopies(before, after map[string]cluster.Volume, warned map[string]bool) {
-	for _, key := range slices.Sorted(maps.Keys(after)) {
-		next := after[key]
-		was := p.existing(&next)
-		if _, used := before[key]; used || was == nil {
-			continue
-		}
-		for _, o := range p.State.Volumes {
-			_, used := after[cluster.VolumeKey(o.Node, o.DockerName)]
-			related := o.DockerName != was.DockerName && desired.BaseVolume(o.DockerName) == desired.BaseVolume(was.DockerName)
-			if related && !used && !warned[o.DockerName] && o.Written && o.PinsService() && o.State == cluster.VolumePresent && o.UsedAt.After(was.UsedAt) {
-				hidden := HiddenWrites{Deployment: o.Deployment, Volume: o.Name, Engine: o.DockerName, Node: o.Node}
-				p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, &next))
+// replacedCopies returns the live copies of the volumes that are current before a change, and that other volumes
+// replace. The key is the cluster.VolumeKey.
+func replacedCopies(before, after scheduler.Input) map[string]cluster.Volume {
+	copies, was, is := map[string]cluster.Volume{}, before.DataGate(), after.DataGate()
+	for _, v := range before.Volumes {
+		if was.Of(v.DockerName).State == cluster.BindingCurrent && is.Of(v.DockerName).State == cluster.BindingReplaced {
+			if live := cluster.LiveCopy(before.Volumes, v.DockerName); live != nil {
+				copies[cluster.VolumeKey(live.Node, live.DockerName)] = *live
 			}
 		}
 	}
-}
-
-// warnOfIdleCopies warns if the change replaces a volume of a stopped service with another volume. The simulation
-// shows no switch then, because no replica uses either volume.
-func (p *planner) warnOfIdleCopies(w *simulation, warned map[string]bool) {
-	for _, left := range p.plan.Volumes {
-		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
-		status, _ := w.state.DeploymentStatus(left.Deployment)
-		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || status.RolledBack == p.Tree.Root || warned[left.Engine] {
-			continue
-		}
-		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
-			return v.Action == VolumeMake && (v.Deployment == left.Deployment || p.removed(left.Deployment) && p.old[v.Deployment] == nil && v.Name != left.Name)
-		}) {
-			p.warn(p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.DockerName, Node: old.Node}, nil))
-		}
-	}
+	return copies
 }
 
 // copiesBeingReplaced returns the volume copies that restores in progress are replacing, by
@@ -182,23 +157,11 @@ func successor(old *cluster.Volume, live map[string]cluster.Volume) *cluster.Vol
 	for _, key := range slices.Sorted(maps.Keys(live)) {
 		v := live[key]
 		sameName := v.Deployment == old.Deployment && v.Name == old.Name && v.Name != ""
-		if v.Slot == old.Slot && (sameName || desired.BaseVolume(v.DockerName) == desired.BaseVolume(old.DockerName)) {
+		if (v.Slot == old.Slot || old.Slot == 0) && (sameName || desired.BaseVolume(v.DockerName) == desired.BaseVolume(old.DockerName)) {
 			return &v
 		}
 	}
 	return nil
-}
-
-// startsOtherData reports whether the change puts a copy to use that may stand in for the old copy. That copy belongs to
-// the same deployment, or to a new deployment if the old copy's deployment is removed. The maps hold the copies in use before
-// and after the change.
-func (p *planner) startsOtherData(old *cluster.Volume, before, after map[string]cluster.Volume) bool {
-	for key, v := range after {
-		if _, used := before[key]; !used && (v.Deployment == old.Deployment || p.removed(old.Deployment) && p.old[v.Deployment] == nil) {
-			return true
-		}
-	}
-	return false
 }
 
 // existing returns the record that a copy has in the real cluster, or nil if the change creates it.
@@ -277,16 +240,4 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 		}
 	}
 	return text
-}
-
-// heldRevisions warns of each new revision that the scheduler would roll back at once.
-func (p *planner) heldRevisions(w *simulation) {
-	for name := range p.next {
-		if status, _ := w.state.DeploymentStatus(name); status.RolledBack == p.Tree.Root {
-			p.warnf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure)
-			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool {
-				return v.Deployment == name && v.Action != VolumeLeave && v.Action != VolumePrune
-			})
-		}
-	}
 }

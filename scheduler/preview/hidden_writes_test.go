@@ -143,13 +143,13 @@ func TestPlanOfRestores(t *testing.T) {
 	// A second latest would start on the volume of the first.
 	h.backUp(cluster.VerifiedChecked)
 	h.want(h.push(database(1, "x-jaco-restore: latest")), "node-1/jaco_shop_data", "",
-		"the new revision of shop would be held", "was restored from `latest` before", "write the time of a backup")
+		"the new revision of shop would be held", "would switch back to jaco_shop_data.latest", "write the time of a backup")
 	h.want(h.push(database(1, "x-jaco-from: shop/data.latest")), "node-1/jaco_shop_data.latest", "node-1/jaco_shop_data any",
 		"the existing volume jaco_shop_data.latest")
 
 	// Without any line the service would return to the data from before the restore.
 	h.want(h.push(database(1, "")), "node-1/jaco_shop_data.latest", "",
-		"the new revision of shop would be held", "write `x-jaco-from: shop/data.latest` to continue")
+		"the new revision of shop would be held", "write `x-jaco-from: shop/data.latest` under")
 }
 
 func TestPlanOfReturnToOldCopy(t *testing.T) {
@@ -366,13 +366,14 @@ func TestReturnToRenamedVolume(t *testing.T) {
 	h.want(h.push(database(1, "x-jaco-restore: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_files any", "writes that exist only in jaco_shop_files")
 }
 
-// TestPlanWarnsIfEverythingIsRenamed changes the names of the service and the volume, and the mount path.
-func TestPlanWarnsIfEverythingIsRenamed(t *testing.T) {
-	const renamed = "services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"]}}\nvolumes: {files: {x-jaco-prune: true}}\n"
+// TestRenameOfEverythingIsHeld changes the names of the service and the volume, and the mount path.
+func TestRenameOfEverythingIsHeld(t *testing.T) {
+	const renamed = "services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"]}}\nvolumes: {files: {%s}}\n"
 	h := newHistory(t, database(1, ""))
-	h.want(h.push(renamed), "node-2/jaco_shop_files", "node-1/jaco_shop_data any",
+	h.want(h.push(fmt.Sprintf(renamed, "")), "node-1/jaco_shop_data", "", "would be held", "`x-jaco-from: shop/data`")
+	h.want(h.push(fmt.Sprintf(renamed, "x-jaco-from: none, x-jaco-prune: true")), "node-2/jaco_shop_files", "node-1/jaco_shop_data any",
 		"only in jaco_shop_data on node node-1 will no longer be visible; that copy is kept")
-	h.want(h.push(database(1, "")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any",
+	h.want(h.push(database(1, "x-jaco-restore: none")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any",
 		"only in jaco_shop_files on node node-2 will no longer be visible; that copy is deleted")
 }
 
@@ -381,8 +382,8 @@ func TestAdviceNamesTheDataOfARenamedService(t *testing.T) {
 		return fmt.Sprintf("services: {%s: {image: \"db:1\", volumes: [\"%s:/data\"]}}\nvolumes: {%[2]s: {}}\n", service, volume)
 	}
 	h := newHistory(t, file("pg", "v1"))
+	h.apply(strings.Replace(file("db", "v2"), "{}", "{x-jaco-from: none}", 1))
 	h.apply(file("db", "v2"))
-	h.apply(file("db", "v2") + "# later\n")
 	if all := strings.Join(h.push(file("pg", "v3")).Warnings, "\n"); !strings.Contains(all, "`x-jaco-from: shop/v2`") {
 		t.Errorf("want advice for shop/v2:\n%s", all)
 	}
@@ -396,7 +397,7 @@ func TestWaitNamesAllFormerFolders(t *testing.T) {
 	before := fleet("u1", "u2", "")
 	p := offline(t, before, fleet("z1", "z2", "# edited\n"), settled(t, before))
 	all := strings.Join(p.Warnings, "\n")
-	if !regexp.MustCompile("z2/db: .*`x-jaco-from: u1/data`.*the right line may be `x-jaco-from: u2/data`").MatchString(all) {
+	if !regexp.MustCompile("z2 would wait: .*check which.*`x-jaco-from: u1/data`.*`x-jaco-from: u2/data`").MatchString(all) {
 		t.Errorf("the wait of z2 does not name both folders:\n%s\n%v", all, p.Refused)
 	}
 }
@@ -405,7 +406,7 @@ func TestPlanWarnsOfRenameWhileStopped(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.apply(database(0, ""))
 	p := h.push("services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"], deploy: {replicas: 0}}}\nvolumes: {files: {}}\n")
-	if all := strings.Join(p.Warnings, "\n"); !strings.Contains(all, "only in jaco_shop_data on node node-1 will no longer be visible") {
+	if all := strings.Join(p.Warnings, "\n"); !strings.Contains(all, "would be held") || !strings.Contains(all, "`x-jaco-from: shop/data`") {
 		t.Errorf("the warnings are:\n%s", all)
 	}
 }
@@ -468,7 +469,7 @@ func TestPlanOfReturnAfterRemoval(t *testing.T) {
 		h.apply("services: {web: {image: \"web:1\"}}\n")
 	}
 	p := h.push(database(1, "x-jaco-restore: none"))
-	h.want(p, "node-1/jaco_shop_data", "", "only in jaco_shop_data.latest on node node-1 will no longer be visible")
+	h.want(p, "node-1/jaco_shop_data", "node-1/jaco_shop_data.latest any", "only in jaco_shop_data.latest on node node-1 will no longer be visible")
 }
 
 func TestRestoreWarnsOfCopyOnRenamedNode(t *testing.T) {

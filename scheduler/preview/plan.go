@@ -33,6 +33,8 @@ type Plan struct {
 	Deployments []Deployment `json:"deployments"`
 	Replicas    []Replica    `json:"replicas"`
 	Volumes     []Volume     `json:"volumes"`
+	// DataWaits lists the verdicts because of which deployments would not start.
+	DataWaits []DataWait `json:"data_waits,omitempty"`
 	// HiddenWrites lists the writes that services will no longer see.
 	HiddenWrites []HiddenWrites `json:"hidden_writes"`
 	// Settled is set if the simulation reached the end of the rollout.

@@ -98,6 +98,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.leftVolumes()
 	p.addDeployments()
 	p.simulate(ctx)
+	p.assumeData()
 	return p.plan, nil
 }
 
@@ -116,7 +117,7 @@ type planner struct {
 	settings     *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
 	committed    desired.Cluster                // the unchanged cluster.yaml, in an offline plan
 	renaming     claimcheck.Renaming
-	left         []verified.LeftVolume // volumes left behind by renamed deployments, after the change
+	left         []verified.LeftVolume // the value of View.LeftVolumes after the change
 	unchecked    map[string][]string   // the nodes that could not be searched, by Docker volume name
 
 	neverApproved     map[string]bool          // units that no set of signatures can approve
@@ -135,7 +136,7 @@ func (p *planner) view() *verified.View {
 
 // accepted returns the cluster's newest revision of a deployment, or nil.
 func (p *planner) accepted(name string) *verified.Accepted {
-	if p.view() == nil {
+	if p.view() == nil || p.view().Deployments[name] == nil || p.view().Deployments[name].Removed {
 		return nil
 	}
 	return p.view().Deployments[name]
@@ -371,7 +372,7 @@ func (p *planner) retried(name string) bool {
 func (p *planner) readOld() {
 	if view := p.view(); view != nil {
 		for name, a := range view.Deployments {
-			if a.Desired != nil {
+			if a.Desired != nil && !a.Removed {
 				p.old[name] = a.Desired
 			}
 		}
@@ -591,7 +592,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.emptyVolumes(view, volumes, w.volumes())
 	p.movedVolumes(volumes, w.volumes(), w.moved)
 	p.hiddenWrites(view, live, w)
-	p.heldRevisions(w)
+	held := p.heldRevisions(w, view)
 	p.drains(w, view)
 	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view), w.filled)...)
 	p.upgrades(view)
@@ -599,7 +600,7 @@ func (p *planner) simulate(ctx context.Context) {
 	for key, reason := range w.reasons() {
 		record, _ := w.state.Service(key.Deployment, key.Service)
 		stillBlocked := p.next[key.Deployment] != nil && record.Code() == cluster.ServiceVolumeUnavailable
-		if earlier[key] != reason || stillBlocked {
+		if (earlier[key] != reason || stillBlocked) && reason != held[key.Deployment] {
 			p.warn(p.displayName(key.Deployment) + "/" + key.Service + ": " + reason)
 		}
 	}

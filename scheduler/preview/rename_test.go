@@ -71,14 +71,30 @@ func (f *renameFleet) submit(deployments ...string) {
 	f.approve(deployments...)
 }
 
+// submitTogether is like submit, but one claim has all the approvals.
+func (f *renameFleet) submitTogether(deployments ...string) {
+	f.t.Helper()
+	f.head = f.commit()
+	for _, name := range deployments {
+		f.tag(name)
+	}
+	f.claim(f.head)
+	f.settle()
+}
+
 func (f *renameFleet) approve(deployments ...string) {
 	f.t.Helper()
 	for _, name := range deployments {
-		id := rig.Must[string](f.t)(f.repo.Tag(f.t.Context(), fmt.Sprintf("approve/%s/%d", name, len(f.tags)), f.head.String(), rig.CommitOptions{Message: "approve", Key: f.bob}))
-		f.tags = append(f.tags, rig.Must[signing.Hash](f.t)(signing.ParseHash(id)))
+		f.tag(name)
 		f.claim(f.head)
 		f.settle()
 	}
+}
+
+func (f *renameFleet) tag(deployment string) {
+	f.t.Helper()
+	id := rig.Must[string](f.t)(f.repo.Tag(f.t.Context(), fmt.Sprintf("approve/%s/%d", deployment, len(f.tags)), f.head.String(), rig.CommitOptions{Message: "approve", Key: f.bob}))
+	f.tags = append(f.tags, rig.Must[signing.Hash](f.t)(signing.ParseHash(id)))
 }
 
 // deploy writes a deployment with the volume "data".
@@ -326,40 +342,119 @@ func TestEnvironmentThatReturns(t *testing.T) {
 	f.wantVolume("wiki", "jaco_wiki_data")
 }
 
-// TestSeveralCommitsAtOnce checks when a removal and an addition in different commits of one claim count
-// as a rename.
-func TestSeveralCommitsAtOnce(t *testing.T) {
+// TestRemovalHoldsNewDeployments removes a deployment, and adds another with a volume.
+func TestRemovalHoldsNewDeployments(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		between int
-		lost    bool
+		between func(f *renameFleet)
 		want    string
 	}{
-		{"consecutive commits", 0, false, ""},
-		{"consecutive commits, and the old data is lost", 0, true, "jaco_late_data"},
-		{"another commit in between", 1, false, "jaco_late_data"},
+		{"in one push", func(f *renameFleet) { f.commit() }, ""},
+		{"some hours later", func(f *renameFleet) { f.submit("evict"); f.now = f.now.Add(20 * time.Hour) }, ""},
+		{"two days later", func(f *renameFleet) { f.submit("evict"); f.now = f.now.Add(48 * time.Hour) }, "jaco_late_data"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newRenameFleet(t)
-			f.deploy("evict", "x-jaco-prune: true")
+			f.deploy("evict", "")
 			f.submit("evict")
-			if c.lost {
-				f.apply(&cluster.RemoveNode{Name: f.running()["evict/app.1"].Node})
-			}
 			f.remove("deployments/evict")
-			f.commit()
-			for range c.between {
-				f.write("README.md", "fleet")
-				f.commit()
-			}
+			c.between(f)
 			f.deploy("late", "")
 			f.submit("evict", "late")
 			f.wantVolume("late", c.want)
-			f.wantKept()
-			if warnings := fmt.Sprint(f.plan().Warnings); c.want != "" && strings.Contains(warnings+f.reason("late"), "evict") {
-				t.Errorf("advice: %s %s", warnings, f.reason("late"))
+			for i := 0; c.want == "" && i <= verified.RecentRevisions; i++ { // the wait does not expire
+				f.now = f.now.Add(48 * time.Hour)
+				f.write("deployments/late/notes", fmt.Sprint(i))
+				f.submit("late")
+				f.wantVolume("late", "")
 			}
 		})
+	}
+}
+
+// splitFleet returns a fleet whose working tree moves the service app from shop into shopdb.
+func splitFleet(t *testing.T) *renameFleet {
+	t.Helper()
+	const web = "web: {image: web}"
+	f := newRenameFleet(t)
+	f.write("deployments/shop/compose.yaml", "services: {"+web+", app: {image: db, volumes: [data:/data]}}\nvolumes: {data: {}}\n")
+	f.submit("shop")
+	f.deploy("scratch", "") // it looks the same, and is released shortly before
+	f.submit("scratch")
+	f.remove("deployments/scratch")
+	f.submit("scratch")
+	f.write("deployments/shop/compose.yaml", "services: {"+web+"}\n")
+	f.deploy("shopdb", "")
+	return f
+}
+
+func TestSplitOffersTheDataInUse(t *testing.T) {
+	for _, order := range [][]string{{"shop", "shopdb"}, {"shopdb", "shop"}} {
+		t.Run(order[0]+" is approved first", func(t *testing.T) {
+			f := splitFleet(t)
+			if waits := f.plan().DataWaits; len(waits) != 1 || waits[0].Remedies[0].Set[0].Value != "shop/data" {
+				t.Errorf("the plan has the verdicts %+v", waits)
+			}
+			f.submit()
+			for _, name := range order {
+				f.approve(name)
+				f.wantVolume("shopdb", "")
+			}
+			if order[0] == "shopdb" {
+				f.wantVolume("shop", "jaco_shop_data")
+			}
+			f.follow(f.reason("shopdb"), "shopdb")
+			f.wantVolume("shopdb", "jaco_shop_data")
+			f.wantVolume("shop", "")
+		})
+	}
+}
+
+func TestEmptyStartEndsTheHoldOfTheSource(t *testing.T) {
+	f := splitFleet(t)
+	f.submit("shopdb", "shop")
+	f.deploy("shopdb", "x-jaco-from: none")
+	f.submit("shopdb")
+	f.wantVolume("shopdb", "jaco_shopdb_data")
+	f.wantVolume("shop", "")
+}
+
+// TestRenamedFolderKeepsServing checks the replicas and the routes while a rename is held.
+func TestRenamedFolderKeepsServing(t *testing.T) {
+	f := newRenameFleet(t)
+	f.deploy("notes", "")
+	f.write("deployments/notes/jaco.yaml", "routes: [{domain: notes.example.com, service: app, port: 80}]\n")
+	f.submit("notes")
+	wantRoute := func(want string) {
+		t.Helper()
+		var got []string
+		for name, a := range verified.RunningView(f.state.Read(), f.verifier.View()).Deployments {
+			if len(a.Desired.Routes) > 0 {
+				got = append(got, name)
+			}
+		}
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("%q have the route, want %s", got, want)
+		}
+	}
+	before := f.running()
+	f.move("notes", "memos")
+	if changes := planned(f.plan()); len(changes) > 0 {
+		t.Errorf("the plan has %q", changes)
+	}
+	f.submitTogether("notes", "memos")
+	f.write("README.md", "a later commit")
+	f.submit()
+	if changes := happened(before, f.running()); len(changes) > 0 {
+		t.Errorf("replicas changed: %q", changes)
+	}
+	wantRoute("notes")
+	f.follow(f.reason("memos"), "memos")
+	f.wantVolume("memos", "jaco_notes_data")
+	f.wantVolume("notes", "")
+	wantRoute("memos")
+	if f.verifier.View().Deployments["notes"] != nil {
+		t.Error("the view still has the removed deployment")
 	}
 }
 

@@ -78,7 +78,7 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 	}
 	if old := view.Deployments[name]; old != nil && old.Desired != nil {
 		a.Previous = new(*old)
-		a.Previous.Invalid = nil
+		a.Previous.Invalid, a.Previous.Leaving, a.Previous.Removed = nil, false, false
 	}
 	return a
 }
@@ -90,7 +90,7 @@ func (p *planner) nextView() *verified.View {
 	next.Commit = p.Tree.Root // no commit exists yet; any other hash will do
 	next.Deployments = map[string]*verified.Accepted{}
 	for name, a := range p.State.View.Deployments {
-		if !p.removed(name) {
+		if !p.removed(name) && !a.Removed {
 			next.Deployments[name] = a
 		}
 	}
@@ -101,5 +101,13 @@ func (p *planner) nextView() *verified.View {
 		next.Cluster = *p.settings
 	}
 	next.LeftVolumes = p.left
+	for _, l := range p.left { // as the verifier does
+		a, retains := p.State.View.Deployments[l.From], p.verifyOptions().Rules >= signing.RulesRelease5
+		if retains && a != nil && next.Deployments[l.From] == nil && next.Deployments[l.Deployment] != nil && verified.RunsOnData(l.From, p.State.Services, p.State.Volumes) {
+			removed := *a
+			removed.Leaving, removed.Removed = true, true
+			next.Deployments[l.From] = &removed
+		}
+	}
 	return &next
 }

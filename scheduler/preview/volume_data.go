@@ -1,7 +1,6 @@
 package preview
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -124,7 +123,7 @@ func (p *planner) orphans(view *verified.View) map[string]bool {
 // emptyVolumes warns about each volume that starts empty although the user may have meant existing
 // data. That data is either a copy of the volume on another node, or an orphan with the same name.
 func (p *planner) emptyVolumes(next *verified.View, before, after map[string]cluster.Volume) {
-	now, unwanted := volumeStatuses(*p.State), p.orphans(next)
+	now := volumeStatuses(*p.State)
 	for _, key := range slices.Sorted(maps.Keys(after)) {
 		v := after[key]
 		if _, known := before[key]; known || v.Name == "" || v.IsCopy() || v.Generation > 0 && v.HasData {
@@ -138,7 +137,7 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 		if explicitlyEmpty(next, &v) {
 			continue
 		}
-		for _, old := range p.likelySources(next, &v, unwanted) {
+		if old := p.formerData(next, &v); old != nil {
 			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.DockerName })
 			p.warnf("%s, although %s on %s has data that no deployment declares; "+
 				"to use that data, write `%s` %s",
@@ -147,47 +146,24 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 	}
 }
 
-// likelySources returns the undeclared volumes whose data the user may have meant the new volume v
-// to use. All candidates have the same compose name and environment as v, and are on a member.
-//
-// It prefers volumes of v's own deployment and of deployments that this change removes, and returns
-// the most recently used copy of each deployment. If there are none, it searches the deployments
-// that were removed earlier. From those it returns the most recently used copy with the same
-// service name and mount path.
-func (p *planner) likelySources(next *verified.View, v *cluster.Volume, unwanted map[string]bool) []cluster.Volume {
-	continued := map[string]bool{} // desired.BaseVolume names that another deployment has taken over
-	for name, a := range next.Deployments {
-		if a.Desired == nil || name == v.Deployment {
-			continue
-		}
-		for _, o := range a.Desired.Volumes {
-			continued[desired.BaseVolume(a.Desired.EngineVolume(o.Name))] = true
-		}
-	}
+// formerData returns the data of a deployment that was removed too long ago for the verified.DataGate to hold the new
+// volume v, or nil. Of the copies with v's name, service, mount path and environment, it is the most recently used copy.
+func (p *planner) formerData(next *verified.View, v *cluster.Volume) (last *cluster.Volume) {
 	_, own := signing.SplitUnitName(p.Environments, v.Deployment)
-	candidates := slices.DeleteFunc(slices.Clone(p.State.Volumes), func(o cluster.Volume) bool {
+	after := *p.State
+	after.View = next
+	gate := after.DataGate()
+	for i := range p.State.Volumes {
+		o := &p.State.Volumes[i]
 		_, environment := signing.SplitUnitName(p.Environments, o.Deployment)
-		renamed := slices.ContainsFunc(p.left, func(l verified.LeftVolume) bool { return l.From == o.Deployment && l.Deployment != v.Deployment })
-		return environment != own || renamed || !p.isMember(o.Node) || o.Name != v.Name || o.State != cluster.VolumePresent || !o.GivenUp.IsZero() ||
-			!unwanted[cluster.VolumeKey(o.Node, o.DockerName)] || continued[desired.BaseVolume(o.DockerName)]
-	})
-	slices.SortFunc(candidates, func(a, b cluster.Volume) int {
-		return cmp.Or(b.UsedAt.Compare(a.UsedAt), cmp.Compare(a.DockerName, b.DockerName))
-	})
-	var related, earlier []cluster.Volume
-	for _, o := range candidates {
-		switch {
-		case slices.ContainsFunc(related, func(r cluster.Volume) bool { return r.Deployment == o.Deployment }):
-		case o.Deployment == v.Deployment || p.removed(o.Deployment):
-			related = append(related, o)
-		case earlier == nil && next.Deployments[o.Deployment] == nil && matches(o.Service, v.Service) && matches(o.Path, v.Path):
-			earlier = []cluster.Volume{o}
+		looksAlike := environment == own && o.Name == v.Name && matches(o.Service, v.Service) && matches(o.Path, v.Path)
+		isUsable := o.State == cluster.VolumePresent && o.GivenUp.IsZero() && p.isMember(o.Node) && gate.Of(o.DockerName).State != cluster.BindingReplaced
+		isUnused := next.Deployments[o.Deployment] == nil && !gate.HasSuccessor(o.DockerName)
+		if looksAlike && isUsable && isUnused && (last == nil || o.UsedAt.After(last.UsedAt)) {
+			last = o
 		}
 	}
-	if related != nil {
-		return related
-	}
-	return earlier
+	return last
 }
 
 // isMember reports whether a node is in the cluster.

@@ -28,7 +28,9 @@ func (p *planner) checkTakeOvers() claimcheck.TakeOver {
 	if p.view() != nil {
 		replaced = p.State.View.Holders
 		for name, a := range p.State.View.Deployments {
-			terms.Running[name], terms.Unstarted[name] = a.Tree, a.Unstarted
+			if !a.Removed {
+				terms.Running[name], terms.Unstarted[name] = a.Tree, a.Unstarted
+			}
 		}
 	}
 	terms = terms.WithHolders(replaced)
@@ -138,7 +140,7 @@ func (n Need) covers(other Need) bool {
 		!slices.ContainsFunc(n.Eligible, func(name string) bool { return !slices.Contains(other.Eligible, name) })
 }
 
-// leftVolumes warns about volumes that would start empty because their deployment was renamed.
+// leftVolumes finds the deployments that the change may rename.
 func (p *planner) leftVolumes() {
 	after := map[string]signing.Unit{}
 	for name, u := range p.Units {
@@ -158,20 +160,6 @@ func (p *planner) leftVolumes() {
 		},
 	}
 	p.left = p.renaming.Left(p.knownLeft())
-	view := &verified.View{Environments: p.Environments, Deployments: map[string]*verified.Accepted{}}
-	for _, l := range p.left {
-		if d := p.next[l.Deployment]; !slices.Contains(p.knownLeft(), l) && d != nil && !p.holdsData(d.EngineVolume(l.Volume)) {
-			if p.State != nil {
-				if last := l.LastUsed(p.State.Volumes); last != nil && p.isMember(last.Node) {
-					l.DockerName = last.DockerName
-				} else if p.State.Format >= cluster.FormatRelease2 {
-					continue // the simulation shows whether the service waits
-				}
-			}
-			view.Deployments[l.Deployment] = &verified.Accepted{Desired: p.next[l.Deployment], Privileges: p.privileges(p.policy, l.Deployment)}
-			p.warn(p.displayName(l.Deployment) + ": " + l.Advice(view))
-		}
-	}
 }
 
 // knownLeft returns the volumes that earlier renames have left behind.
@@ -258,12 +246,6 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		}
 	}
 	for _, engine := range slices.Sorted(maps.Keys(had)) {
-		if v := had[engine]; p.State == nil && v.Restores() && slices.ContainsFunc(after.Volumes, func(o desired.Volume) bool {
-			return o.Name == v.Name && o.Restore == nil && after.EngineVolume(o.Name) == desired.BaseVolume(engine)
-		}) {
-			p.warnf("volume %s/%s no longer has x-jaco-restore; if that restore has succeeded, the new revision will be held; "+
-				"run the plan against the cluster to check", name, v.Name)
-		}
 		switch v := had[engine]; {
 		case p.takenOver(name, engine):
 		case v.Prune && !v.External && !p.renaming.Keeps(p.knownLeft(), name, v.Name):

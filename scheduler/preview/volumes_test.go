@@ -28,7 +28,7 @@ func TestPlanOfARenamedFolder(t *testing.T) {
 		{"renamed with its data", func() { move("a", "b", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use"}, ""},
 		{"renamed again, with the wrong x-jaco-from", func() { move("b", "c", "x-jaco-from: b/data") }, "invalid", []string{"jaco_a_data keep"}, ""},
 		{"with the right x-jaco-from", func() { move("c", "c", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use"}, ""},
-		{"renamed without x-jaco-from", func() { move("c", "d", "") }, "", []string{"jaco_a_data keep", "jaco_d_data make"}, "d: volume data would start empty"},
+		{"renamed without x-jaco-from", func() { move("c", "d", "") }, "", []string{"jaco_a_data keep", "jaco_d_data make"}, "d would be held"},
 		{"x-jaco-from added", func() { move("d", "d", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use", "jaco_d_data keep"}, ""},
 		{"the volume's name claimed by the old folder", func() { f.write("deployments/a/compose.yaml", text) }, "invalid", nil, ""},
 		{"that claim reverted", func() { f.remove("deployments/a") }, "", nil, ""},

@@ -27,7 +27,7 @@ type remedy struct {
 
 // remedies lists the advice that the operator can follow. It omits advice that needs lost hardware.
 var remedies = []remedy{
-	{regexp.MustCompile("`x-jaco-restore: ([^`]+)`([^;,]*)"), eventRemedyRestore, func(_ *dataRun, c *composeFile, match []string) string {
+	{regexp.MustCompile("`x-jaco-restore: ([^`]+)`([^;,]*(?:, and remove [^;,]*)?)"), eventRemedyRestore, func(_ *dataRun, c *composeFile, match []string) string {
 		c.restore = match[1]
 		c.removeSettings(match[2])
 		return ""
@@ -74,7 +74,7 @@ var remedies = []remedy{
 		}
 		return "\n\n" + match[0]
 	}},
-	{regexp.MustCompile(`(?:correct|remove) x-jaco-(node|home|from)`), eventRemedyOther, func(_ *dataRun, c *composeFile, match []string) string {
+	{regexp.MustCompile(`(?:correct|remove) x-jaco-(node|home|from|restore)( and x-jaco-\w+)*`), eventRemedyOther, func(_ *dataRun, c *composeFile, match []string) string {
 		c.removeSettings(match[0])
 		return ""
 	}},

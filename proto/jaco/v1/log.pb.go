@@ -4287,12 +4287,14 @@ type Volume struct {
 	// The start time of the backup that a failover restored.
 	Restored *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=restored,proto3" json:"restored,omitempty"`
 	// From format 9 on: where the data of this copy came from.
-	Origin        string                 `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`
-	Parent        string                 `protobuf:"bytes,27,opt,name=parent,proto3" json:"parent,omitempty"`
-	AsOf          *timestamppb.Timestamp `protobuf:"bytes,28,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
-	Branch        uint64                 `protobuf:"varint,29,opt,name=branch,proto3" json:"branch,omitempty"`
-	Written       bool                   `protobuf:"varint,30,opt,name=written,proto3" json:"written,omitempty"`
-	Path          string                 `protobuf:"bytes,31,opt,name=path,proto3" json:"path,omitempty"`
+	Origin  string                 `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`
+	Parent  string                 `protobuf:"bytes,27,opt,name=parent,proto3" json:"parent,omitempty"`
+	AsOf    *timestamppb.Timestamp `protobuf:"bytes,28,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	Branch  uint64                 `protobuf:"varint,29,opt,name=branch,proto3" json:"branch,omitempty"`
+	Written bool                   `protobuf:"varint,30,opt,name=written,proto3" json:"written,omitempty"`
+	Path    string                 `protobuf:"bytes,31,opt,name=path,proto3" json:"path,omitempty"`
+	// From format 15 on.
+	Binding       *VolumeBinding `protobuf:"bytes,32,opt,name=binding,proto3" json:"binding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4544,6 +4546,92 @@ func (x *Volume) GetPath() string {
 	return ""
 }
 
+func (x *Volume) GetBinding() *VolumeBinding {
+	if x != nil {
+		return x.Binding
+	}
+	return nil
+}
+
+// VolumeBinding records whether a volume has its deployment's current data.
+type VolumeBinding struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	State      string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Since      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	ReleasedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=released_at,json=releasedAt,proto3" json:"released_at,omitempty"`
+	// The value of x-jaco-from at the volume's last use.
+	From string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
+	// Set if the volume had "x-jaco-restore: none" at its last use.
+	RestoreNone   bool `protobuf:"varint,5,opt,name=restore_none,json=restoreNone,proto3" json:"restore_none,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeBinding) Reset() {
+	*x = VolumeBinding{}
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeBinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeBinding) ProtoMessage() {}
+
+func (x *VolumeBinding) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeBinding.ProtoReflect.Descriptor instead.
+func (*VolumeBinding) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *VolumeBinding) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *VolumeBinding) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *VolumeBinding) GetReleasedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ReleasedAt
+	}
+	return nil
+}
+
+func (x *VolumeBinding) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *VolumeBinding) GetRestoreNone() bool {
+	if x != nil {
+		return x.RestoreNone
+	}
+	return false
+}
+
 type Token struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4573,7 +4661,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4585,7 +4673,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4598,7 +4686,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Token) GetId() string {
@@ -4738,7 +4826,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4750,7 +4838,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4763,7 +4851,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -4841,7 +4929,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4941,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +4954,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Pending) GetUnit() string {
@@ -4954,7 +5042,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5054,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5067,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -5046,7 +5134,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5058,7 +5146,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5159,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Sync) GetState() string {
@@ -5171,7 +5259,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5183,7 +5271,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5196,7 +5284,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Replica) GetId() string {
@@ -5441,7 +5529,7 @@ type PortState struct {
 
 func (x *PortState) Reset() {
 	*x = PortState{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5453,7 +5541,7 @@ func (x *PortState) String() string {
 func (*PortState) ProtoMessage() {}
 
 func (x *PortState) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5466,7 +5554,7 @@ func (x *PortState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortState.ProtoReflect.Descriptor instead.
 func (*PortState) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PortState) GetReported() bool {
@@ -5531,7 +5619,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5543,7 +5631,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5556,7 +5644,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -5645,7 +5733,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5657,7 +5745,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5670,7 +5758,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -5790,7 +5878,7 @@ type ActionDetails struct {
 
 func (x *ActionDetails) Reset() {
 	*x = ActionDetails{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5890,7 @@ func (x *ActionDetails) String() string {
 func (*ActionDetails) ProtoMessage() {}
 
 func (x *ActionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5903,7 @@ func (x *ActionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionDetails.ProtoReflect.Descriptor instead.
 func (*ActionDetails) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ActionDetails) GetService() string {
@@ -5886,7 +5974,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5898,7 +5986,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5911,7 +5999,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -5950,7 +6038,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5962,7 +6050,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5975,7 +6063,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -6054,7 +6142,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6066,7 +6154,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6079,7 +6167,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -6144,7 +6232,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6156,7 +6244,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6169,7 +6257,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -6343,7 +6431,7 @@ type BackupListing struct {
 
 func (x *BackupListing) Reset() {
 	*x = BackupListing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6355,7 +6443,7 @@ func (x *BackupListing) String() string {
 func (*BackupListing) ProtoMessage() {}
 
 func (x *BackupListing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6368,7 +6456,7 @@ func (x *BackupListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupListing.ProtoReflect.Descriptor instead.
 func (*BackupListing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BackupListing) GetAt() *timestamppb.Timestamp {
@@ -6424,7 +6512,7 @@ type ReportBackupList struct {
 
 func (x *ReportBackupList) Reset() {
 	*x = ReportBackupList{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6524,7 @@ func (x *ReportBackupList) String() string {
 func (*ReportBackupList) ProtoMessage() {}
 
 func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6537,7 @@ func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupList.ProtoReflect.Descriptor instead.
 func (*ReportBackupList) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReportBackupList) GetNode() string {
@@ -6515,7 +6603,7 @@ type ReportBackupChoice struct {
 
 func (x *ReportBackupChoice) Reset() {
 	*x = ReportBackupChoice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6615,7 @@ func (x *ReportBackupChoice) String() string {
 func (*ReportBackupChoice) ProtoMessage() {}
 
 func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6628,7 @@ func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
 func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReportBackupChoice) GetNode() string {
@@ -6586,7 +6674,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6598,7 +6686,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6611,7 +6699,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -6672,7 +6760,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6684,7 +6772,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6697,7 +6785,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -6808,7 +6896,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6820,7 +6908,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6833,7 +6921,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Service) GetDeployment() string {
@@ -6972,7 +7060,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6984,7 +7072,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6997,7 +7085,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -7024,7 +7112,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7036,7 +7124,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7049,7 +7137,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -7083,7 +7171,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7095,7 +7183,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7108,7 +7196,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Rollout) GetState() string {
@@ -7181,7 +7269,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7281,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7294,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SlotMove) GetState() string {
@@ -7261,7 +7349,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7273,7 +7361,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7286,7 +7374,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -7329,13 +7417,15 @@ type DeploymentStatus struct {
 	FailedReplica string `protobuf:"bytes,14,opt,name=failed_replica,json=failedReplica,proto3" json:"failed_replica,omitempty"`
 	// From format 15 on: the releases before converged_before, newest first.
 	ConvergedEarlier [][]byte `protobuf:"bytes,15,rep,name=converged_earlier,json=convergedEarlier,proto3" json:"converged_earlier,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// From format 15 on: the released volumes because of which the newest revision is held.
+	Awaits        []string `protobuf:"bytes,16,rep,name=awaits,proto3" json:"awaits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7347,7 +7437,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7360,7 +7450,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -7468,6 +7558,13 @@ func (x *DeploymentStatus) GetConvergedEarlier() [][]byte {
 	return nil
 }
 
+func (x *DeploymentStatus) GetAwaits() []string {
+	if x != nil {
+		return x.Awaits
+	}
+	return nil
+}
+
 type KeptService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -7479,7 +7576,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7491,7 +7588,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7504,7 +7601,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *KeptService) GetService() string {
@@ -7539,7 +7636,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7551,7 +7648,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7564,7 +7661,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -7614,7 +7711,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7626,7 +7723,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7639,7 +7736,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -7760,7 +7857,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7772,7 +7869,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7785,7 +7882,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Event) GetType() string {
@@ -7871,7 +7968,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7883,7 +7980,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7896,7 +7993,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -7932,7 +8029,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7944,7 +8041,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7957,7 +8054,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -7993,7 +8090,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8005,7 +8102,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8018,7 +8115,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SealedItem) GetName() string {
@@ -8068,7 +8165,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8080,7 +8177,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8093,7 +8190,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -8176,7 +8273,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8285,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8298,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -8260,7 +8357,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8272,7 +8369,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8285,7 +8382,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -8343,7 +8440,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8355,7 +8452,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8368,7 +8465,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -8397,7 +8494,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8409,7 +8506,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8422,7 +8519,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Inventory) GetNode() string {
@@ -8464,7 +8561,7 @@ type HostPath struct {
 
 func (x *HostPath) Reset() {
 	*x = HostPath{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8476,7 +8573,7 @@ func (x *HostPath) String() string {
 func (*HostPath) ProtoMessage() {}
 
 func (x *HostPath) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8489,7 +8586,7 @@ func (x *HostPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
 func (*HostPath) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *HostPath) GetNode() string {
@@ -8562,7 +8659,7 @@ type PathWriter struct {
 
 func (x *PathWriter) Reset() {
 	*x = PathWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8574,7 +8671,7 @@ func (x *PathWriter) String() string {
 func (*PathWriter) ProtoMessage() {}
 
 func (x *PathWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8587,7 +8684,7 @@ func (x *PathWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
 func (*PathWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PathWriter) GetDeployment() string {
@@ -8631,7 +8728,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8643,7 +8740,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8656,7 +8753,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -8707,7 +8804,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8719,7 +8816,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8732,7 +8829,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -9123,7 +9220,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06serial\x18\x03 \x01(\x03R\x06serial\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12!\n" +
 	"\fcreate_index\x18\x05 \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xb7\a\n" +
+	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xe9\a\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x1e\n" +
@@ -9162,7 +9259,15 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05as_of\x18\x1c \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12\x16\n" +
 	"\x06branch\x18\x1d \x01(\x04R\x06branch\x12\x18\n" +
 	"\awritten\x18\x1e \x01(\bR\awritten\x12\x12\n" +
-	"\x04path\x18\x1f \x01(\tR\x04path\"\xb4\x04\n" +
+	"\x04path\x18\x1f \x01(\tR\x04path\x120\n" +
+	"\abinding\x18  \x01(\v2\x16.jaco.v1.VolumeBindingR\abinding\"\xcb\x01\n" +
+	"\rVolumeBinding\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
+	"\vreleased_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"releasedAt\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x12!\n" +
+	"\frestore_none\x18\x05 \x01(\bR\vrestoreNone\"\xb4\x04\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -9455,7 +9560,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xb6\x04\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xce\x04\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -9474,7 +9579,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"on_request\x18\r \x01(\bR\tonRequest\x12%\n" +
 	"\x0efailed_replica\x18\x0e \x01(\tR\rfailedReplica\x12+\n" +
-	"\x11converged_earlier\x18\x0f \x03(\fR\x10convergedEarlier\"]\n" +
+	"\x11converged_earlier\x18\x0f \x03(\fR\x10convergedEarlier\x12\x16\n" +
+	"\x06awaits\x18\x10 \x03(\tR\x06awaits\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
@@ -9648,7 +9754,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -9703,52 +9809,53 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*MeshNode)(nil),              // 50: jaco.v1.MeshNode
 	(*Slice)(nil),                 // 51: jaco.v1.Slice
 	(*Volume)(nil),                // 52: jaco.v1.Volume
-	(*Token)(nil),                 // 53: jaco.v1.Token
-	(*Claim)(nil),                 // 54: jaco.v1.Claim
-	(*Pending)(nil),               // 55: jaco.v1.Pending
-	(*Refusal)(nil),               // 56: jaco.v1.Refusal
-	(*Sync)(nil),                  // 57: jaco.v1.Sync
-	(*Replica)(nil),               // 58: jaco.v1.Replica
-	(*PortState)(nil),             // 59: jaco.v1.PortState
-	(*Restarts)(nil),              // 60: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 61: jaco.v1.RunRequest
-	(*ActionDetails)(nil),         // 62: jaco.v1.ActionDetails
-	(*ReportBackupResult)(nil),    // 63: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 64: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 65: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 66: jaco.v1.Backup
-	(*BackupListing)(nil),         // 67: jaco.v1.BackupListing
-	(*ReportBackupList)(nil),      // 68: jaco.v1.ReportBackupList
-	(*ReportBackupChoice)(nil),    // 69: jaco.v1.ReportBackupChoice
-	(*BackupWarning)(nil),         // 70: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 71: jaco.v1.BackupEntry
-	(*Service)(nil),               // 72: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 73: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 74: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 75: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 76: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 77: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 78: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 79: jaco.v1.KeptService
-	(*Expectation)(nil),           // 80: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 81: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 82: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 83: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 84: jaco.v1.Notification
-	(*SealedItem)(nil),            // 85: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 86: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 87: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 88: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 89: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 90: jaco.v1.Inventory
-	(*HostPath)(nil),              // 91: jaco.v1.HostPath
-	(*PathWriter)(nil),            // 92: jaco.v1.PathWriter
-	(*SnapshotHead)(nil),          // 93: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 94: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 95: google.protobuf.Timestamp
+	(*VolumeBinding)(nil),         // 53: jaco.v1.VolumeBinding
+	(*Token)(nil),                 // 54: jaco.v1.Token
+	(*Claim)(nil),                 // 55: jaco.v1.Claim
+	(*Pending)(nil),               // 56: jaco.v1.Pending
+	(*Refusal)(nil),               // 57: jaco.v1.Refusal
+	(*Sync)(nil),                  // 58: jaco.v1.Sync
+	(*Replica)(nil),               // 59: jaco.v1.Replica
+	(*PortState)(nil),             // 60: jaco.v1.PortState
+	(*Restarts)(nil),              // 61: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 62: jaco.v1.RunRequest
+	(*ActionDetails)(nil),         // 63: jaco.v1.ActionDetails
+	(*ReportBackupResult)(nil),    // 64: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 65: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 66: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 67: jaco.v1.Backup
+	(*BackupListing)(nil),         // 68: jaco.v1.BackupListing
+	(*ReportBackupList)(nil),      // 69: jaco.v1.ReportBackupList
+	(*ReportBackupChoice)(nil),    // 70: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 71: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 72: jaco.v1.BackupEntry
+	(*Service)(nil),               // 73: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 74: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 75: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 76: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 77: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 78: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 79: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 80: jaco.v1.KeptService
+	(*Expectation)(nil),           // 81: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 82: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 83: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 84: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 85: jaco.v1.Notification
+	(*SealedItem)(nil),            // 86: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 87: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 88: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 89: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 90: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 91: jaco.v1.Inventory
+	(*HostPath)(nil),              // 92: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 93: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 94: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 95: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 96: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	95,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	96,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -9770,152 +9877,155 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	15,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	13,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	14,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	65,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	66,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	18,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	19,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	63,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	64,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
 	44,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
 	45,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
 	46,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
 	47,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
-	68,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
-	69,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	69,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
+	70,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
 	36,  // 34: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
 	24,  // 35: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
 	39,  // 36: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
 	49,  // 37: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
 	49,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	53,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	54,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	49,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	85,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	61,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	86,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	62,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	17,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
 	16,  // 44: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
-	95,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	95,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	96,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	96,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	23,  // 47: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	86,  // 48: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	87,  // 48: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	23,  // 49: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	23,  // 50: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	23,  // 51: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	25,  // 52: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	87,  // 53: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	88,  // 53: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	38,  // 54: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	54,  // 55: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	56,  // 56: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	55,  // 57: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	55,  // 58: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	80,  // 59: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	58,  // 60: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	72,  // 61: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	77,  // 62: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	78,  // 63: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	55,  // 55: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	57,  // 56: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	56,  // 57: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	56,  // 58: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	81,  // 59: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	59,  // 60: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	73,  // 61: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	78,  // 62: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	79,  // 63: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	31,  // 64: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	51,  // 65: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	32,  // 66: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	52,  // 67: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	91,  // 68: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
-	81,  // 69: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	82,  // 70: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	85,  // 71: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	92,  // 68: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	82,  // 69: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	83,  // 70: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	86,  // 71: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	37,  // 72: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 73: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 74: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	48,  // 75: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	95,  // 76: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	96,  // 76: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	40,  // 77: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	95,  // 78: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	96,  // 78: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
 	41,  // 79: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	41,  // 80: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	42,  // 81: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	43,  // 82: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	41,  // 83: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	85,  // 84: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	86,  // 84: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	42,  // 85: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	85,  // 86: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	95,  // 87: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	95,  // 88: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	95,  // 89: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	95,  // 90: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	95,  // 91: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	95,  // 92: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	95,  // 93: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	95,  // 94: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	95,  // 95: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	95,  // 96: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	95,  // 97: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	95,  // 98: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	95,  // 99: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	55,  // 100: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	55,  // 101: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	95,  // 102: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 103: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	95,  // 104: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	95,  // 105: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	95,  // 106: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	95,  // 107: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	60,  // 108: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	59,  // 109: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	95,  // 110: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	95,  // 111: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	95,  // 112: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	95,  // 113: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	95,  // 114: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	95,  // 115: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	62,  // 116: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	95,  // 117: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	64,  // 118: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	95,  // 119: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	95,  // 120: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	66,  // 121: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	95,  // 122: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	95,  // 123: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	95,  // 124: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	95,  // 125: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	95,  // 126: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	71,  // 127: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	70,  // 128: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	67,  // 129: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	95,  // 130: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	95,  // 131: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	71,  // 132: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	67,  // 133: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	95,  // 134: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	95,  // 135: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	95,  // 136: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	95,  // 137: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	75,  // 138: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	95,  // 139: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	74,  // 140: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	73,  // 141: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	95,  // 142: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	95,  // 143: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	76,  // 144: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	95,  // 145: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	79,  // 146: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 147: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 148: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	95,  // 149: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	59,  // 150: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	83,  // 151: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	84,  // 152: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	95,  // 153: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	87,  // 154: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	95,  // 155: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	95,  // 156: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	95,  // 157: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	95,  // 158: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	95,  // 159: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	95,  // 160: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	92,  // 161: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	95,  // 162: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	163, // [163:163] is the sub-list for method output_type
-	163, // [163:163] is the sub-list for method input_type
-	163, // [163:163] is the sub-list for extension type_name
-	163, // [163:163] is the sub-list for extension extendee
-	0,   // [0:163] is the sub-list for field type_name
+	86,  // 86: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	96,  // 87: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	96,  // 88: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	96,  // 89: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	96,  // 90: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	96,  // 91: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	96,  // 92: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	96,  // 93: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	53,  // 94: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
+	96,  // 95: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	96,  // 96: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	96,  // 97: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	96,  // 98: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	96,  // 99: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	96,  // 100: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	96,  // 101: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	96,  // 102: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	56,  // 103: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	56,  // 104: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	96,  // 105: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 106: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	96,  // 107: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	96,  // 108: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	96,  // 109: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	96,  // 110: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	61,  // 111: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	60,  // 112: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	96,  // 113: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	96,  // 114: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	96,  // 115: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	96,  // 116: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	96,  // 117: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	96,  // 118: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 119: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	96,  // 120: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	65,  // 121: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	96,  // 122: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	96,  // 123: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	67,  // 124: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	96,  // 125: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	96,  // 126: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	96,  // 127: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	96,  // 128: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	96,  // 129: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	72,  // 130: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	71,  // 131: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	68,  // 132: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	96,  // 133: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	96,  // 134: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	72,  // 135: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	68,  // 136: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	96,  // 137: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	96,  // 138: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	96,  // 139: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	96,  // 140: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	76,  // 141: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	96,  // 142: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	75,  // 143: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	74,  // 144: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	96,  // 145: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	96,  // 146: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	77,  // 147: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	96,  // 148: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	80,  // 149: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 150: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 151: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	96,  // 152: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	60,  // 153: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	84,  // 154: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	85,  // 155: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	96,  // 156: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	88,  // 157: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	96,  // 158: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	96,  // 159: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	96,  // 160: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	96,  // 161: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	96,  // 162: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	96,  // 163: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	93,  // 164: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	96,  // 165: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	166, // [166:166] is the sub-list for method output_type
+	166, // [166:166] is the sub-list for method input_type
+	166, // [166:166] is the sub-list for extension type_name
+	166, // [166:166] is the sub-list for extension extendee
+	0,   // [0:166] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -9965,7 +10075,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   92,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

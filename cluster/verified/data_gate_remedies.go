@@ -1,0 +1,142 @@
+package verified
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// maxSuggestions limits the released volumes that one verdict offers.
+const maxSuggestions = 3
+
+// verdict describes why the volume v of revision a is held. The parameter own is the volume's data, or nil.
+func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, released []candidate) Verdict {
+	verdict := Verdict{Code: WouldStartEmpty}
+	switch {
+	case own != nil:
+		verdict.Code, verdict.Problem = WouldUseOldData, "would switch back to "+own.describe()
+	case v.Restores():
+		verdict.Code, verdict.Problem = WouldUseOldData, "would be restored again with an x-jaco-restore line that was already used"
+	case v.FromEngine() != "":
+		verdict.Problem = fmt.Sprintf("would start empty, because %s exists on no node", v.Engine)
+	default:
+		verdict.Problem = "would start empty"
+	}
+	verdict.Problem = fmt.Sprintf("volume %s %s, and %s", v.Name, verdict.Problem, g.describeRelease(released[0]))
+	for _, c := range released {
+		if len(verdict.Remedies) < maxSuggestions && !g.leadsProductionToTestData(a.Name, c.Deployment) {
+			verdict.Remedies = append(verdict.Remedies, g.continueWith(a, v, c))
+		}
+	}
+	if len(verdict.Remedies) > 1 {
+		verdict.Problem += "; several volumes are released, so check which has this service's data"
+	}
+	leave := g.leave(a, v, own, released)
+	if own != nil && v.Restore == nil && slices.Contains(g.view.PastChoices.Originals, own.DockerName) {
+		leave.Note = "a commit from before the recovery has asked for that, and it took effect unless it was rolled back"
+		verdict.Remedies = slices.Insert(verdict.Remedies, 0, leave)
+	} else {
+		verdict.Remedies = append(verdict.Remedies, leave)
+	}
+	return verdict
+}
+
+// describe returns the volume's name, node and last use.
+func (v *boundVolume) describe() string {
+	text := v.DockerName
+	if v.Node != "" {
+		text += " on node " + v.Node
+	}
+	if !v.inUse && !v.UsedAt.IsZero() {
+		text += " (last used " + v.UsedAt.UTC().Format(time.DateTime) + " UTC)"
+	}
+	return text
+}
+
+func (g *DataGate) describeRelease(c candidate) string {
+	if c.undecided {
+		return fmt.Sprintf("the same commit has a change of %s that is not deployed yet, which may release %s", g.view.DisplayName(c.Deployment), c.describe())
+	}
+	return "no service would use the data in " + c.describe()
+}
+
+// leadsProductionToTestData reports whether a deployment of the cluster's first environment would take over the data of
+// another environment.
+func (g *DataGate) leadsProductionToTestData(deployment, other string) bool {
+	folder, _ := signing.SplitUnitName(g.view.Environments, deployment)
+	otherFolder, _ := signing.SplitUnitName(g.view.Environments, other)
+	return folder == deployment && otherFolder != other
+}
+
+// continueWith returns the remedy with which the volume v of revision a continues the data of a candidate.
+func (g *DataGate) continueWith(a *Accepted, v *desired.Volume, c candidate) Remedy {
+	r := Remedy{Purpose: "continue with the data in " + c.DockerName}
+	set, remove := selecting(a.Desired, v, c.DockerName)
+	if v.Restore != nil {
+		remove = append(remove, KeyRestore)
+	}
+	hasCopy := func(o cluster.Volume) bool {
+		return o.DockerName == c.DockerName && o.Node == v.Home && o.PinsService()
+	}
+	if v.Home != "" && !slices.ContainsFunc(g.witness.Volumes, hasCopy) {
+		remove = append(remove, KeyHome)
+	}
+	_, environment := g.view.Locate(a.Name)
+	if _, its := g.view.Locate(c.Deployment); its != environment {
+		r.Note = "the data of another environment needs a privilege first, and " + a.Desired.VolumeGrantAdvice(a.Privileges, c.DockerName)
+	}
+	if c.undecided {
+		r.Note = fmt.Sprintf("that works once %s no longer declares the volume", g.view.DisplayName(c.Deployment))
+	}
+	return r.Edit(a.Desired, v.Name, set, remove)
+}
+
+// selecting returns the edit after which a volume of d has the given Docker name, apart from x-jaco-restore.
+func selecting(d *desired.Deployment, v *desired.Volume, engine string) (set []Setting, remove []string) {
+	if engine != (&desired.Volume{Name: v.Name}).EngineName(d.Name) {
+		key, value, _ := strings.Cut(d.TakeOverLine(engine), ": ")
+		set = []Setting{{key, value}}
+	}
+	sets := func(key string) bool { return len(set) > 0 && set[0].Key == key }
+	if v.From != "" && !sets(KeyFrom) {
+		remove = append(remove, KeyFrom)
+	}
+	if hasName := v.Engine != "" && v.FromEngine() == "" && !v.Restores(); hasName && !sets("name") {
+		remove = append(remove, "name")
+	}
+	if v.External && !sets("name") {
+		remove = append(remove, "external")
+	}
+	return set, remove
+}
+
+// leave returns the remedy that confirms the switch of the volume v. The parameter own is the volume's data, or nil.
+func (g *DataGate) leave(a *Accepted, v *desired.Volume, own *boundVolume, released []candidate) Remedy {
+	r, line, repeated := Remedy{HidesWrites: true}, Setting{KeyFrom, desired.FromNothing}, v.From == desired.FromNothing
+	var set []Setting
+	var remove []string
+	switch {
+	case own != nil:
+		r.Purpose, line, repeated = "return to the older data", Setting{KeyRestore, "none"}, restoresNone(v)
+		if v.Restores() {
+			set, remove = selecting(a.Desired, v, own.DockerName)
+			r.Note = "to restore again, write the time of a backup from jaco status backups " + g.view.DisplayName(a.Name)
+		}
+	case v.Restores() && sameFamily(released[0].DockerName, v.Engine):
+		return Remedy{Purpose: "to restore again, write another line from jaco status backups " + g.view.DisplayName(a.Name), HidesWrites: true}
+	case v.Restores():
+		r.Purpose = "restore the backup"
+	default:
+		r.Purpose = "start empty"
+	}
+	if repeated {
+		r.Note = fmt.Sprintf("push that, and then write `%s: none` again, because the line was used before", line.Key)
+		return r.Edit(a.Desired, v.Name, nil, []string{line.Key})
+	}
+	return r.Edit(a.Desired, v.Name, append(set, line), remove)
+}

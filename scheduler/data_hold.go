@@ -1,0 +1,155 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+)
+
+// dataHolds applies the verdicts of the verified.DataGate. A held revision is recorded as rolled back before any of it
+// starts, so the previous revision keeps running. If no revision can run in its place, its services wait.
+type dataHolds struct {
+	gate *verified.DataGate
+	// byDeployment holds the verdicts on the newest revisions.
+	byDeployment map[string]*verified.DataHold
+	// sources maps each deployment that keeps running for a held deployment to that deployment.
+	sources map[string]string
+	// changed lists the statuses that the plan must write.
+	changed []cluster.DeploymentStatus
+}
+
+// DataGate returns the gate for the records and the view.
+func (in *Input) DataGate() *verified.DataGate {
+	return verified.NewDataGate(in.Witness(in.View), verified.DataState{Statuses: in.Deployments, Replicas: in.Replicas, Volumes: in.Volumes, Now: in.Now})
+}
+
+// checkData runs the gate, and updates in.Deployments with the holds that begin or end. It also removes each removed
+// deployment from in.View, unless that deployment keeps running for a held deployment.
+func checkData(in *Input) *dataHolds {
+	h := &dataHolds{gate: in.DataGate(), byDeployment: map[string]*verified.DataHold{}, sources: map[string]string{}}
+	if in.readOnly { // the view may lack deployments, so only the recorded holds are reliable
+		*in.View = *in.View.WithoutRemoved(func(name string) bool {
+			return slices.ContainsFunc(in.Services, func(s cluster.Service) bool { return s.Deployment == name })
+		})
+		return h
+	}
+	for name, a := range in.View.Deployments {
+		if hold := h.gate.Check(name); hold != nil && !hasFailed(a, in.statusOf(name)) {
+			h.byDeployment[name] = hold
+		}
+	}
+	affected := slices.Sorted(maps.Keys(h.byDeployment))
+	for _, name := range slices.Backward(affected) {
+		for _, source := range h.byDeployment[name].Sources {
+			if !in.View.Deployments[name].Removed {
+				h.sources[source] = name
+			}
+		}
+	}
+	*in.View = *in.View.WithoutRemoved(func(name string) bool { return h.sources[name] != "" })
+	affected = slices.AppendSeq(affected, maps.Keys(h.sources))
+	for i := range in.Deployments {
+		if len(in.Deployments[i].Awaits) > 0 {
+			affected = append(affected, in.Deployments[i].Name)
+		}
+	}
+	slices.Sort(affected)
+	for _, name := range slices.Compact(affected) {
+		h.update(in, name)
+	}
+	return h
+}
+
+// hasFailed reports whether a revision is rolled back for another reason than a recorded hold.
+func hasFailed(a *verified.Accepted, s cluster.DeploymentStatus) bool {
+	return a.RolledBack(s) && (len(s.Awaits) == 0 || s.OnRequest)
+}
+
+// update records in the status of a deployment whether its newest revision is held.
+func (h *dataHolds) update(in *Input, name string) {
+	a, was := in.View.Deployments[name], in.statusOf(name)
+	if a == nil || a.Desired == nil {
+		return
+	}
+	status := was
+	why, awaits := h.reason(in, a, was)
+	wasHeld := len(was.Awaits) > 0 && was.RolledBack == a.Revision && !was.OnRequest
+	switch {
+	case why != "" && canRollBack(in, a, was):
+		status = verified.Retried(status)
+		status.RolledBack, status.Failure, status.OnRequest = a.Revision, why, false
+	case wasHeld:
+		status = verified.Retried(status)
+	}
+	status.Awaits = awaits
+	status = status.ForFormat(in.Format)
+	if status.RolledBack == was.RolledBack && status.Failure == was.Failure && slices.Equal(status.Awaits, was.Awaits) {
+		return
+	}
+	h.changed = append(h.changed, status)
+	in.Deployments = slices.Clone(in.Deployments)
+	if i := slices.IndexFunc(in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name }); i >= 0 {
+		in.Deployments[i] = status
+	} else {
+		in.Deployments = append(in.Deployments, status)
+	}
+}
+
+// reason returns why revision a is held, or "", and the value of DeploymentStatus.Awaits.
+func (h *dataHolds) reason(in *Input, a *verified.Accepted, s cluster.DeploymentStatus) (why string, awaits []string) {
+	if hold := h.byDeployment[a.Name]; hold != nil {
+		return hold.String(), hold.Awaits
+	}
+	// In older formats, a later pass could not tell this hold from a failure, and so could not end it.
+	waiting := h.sources[a.Name]
+	if waiting == "" || a.Leaving || in.Format < cluster.FormatRelease5 || !canRollBack(in, a, s) || hasFailed(a, s) {
+		return "", nil
+	}
+	hold := h.byDeployment[waiting]
+	return fmt.Sprintf("it releases a volume that %s may need: %s", in.View.DisplayName(waiting), hold), hold.Awaits
+}
+
+// canRollBack reports whether an earlier revision can run in place of revision a, and the log format can record that.
+func canRollBack(in *Input, a *verified.Accepted, s cluster.DeploymentStatus) bool {
+	return in.Format >= cluster.FormatRelease2 && a.Revision != s.Converged && a.CanRollBack(s)
+}
+
+// record adds the changed statuses to the plan, with an event for each hold that begins.
+func (h *dataHolds) record(rs *rollbacks) {
+	for _, status := range h.changed {
+		rs.out.status(status)
+		a := rs.accepted.Deployments[status.Name]
+		was := slices.IndexFunc(rs.recorded, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name && d.RolledBack == a.Revision })
+		if status.RolledBack == a.Revision && was < 0 {
+			rs.recordRollbackEvent(a, status, "")
+		}
+	}
+}
+
+// waitOf returns why a service must not start, or "". It concerns a held revision that no earlier revision replaces. Of
+// that revision, only the services that already have replicas and do not mount a held volume may run.
+func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse) string {
+	hold := h.byDeployment[s.key.Deployment]
+	if hold == nil || s.accepted.Revision != accepted.Deployments[s.key.Deployment].Revision {
+		return ""
+	}
+	if len(s.replicas) > 0 && !slices.ContainsFunc(uses, func(u volumeUse) bool { return hold.Holds(u.DockerName) }) {
+		return ""
+	}
+	return hold.String()
+}
+
+// bind sets the binding of each volume copy.
+func (h *dataHolds) bind(copies map[string][]*volumeCopy, format uint32) {
+	for engine, all := range copies {
+		binding := h.gate.Of(engine)
+		for _, d := range all {
+			if d.Binding != binding && binding.State != "" {
+				d.Binding, d.changed = binding, d.changed || format >= cluster.FormatRelease5
+			}
+		}
+	}
+}

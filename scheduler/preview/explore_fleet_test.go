@@ -1,0 +1,222 @@
+package preview
+
+import (
+	"cmp"
+	"crypto/sha1" //nolint:gosec // only identifies contents
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing/fstest"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// app is a service with one volume, as the user thinks of it. Its names can change.
+type app struct {
+	folder, service, volume, path string
+	from, restore, node           string
+	absent, crashes               bool
+}
+
+// The apps of a layout.
+const (
+	appDB = iota
+	appWeb
+	appAdded // starts absent, and is never removed
+	appCount
+)
+
+// layout is the content of the fleet repository.
+type layout [appCount]app
+
+// edit is one change of a layout.
+type edit struct {
+	name  string
+	apply func(*layout)
+}
+
+// toggle switches a value between two alternatives.
+func toggle(value *string, a, b string) {
+	if *value == a {
+		*value = b
+	} else {
+		*value = a
+	}
+}
+
+// inFolder calls change for each app in the database's folder, apart from the added app.
+func (l *layout) inFolder(change func(*app)) {
+	folder := l[appDB].folder
+	for _, i := range []int{appDB, appWeb} {
+		if l[i].folder == folder {
+			change(&l[i])
+		}
+	}
+}
+
+var layoutEdits = []edit{
+	{"rename the folder", func(l *layout) {
+		renamed := map[string]string{"shop": "store", "store": "shop", "shopdb": "orders", "orders": "shopdb"}[l[appDB].folder]
+		l.inFolder(func(a *app) { a.folder = renamed })
+	}},
+	{"remove or add the folder", func(l *layout) {
+		absent := !l[appDB].absent
+		l.inFolder(func(a *app) { a.absent = absent })
+	}},
+	{"split or merge", func(l *layout) { toggle(&l[appDB].folder, l[appWeb].folder, "shopdb") }},
+	{"rename the service", func(l *layout) { toggle(&l[appDB].service, "db", "pg") }},
+	{"rename the volume", func(l *layout) { toggle(&l[appDB].volume, "data", "files") }},
+	{"rename the other volume", func(l *layout) { toggle(&l[appWeb].volume, "uploads", "media") }},
+	{"change the path", func(l *layout) { toggle(&l[appDB].path, "/data", "/srv") }},
+	{"from shop/data", func(l *layout) { toggle(&l[appDB].from, "shop/data", "") }},
+	{"from none", func(l *layout) { toggle(&l[appDB].from, "none", "") }},
+	{"restore", func(l *layout) { toggle(&l[appDB].restore, `"2026-12-19T03:15"`, "") }},
+	{"restore none", func(l *layout) { toggle(&l[appDB].restore, "none", "") }},
+	{"move", func(l *layout) { toggle(&l[appDB].node, "node-2", "node-1") }},
+	{"break or fix", func(l *layout) { l[appDB].crashes = !l[appDB].crashes }},
+	{"add a volume", func(l *layout) { l.add(l[appWeb].folder) }},
+	{"add an application", func(l *layout) { l.add("blog") }},
+}
+
+// add adds a service that looks like the database.
+func (l *layout) add(folder string) {
+	if l[appAdded].absent {
+		l[appAdded] = app{folder: folder, service: "cache", volume: "cache", path: "/data"}
+	}
+}
+
+// follow applies a remedy.
+func (l *layout) follow(deployment string, r verified.Remedy) {
+	for i := range l {
+		a := &l[i]
+		if a.absent || a.folder != deployment || a.volume != r.Volume {
+			continue
+		}
+		fields := map[string]*string{verified.KeyFrom: &a.from, verified.KeyRestore: &a.restore}
+		for _, key := range r.Remove {
+			*fields[key] = ""
+		}
+		for _, s := range r.Set {
+			*fields[s.Key] = s.Value
+		}
+	}
+}
+
+// files returns the compose file of each folder.
+func (l *layout) files() map[string]string {
+	services, volumes := map[string]string{}, map[string]string{}
+	for i, a := range l {
+		if a.absent {
+			continue
+		}
+		var settings []string
+		for _, s := range []verified.Setting{{Key: verified.KeyFrom, Value: a.from}, {Key: verified.KeyRestore, Value: a.restore}, {Key: verified.KeyNode, Value: a.node}} {
+			if s.Value != "" {
+				settings = append(settings, s.Key+": "+s.Value)
+			}
+		}
+		services[a.folder] += fmt.Sprintf("  %s: {image: \"app%d:%t\", volumes: [\"%s:%s\"]}\n", a.service, i, a.crashes, a.volume, a.path)
+		volumes[a.folder] += fmt.Sprintf("  %s: {%s}\n", a.volume, strings.Join(settings, ", "))
+	}
+	for folder := range services {
+		services[folder] = "services:\n" + services[folder] + "volumes:\n" + volumes[folder]
+	}
+	return services
+}
+
+// appOf returns the app that a spec runs, and whether it crashes.
+func appOf(s *desired.Service) (index int, crashes bool) {
+	name, tag, _ := strings.Cut(s.Container.Image, ":")
+	return int(name[len(name)-1] - '0'), tag == "true"
+}
+
+// compiler caches compiled files. The value is nil for an invalid file.
+type compiler map[[2]string]*desired.Deployment
+
+// compile returns the deployments of a layout, or nil if a node would refuse one of them.
+func (c compiler) compile(l *layout) map[string]*desired.Deployment {
+	all, declared := map[string]*desired.Deployment{}, map[string]bool{}
+	for folder, text := range l.files() {
+		d, known := c[[2]string{folder, text}]
+		if !known {
+			d, _ = desired.CompileWith(fstest.MapFS{"compose.yaml": {Data: []byte(text)}}, folder, "deployments/"+folder, desired.Options{Ungated: true})
+			c[[2]string{folder, text}] = d
+		}
+		if d == nil {
+			return nil
+		}
+		for _, v := range d.Volumes {
+			base := desired.BaseVolume(v.EngineName(folder))
+			if declared[base] {
+				return nil
+			}
+			declared[base] = true
+		}
+		all[folder] = d
+	}
+	return all
+}
+
+func (l *layout) units() map[string]signing.Unit {
+	units := map[string]signing.Unit{}
+	for folder, text := range l.files() {
+		units[folder] = signing.Unit{Tree: sha1.Sum([]byte(text))} //nolint:gosec // only identifies contents
+	}
+	return units
+}
+
+// accept returns the view after a commit, as cluster/verifier computes it.
+func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *verified.View {
+	before, after, was, is := from.units(), to.units(), c.compile(from), c.compile(to)
+	view := *old
+	view.Claim++
+	view.ClaimIndex, view.Commit, view.Deployments = w.state.Index(), signing.Hash{byte(view.Claim)}, map[string]*verified.Accepted{}
+	for name, d := range is {
+		a := old.Deployments[name]
+		if before[name].Tree != after[name].Tree {
+			a = &verified.Accepted{Name: name, Revision: view.Commit, Claim: view.Claim, ClaimIndex: view.ClaimIndex, Desired: d, RequestedAt: w.now}
+			if previous := old.Deployments[name]; previous != nil {
+				a.Previous = new(*previous)
+				a.Previous.Leaving, a.Previous.Removed = false, false
+			}
+		}
+		view.Deployments[name] = withTakeOvers(a, is)
+	}
+	view.LeftVolumes = claimcheck.Renaming{
+		Before: before, After: after, Commit: view.Commit, Rules: signing.RulesChanges,
+		Old: func(name string) *desired.Deployment { return was[name] }, New: func(name string) *desired.Deployment { return is[name] },
+	}.Left(old.LeftVolumes)
+	for _, l := range view.LeftVolumes {
+		a := old.Deployments[l.From]
+		if w.fixed.Format >= cluster.FormatRelease5 && a != nil && view.Deployments[l.From] == nil && verified.RunsOnData(l.From, w.state.Services(), w.state.Volumes()) {
+			removed := *a
+			removed.Leaving, removed.Removed = true, true
+			view.Deployments[l.From] = &removed
+		}
+	}
+	return &view
+}
+
+// withTakeOvers returns a copy of a revision whose predecessors may not run again if another deployment has their volume.
+func withTakeOvers(a *verified.Accepted, newest map[string]*desired.Deployment) *verified.Accepted {
+	if a == nil {
+		return nil
+	}
+	copied := *a
+	copied.Previous, copied.NoReturn = withTakeOvers(a.Previous, newest), ""
+	for _, other := range slices.Sorted(maps.Keys(newest)) {
+		if other != a.Name && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool {
+			return slices.ContainsFunc(newest[other].Volumes, func(o desired.Volume) bool {
+				return desired.BaseVolume(o.EngineName(other)) == desired.BaseVolume(v.EngineName(a.Name))
+			})
+		}) {
+			copied.NoReturn = cmp.Or(copied.NoReturn, other+" has taken over a volume")
+		}
+	}
+	return &copied
+}

@@ -1,0 +1,336 @@
+package preview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+)
+
+// TestEveryShortHistory pushes every series of a few commits to a cluster with two nodes. It uses the real compiler,
+// scheduler and state machine. Each app writes a row after each commit, and the checks follow those rows:
+//   - An app never runs without its rows, unless the user has written a line for it that has not been deployed before.
+//   - While a commit is held, each app that ran keeps running.
+//   - The first remedy of each verdict ends the wait, and leads each app to its rows.
+//   - A commit does not wait if it selects the rows of each app, and leaves no rows behind.
+//
+// A recovery returns to the state from before the last commit, because each switch of data starts a state backup.
+// TestDataSafety covers backups, the marks on disks, crashes and timing.
+func TestEveryShortHistory(t *testing.T) {
+	type bound struct {
+		commits, edits int
+		format         uint32
+	}
+	bounds := []bound{{4, 1, cluster.FormatNewest}, {2, 2, cluster.FormatNewest}, {3, 1, cluster.FormatRelease4}}
+	if testing.Short() {
+		bounds = []bound{{3, 1, cluster.FormatNewest}, {1, 2, cluster.FormatNewest}, {2, 1, cluster.FormatRelease4}}
+	}
+	for _, b := range bounds {
+		t.Run(fmt.Sprintf("%d commits of %d edits in format %d", b.commits, b.edits, b.format), func(t *testing.T) {
+			e := &explorer{t: t, compiler: compiler{}, edits: combined(layoutEdits, b.edits), counts: map[string]int{}}
+			root := e.start(b.format)
+			clear(e.counts)
+			e.walk(root, b.commits)
+			t.Log(e.counts)
+			for _, kind := range []string{"held", "requested switches"} {
+				if e.counts[kind] == 0 {
+					t.Errorf("no history has %s", kind)
+				}
+			}
+		})
+	}
+}
+
+// combined returns the edits, and with n = 2 also their pairs.
+func combined(edits []edit, n int) []edit {
+	all := slices.Clone(edits)
+	for i := 0; n > 1 && i < len(edits); i++ {
+		for _, second := range edits[i+1:] {
+			all = append(all, edit{edits[i].name + " and " + second.name, func(l *layout) { edits[i].apply(l); second.apply(l) }})
+		}
+	}
+	return all
+}
+
+type explorer struct {
+	t        *testing.T
+	compiler compiler
+	edits    []edit
+	counts   map[string]int
+}
+
+// rows is a set of rows, one bit for each.
+type rows uint64
+
+// branch is a cluster after a history. Copying it forks the cluster.
+type branch struct {
+	sim    simulation
+	view   *verified.View
+	layout layout
+	trace  []string
+
+	earlier  *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
+	disks    map[string]rows   // by cluster.VolumeKey
+	moves    map[string]uint64 // the generation of the last move to each copy
+	nextRow  rows
+	expected [appCount]rows
+	lastUsed [appCount]string // the Docker name
+	runs     [appCount]bool
+	asked    [appCount]bool // the app has a line that has not been deployed
+	leftRows bool           // some rows have gone out of use, other than by a switch within their deployment
+}
+
+func (e *explorer) start(format uint32) branch {
+	in := scheduler.Input{ClusterID: "0123456789abcdef", Format: format, Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
+	for _, name := range []string{"node-1", "node-2"} {
+		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
+		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
+	}
+	settings, _ := desired.ParseCluster([]byte(backupTargets))
+	b := branch{sim: *newSimulation(in), view: &verified.View{Cluster: *settings}, nextRow: 1, layout: layout{{absent: true}, {absent: true}, {absent: true}}}
+	b, _ = e.push(b, "start", layout{
+		{folder: "shop", service: "db", volume: "data", path: "/data"}, {folder: "shop", service: "web", volume: "uploads", path: "/uploads"}, {absent: true},
+	})
+	if !b.runs[appDB] || !b.runs[appWeb] {
+		e.t.Fatalf("no start: %v", b.sim.reasons())
+	}
+	b.trace, b.earlier = nil, nil
+	return b
+}
+
+// walk explores all continuations with the given number of commits. A recovery counts as a commit.
+func (e *explorer) walk(b branch, commits int) {
+	if commits == 0 {
+		return
+	}
+	seen := map[layout]bool{b.layout: true}
+	for _, change := range e.edits {
+		next := b.layout
+		if change.apply(&next); seen[next] || e.compiler.compile(&next) == nil {
+			continue
+		}
+		seen[next] = true
+		e.counts["histories"]++
+		if after, ok := e.push(b, change.name, next); ok && e.checkHolds(&b, &after) {
+			e.walk(after, commits-1)
+		}
+	}
+	if b.earlier != nil {
+		e.counts["histories"]++
+		e.counts["recoveries"]++
+		if after, ok := e.recover(b); ok && e.checkRemedies(after) {
+			e.walk(after, commits-1)
+		}
+	}
+}
+
+// failf reports the first few failures of each kind.
+func (e *explorer) failf(b *branch, kind, format string, args ...any) bool {
+	if e.counts["FAILED: "+kind]++; e.counts["FAILED: "+kind] <= 4 {
+		e.t.Errorf("%s after [%s]: %s", kind, strings.Join(b.trace, "; "), fmt.Sprintf(format, args...))
+	}
+	return false
+}
+
+// push deploys a layout, and checks the rows of the apps that run.
+func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
+	b.trace, b.earlier = append(slices.Clip(b.trace), name), b.sim.state
+	if next[appDB].node != b.layout[appDB].node { // only the marks on the disks show a move that the state lacks
+		b.earlier = nil
+	}
+	for i, a := range next {
+		was := b.layout[i]
+		isNew := a.from != "" && a.from != was.from || a.restore != "" && a.restore != was.restore
+		b.asked[i] = isNew || b.asked[i] && (a.from != "" || a.restore != "")
+	}
+	b.sim.now = b.sim.now.Add(time.Hour)
+	b.sim.store(cluster.Records{})
+	b.view, b.layout = e.compiler.accept(&b.sim, b.view, &b.layout, &next), next
+	return b, e.settle(&b)
+}
+
+// recover restores the earlier state on machines that have kept their volumes.
+func (e *explorer) recover(b branch) (branch, bool) {
+	b.trace = append(slices.Clip(b.trace), "recovery")
+	b.sim.now = b.sim.now.Add(time.Hour)
+	var changed cluster.Records
+	for _, r := range b.earlier.Replicas() {
+		if !r.Phase.Final() {
+			r.Phase, r.FinishedAt = cluster.Lost, b.sim.now
+			changed.Replicas = append(changed.Replicas, r)
+		}
+	}
+	known := volumesByKey(b.earlier.Volumes())
+	for key, v := range b.sim.volumes() {
+		if _, found := known[key]; !found && v.State == cluster.VolumePresent {
+			changed.Volumes = append(changed.Volumes, cluster.Volume{
+				Node: v.Node, DockerName: v.DockerName, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot,
+				State: cluster.VolumePresent, HasData: true, Lineage: cluster.Lineage{Origin: cluster.OriginFound}, CreatedAt: b.sim.now,
+			})
+		}
+	}
+	b.sim.advance(b.earlier.WithRecords(changed, b.sim.state.Index()+1, b.sim.now))
+	b.sim.fixed.Era, b.earlier = cluster.Era{Recovered: true, Since: b.sim.now}, nil
+	return b, e.settle(&b)
+}
+
+// settle runs the cluster for ten minutes, and then lets each app that runs write a row.
+func (e *explorer) settle(b *branch) bool {
+	w := &b.sim
+	for end := w.now.Add(10 * time.Minute); w.now.Before(end) && w.err == nil; {
+		result := scheduler.Compute(w.input(b.view))
+		if result.Plan != nil {
+			w.apply(result.Plan)
+		}
+		switch busy := crashReplicas(w, b.view); {
+		case w.runAgents(b.view) || busy || result.Plan != nil:
+			w.now = w.now.Add(time.Second)
+		case result.Wake.IsZero() || result.Wake.After(w.now.Add(15*time.Second)):
+			return e.write(b)
+		default:
+			w.now = result.Wake
+		}
+	}
+	return e.failf(b, "no end", "%v, %v", w.err, w.reasons())
+}
+
+// crashReplicas starts and ends the replicas that crash. It reports whether there were any.
+func crashReplicas(w *simulation, view *verified.View) bool {
+	var changed cluster.Records
+	for _, r := range w.state.Replicas() {
+		if spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil && !r.Phase.Final() && !r.Stop {
+			if _, crashes := appOf(spec); crashes {
+				r.Phase, r.StartedAt, r.FinishedAt, r.ExitCode, r.ModifyIndex = cluster.Failed, w.now, w.now, 1, w.state.Index()+1
+				changed.Replicas, changed.Volumes = append(changed.Replicas, r), append(changed.Volumes, w.createPlanned(view, r)...)
+			}
+		}
+	}
+	if len(changed.Replicas) > 0 {
+		w.store(changed)
+	}
+	return len(changed.Replicas) > 0
+}
+
+// write checks the rows that each running app sees, and adds a row.
+func (e *explorer) write(b *branch) bool {
+	b.disks, b.moves, b.runs = maps.Collect(maps.All(b.disks)), maps.Collect(maps.All(b.moves)), [appCount]bool{}
+	for key, v := range b.sim.volumes() {
+		if v.Origin == cluster.OriginMove && v.State == cluster.VolumePresent && b.moves[key] != v.Generation {
+			b.disks[key], b.moves[key] = b.disks[v.Parent], v.Generation
+		}
+	}
+	declared := e.compiler.compile(&b.layout)
+	var serving [appCount]cluster.Replica // an old replica may also run, because another app of its folder is held
+	for _, r := range b.sim.running() {
+		spec, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
+		if spec == nil {
+			return e.failf(b, "unknown spec", "%s/%s", r.Deployment, r.Service)
+		}
+		if i, _ := appOf(spec); serving[i].ID == "" || r.Deployment == b.layout[i].folder {
+			serving[i] = r
+		}
+	}
+	for i, r := range serving {
+		if r.ID == "" {
+			continue
+		}
+		engine := b.view.EngineVolumes(&r)[0]
+		key, wanted := cluster.VolumeKey(r.Node, engine), b.layout[i]
+		isDeployed := !wanted.absent && declared[wanted.folder].EngineVolume(wanted.volume) == engine
+		if b.expected[i]&^b.disks[key] != 0 {
+			if !b.asked[i] || !isDeployed {
+				return e.failf(b, "lost rows", "app %d went from %s to %s", i, b.lastUsed[i], key)
+			}
+			e.counts["requested switches"]++
+			b.leftRows = b.leftRows || !strings.HasPrefix(b.lastUsed[i], "jaco_"+wanted.folder+"_")
+		}
+		if status, _ := b.sim.state.DeploymentStatus(r.Deployment); isDeployed && status.Converged == b.view.Deployments[r.Deployment].Revision {
+			b.asked[i] = false
+		}
+		b.disks[key] |= b.nextRow
+		b.expected[i], b.lastUsed[i], b.runs[i], b.nextRow = b.disks[key], engine, true, b.nextRow<<1
+	}
+	return true
+}
+
+// holds returns the holds of the gate, by deployment.
+func (b *branch) holds() map[string]*verified.DataHold {
+	in := b.sim.input(b.view)
+	holds, gate := map[string]*verified.DataHold{}, in.DataGate()
+	for name, a := range b.view.Deployments {
+		if hold := gate.Check(name); hold != nil && !a.Removed {
+			holds[name] = hold
+		}
+	}
+	return holds
+}
+
+// checkHolds checks that a commit waits only if it has to, that the apps keep running, and that the remedies work.
+func (e *explorer) checkHolds(before, b *branch) bool {
+	holds := b.holds()
+	if len(holds) == 0 {
+		return true
+	}
+	e.counts["held"]++
+	declared, keepsRows, takesOver := e.compiler.compile(&b.layout), !b.leftRows, false
+	for i, a := range b.layout {
+		selected := ""
+		if !a.absent {
+			selected = declared[a.folder].EngineVolume(a.volume)
+		}
+		keepsRows = keepsRows && (b.expected[i] == 0 && a.from == "" || selected == b.lastUsed[i])
+		takesOver = takesOver || a.from != "" && a.from != desired.FromNothing
+	}
+	if keepsRows {
+		return e.failf(b, "needless wait", "%v", holds)
+	}
+	// The old revision cannot run once another deployment has one of its volumes.
+	for i, a := range b.layout {
+		if b.sim.fixed.Format >= cluster.FormatRelease5 && !takesOver && before.runs[i] && !b.runs[i] && !a.absent && holds[a.folder] != nil {
+			return e.failf(b, "stopped", "app %d does not run: %v", i, holds)
+		}
+	}
+	return e.checkRemedies(*b)
+}
+
+// checkRemedies applies the first remedy of each verdict in one commit.
+func (e *explorer) checkRemedies(b branch) bool {
+	holds, next, expected := b.holds(), b.layout, b.expected
+	if len(holds) == 0 {
+		return true
+	}
+	for name, hold := range holds {
+		for _, v := range hold.Volumes {
+			isAdded := next[appAdded].folder == name && v.Verdict.Remedies[0].Volume == next[appAdded].volume && expected[appAdded] == 0
+			if isAdded { // it has no rows, so its user asks for an empty start
+				next.follow(name, v.Verdict.Remedies[len(v.Verdict.Remedies)-1])
+			} else {
+				next.follow(name, v.Verdict.Remedies[0])
+			}
+		}
+	}
+	next[appDB].crashes = false
+	if e.compiler.compile(&next) == nil {
+		return e.failf(&b, "refused remedy", "%v", holds)
+	}
+	after, ok := e.push(b, "remedies", next)
+	if !ok {
+		return false
+	}
+	if still := after.holds(); len(still) > 0 {
+		return e.failf(&after, "useless remedy", "first %v, then %v", holds, still)
+	}
+	for i, a := range next {
+		if !a.absent && (!after.runs[i] || expected[i]&^after.expected[i] != 0 && !b.asked[i]) {
+			return e.failf(&after, "wrong remedy", "app %d runs: %t, on %s; %v; %v", i, after.runs[i], after.lastUsed[i], holds, after.sim.reasons())
+		}
+	}
+	return true
+}
