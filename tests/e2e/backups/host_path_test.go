@@ -29,10 +29,7 @@ func TestHostPath(t *testing.T) {
 		c.Check(os.Chown(folder, owner, owner))
 		c.Check(os.Chmod(folder, mode))
 	}
-	trust := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, "trust.yaml"))))
-	trust = strings.Replace(trust, "version: 1", "version: 2", 1) + fmt.Sprintf("allow: [{deployment: shop, privileges: ['bind:%s', 'bind:%s']}]\n", first, second)
-	c.Deploy(map[string]string{"trust.yaml": trust})
-	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", dir)})
+	allowPaths(t, c, dir, first, second)
 	deploy := func(mount, rest string) {
 		t.Helper()
 		c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(`services:
@@ -87,4 +84,62 @@ func TestHostPath(t *testing.T) {
 	c.Eventually(settleTime, "both folders to be unused", func(st *status.Status) (bool, string) {
 		return !slices.ContainsFunc(st.HostPaths, func(h status.HostPath) bool { return h.State != status.HostPathUnused }), fmt.Sprintf("%+v", st.HostPaths)
 	})
+}
+
+// allowPaths lets shop mount the given paths, and adds a backup target below dir.
+func allowPaths(t *testing.T, c *stage.Cluster, dir string, paths ...string) {
+	t.Helper()
+	trust := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, "trust.yaml"))))
+	c.Deploy(map[string]string{"trust.yaml": strings.Replace(trust, "version: 1", "version: 2", 1) +
+		"allow: [{deployment: shop, privileges: ['bind:" + strings.Join(paths, "', 'bind:") + "']}]\n"})
+	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", dir)})
+}
+
+// TestDatabaseInHostPath dumps a database before an update, converts and moves it in one commit, and then
+// restores the dump of the path into the volume.
+func TestDatabaseInHostPath(t *testing.T) {
+	stage.Full(t)
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
+	dir := t.TempDir()
+	folder := filepath.Join(dir, "db")
+	allowPaths(t, c, dir, folder)
+	deploy := func(release int, mount, rest string) {
+		t.Helper()
+		c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(`services:
+  db:
+    image: postgres:1
+    pull_policy: never
+    environment: {RELEASE: "%d"}
+    volumes: [{%s, target: /data}]
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres], interval: 1s}
+    deploy: {update_config: {monitor: 1s}}
+%s`, release, mount, rest)})
+		c.Settle(settleTime)
+	}
+	wantRows := func(want string) {
+		t.Helper()
+		if got := c.SQL("shop", "select count(*) from orders"); got != want {
+			t.Fatalf("the database has %s rows, want %s", got, want)
+		}
+	}
+	deploy(1, "type: bind, source: "+folder, "")
+	c.SQL("shop", "create table orders as select generate_series(1, 3) as id")
+	const backup = `, x-jaco-backup: {schedule: "0 0 29 2 *", before_update: true, dump: {command: [pg_dump, -h, 127.0.0.1, -U, postgres, -Fc, postgres]}, ` +
+		`verify: {restore: [pg_restore, -h, 127.0.0.1, -U, postgres, -d, postgres, --clean, --if-exists], check: [psql, -h, 127.0.0.1, -U, postgres, -c, table orders]}}`
+	deploy(2, "type: bind, source: "+folder+backup, "")
+	c.Eventually(settleTime, "a verified dump from before the update", func(st *status.Status) (bool, string) {
+		return len(st.BackupRequests) == 1 && st.BackupRequests[0].State == status.BackupRequestDone, fmt.Sprintf("%+v %+v", st.BackupRequests, st.Backups)
+	})
+	c.SQL("shop", "insert into orders values (4)")
+
+	home, _ := c.RunningContainer("shop", "db")
+	other := c.Rig.Nodes[slices.IndexFunc(c.Rig.Nodes, func(n *rig.Node) bool { return n != home })]
+	deploy(2, "type: volume, source: data"+backup, fmt.Sprintf("volumes: {data: {x-jaco-from: %s, x-jaco-node: %s}}\n", folder, other.Name))
+	if now, _ := c.RunningContainer("shop", "db"); now != other {
+		t.Errorf("the database runs on %s, want %s", now.Name, other.Name)
+	}
+	wantRows("4")
+
+	deploy(2, "type: volume, source: data"+backup, fmt.Sprintf("volumes: {data: {x-jaco-restore: {backup: latest, volume: shop/%s}}}\n", desired.HostPathName(folder)))
+	wantRows("3")
 }
