@@ -128,6 +128,7 @@ func waits() map[string]dataWaitCase {
 		"the folder was renamed without x-jaco-from": {
 			func(m *sim) {
 				m.found("n2", "jaco_store_data", "db", 1)
+				m.record("n2", "jaco_store_data").HasData = true
 				m.options("shop", desired.Volume{Name: "data"})
 				m.view.LeftVolumes = []verified.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_store_data", Commit: signing.Hash{1}}}
 			},
