@@ -69,13 +69,14 @@ func TestUsedLatestIsReported(t *testing.T) {
 		c.tree = fileTree(t, "trust.yaml", trust1)
 		wantText(t, strings.Join(c.push(database(1, line)).Warnings, "\n"), "`latest` was used before")
 		c.wantRunning(first)
-		lines := advisedLine.FindAllString(warnings(), -1)
-		if len(lines) != 2 {
+		remedies := strings.Split(warnings(), "; to keep the existing data")
+		if len(remedies) != 2 {
 			t.Fatalf("status has the warnings %s, want two remedies", warnings())
 		}
-		c.push(database(1, strings.Trim(lines[remedy], "`")))
+		lines := strings.ReplaceAll(strings.Join(advisedLine.FindAllString(remedies[remedy], -1), ", "), "`", "")
+		c.push(database(1, lines))
 		if now := c.running(); now == "" || (now == first) != keeps || strings.Contains(warnings(), "used before") {
-			t.Errorf("after %s, the service runs on %q with the warnings %s", lines[remedy], now, warnings())
+			t.Errorf("after %s, the service runs on %q with the warnings %s", lines, now, warnings())
 		}
 	}
 }
