@@ -277,6 +277,9 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.DockerName, u.Home)
 	case u.Node != "" && p.nodes.named(u.Node) == nil:
 		return fmt.Sprintf("volume %s cannot be created on node %s, which is not a cluster member; correct x-jaco-node", u.DockerName, u.Node)
+	case u.Node != "" && p.nodes.isDown(u.Node) && p.volumes.lostCopy(u.DockerName) == nil:
+		return fmt.Sprintf("volume %s cannot be created on node %s, which is down; remove x-jaco-node %s, or name another node",
+			u.DockerName, u.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name))
 	case p.volumes.unreported != "":
 		return p.volumes.inventoryWait(u.DockerName)
 	}
@@ -294,22 +297,15 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 
 // unavailableReason returns why no replica can use d now, or "" if d is available.
 func (p *pass) unavailableReason(d *volumeCopy) string {
-	where := "volume " + d.DockerName + " is on node " + d.Node
-	switch n := d.node; {
-	case !d.GivenUp.IsZero():
+	if !d.GivenUp.IsZero() {
 		return fmt.Sprintf("volume %s on node %s was given up by commit %s but still exists; "+
 			"remove it with docker volume rm, or set x-jaco-home to that node to use it",
 			d.DockerName, d.Node, d.GivenUp.Short())
-	case n == nil:
-		return fmt.Sprintf("%s, which is no longer a cluster member; %s", where, p.witness().LostAdvice(&d.Volume))
-	case n.removed:
-		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, verified.GiveUpAdvice(&d.Volume, p.in.View))
-	case n.down():
-		return where + ", which is down" + sinceText(n.since)
-	case d.State == cluster.VolumeMissing:
-		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.DockerName, d.Node, sinceText(d.Since), p.witness().LostAdvice(&d.Volume))
 	}
-	return ""
+	if n := d.node; n != nil && !n.removed && !n.down() && d.State != cluster.VolumeMissing {
+		return ""
+	}
+	return p.witness().Unavailable(&d.Volume, p.in.Nodes).String()
 }
 
 func sinceText(t time.Time) string {

@@ -117,7 +117,7 @@ func waits() map[string]dataWaitCase {
 				m.volumes.wipe("n2")
 				m.volumes.reportAll(m, "n2")
 			},
-			"volume jaco_shop_data is missing from node n2; restore the volume on that node, or to start empty, give up the data",
+			"volume jaco_shop_data is missing from node n2; restore the volume on that node; to start empty, give up the data",
 			func(m *sim) { m.giveUp("n2", "jaco_shop_data") }, []string{"shop/db.1@n1"},
 		},
 		"a node has not reported its volumes": {

@@ -76,7 +76,7 @@ func lostVolume(w *verified.Witness, deployment string, v *desired.Volume) *Lost
 	advice := w.RestoreAdvice(deployment, v.Name)
 	return &LostVolume{
 		Listed: !advice.Unknown, Restore: advice.Restore, BackupAt: optionalTime(advice.Backup.At), Verification: advice.Backup.Verification,
-		Note: advice.Note, Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.Text, LaterCopy: w.LaterCopy(v.EngineName(deployment)),
+		Note: advice.Note, Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.String(), LaterCopy: w.LaterCopy(v.EngineName(deployment)),
 	}
 }
 

@@ -7,21 +7,25 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// addDataWaits adds the verdicts of the verified.DataGate to the deployments that are held or wait for a volume.
+// addDataWaits adds the verdicts on their data to the deployments that are held or wait for a volume.
 func addDataWaits(in Input, deployments []Deployment) {
+	var witness *verified.Witness
 	var gate *verified.DataGate
 	for i := 0; i < len(deployments) && in.View != nil; i++ {
 		d := &deployments[i]
+		a := in.View.Deployments[d.Name]
 		waitsForVolume := slices.ContainsFunc(in.Snapshot.ServicesOf(d.Name), func(s cluster.Service) bool { return s.Code() == cluster.ServiceVolumeUnavailable })
-		if a := in.View.Deployments[d.Name]; a == nil || a.Removed || d.Sync != AxisHeld && !waitsForVolume {
+		if a == nil || a.Desired == nil || a.Removed || d.Sync != AxisHeld && !waitsForVolume {
 			continue
 		}
 		if gate == nil {
-			witness := verified.NewWitness(in.Snapshot, in.View, in.Now)
+			witness = verified.NewWitness(in.Snapshot, in.View, in.Now)
 			gate = verified.NewDataGate(witness, verified.DataState{
 				Statuses: in.Snapshot.DeploymentStatuses(), Replicas: in.Snapshot.Replicas(), Volumes: witness.Volumes, Now: in.Now,
 			})
 		}
-		d.DataWaits = gate.Check(d.Name).Verdicts()
+		if d.DataWaits = gate.Check(d.Name).Verdicts(); d.DataWaits == nil && waitsForVolume {
+			d.DataWaits = witness.UnavailableVolumes(a.Desired, in.Snapshot.Nodes())
+		}
 	}
 }

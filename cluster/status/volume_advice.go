@@ -22,8 +22,10 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	case v.Name != "" && desired.VolumeFrom(v.DockerName) == v.Deployment+"/"+v.Name:
 		// x-jaco-from cannot refer to the volume that it is set on.
 		advice = append(advice, fmt.Sprintf("declare volume %s in %s again, or set `%s` on another volume", v.Name, c.accepted.FolderPath(v.Deployment), line))
-	default:
+	case v.Binding.State == cluster.BindingReplaced:
 		advice = append(advice, "set `"+line+"` and `x-jaco-restore: none` on a volume in a compose file")
+	default:
+		advice = append(advice, "set `"+line+"` on a volume in a compose file")
 	}
 	if folder, environment := c.accepted.Locate(v.Deployment); !c.declared[v.DockerName] && current == nil && folder != v.Deployment {
 		advice[0] += " of the environment " + environment + ", in its override file"

@@ -11,30 +11,35 @@ import (
 // SwitchAdvice describes the edit that makes a volume in a compose file use the given Docker
 // volume.
 func (v *View) SwitchAdvice(deployment string, current *desired.Volume, engine string) string {
-	d := v.definition(deployment)
-	set, remove := selecting(d, current, engine)
-	return Remedy{}.Edit(d, current.Name, append(set, Setting{KeyRestore, "none"}), remove).step()
+	return v.switchTo(deployment, current, engine).step()
 }
 
-// keptCopyAdvice returns how to return to the copy from before a restore, or "". That copy is the best source if the
+func (v *View) switchTo(deployment string, current *desired.Volume, engine string) Remedy {
+	d := v.definition(deployment)
+	set, remove := selecting(d, current, engine)
+	return Remedy{HidesWrites: true}.Edit(d, current.Name, append(set, Setting{KeyRestore, "none"}), remove)
+}
+
+// keptCopyAdvice returns how to return to the copy from before a restore, or nil. That copy is the best source if the
 // restored data is lost, and its newest good backup is older than the backup that the restore had selected.
-func (w *Witness) keptCopyAdvice(deployment string, v *desired.Volume, entries []cluster.BackupEntry, good cluster.BackupEntry) string {
+func (w *Witness) keptCopyAdvice(deployment string, v *desired.Volume, entries []cluster.BackupEntry, good cluster.BackupEntry) *Remedy {
 	if !v.Restores() || v.Restore.Volume != "" || good.Branch == 0 || good.Cluster != "" {
-		return ""
+		return nil
 	}
 	if i, err := cluster.ChooseRestore(entries, v.Restore, w.Cluster.ID, w.Now); err != nil || !entries[i].At.After(good.At) {
-		return ""
+		return nil
 	}
 	engine := v.EngineName(deployment)
 	for i := range w.Volumes {
 		o := &w.Volumes[i]
 		hasBackup := o.Branch == good.Branch && o.DockerName != engine && desired.BaseVolume(o.DockerName) == desired.BaseVolume(engine)
 		if hasBackup && cluster.LiveCopy(w.Volumes, o.DockerName) == o && w.IsMember(o.Node) {
-			return o.DockerName + " on node " + o.Node + " has newer data than the last good backup; to return to that copy, " +
-				w.View.SwitchAdvice(deployment, v, o.DockerName)
+			back := w.View.switchTo(deployment, v, o.DockerName)
+			back.Purpose = "return to " + o.DockerName + " on node " + o.Node + ", which has newer data than the last good backup"
+			return &back
 		}
 	}
-	return ""
+	return nil
 }
 
 // UsedLatestWarning returns a warning if `latest` selects the volume of an earlier restore, although its source has
@@ -65,8 +70,8 @@ func (w *Witness) UsedLatestWarning(deployment string, v *desired.Volume) string
 
 // restoreValue returns the text that replaces a volume's x-jaco-restore with a mapping.
 func (w *Witness) restoreValue(deployment string, v *desired.Volume, mapping string) string {
-	if v.Restore != nil && w.View.definition(deployment).Environment != "" {
-		return "!override " + mapping // it would be merged with a mapping in the shared file
+	if v.Restore != nil && w.View.definition(deployment).VolumeFile(v.Name).Merged {
+		return "!override " + mapping // it would be merged with a mapping in an earlier file
 	}
 	return mapping
 }

@@ -16,7 +16,7 @@ func TestAdviceOffersCopyFromBeforeRestore(t *testing.T) {
 		return clustertest.Start.Truncate(time.Hour).Add(time.Duration(hour) * time.Hour)
 	}
 	for restored, want := range map[cluster.Verification]string{
-		cluster.VerificationFailed: "jaco_shop_data on node n2 has newer data than the last good backup; to return to that copy, set `x-jaco-restore: none`",
+		cluster.VerificationFailed: "to return to jaco_shop_data on node n2, which has newer data than the last good backup, write `x-jaco-restore: none`",
 		cluster.VerifiedReadBack:   "to restore the backup of " + at(2).Format(time.DateTime), // the later writes were unwanted
 	} {
 		v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Restore: &desired.VolumeRestore{At: at(2)}}

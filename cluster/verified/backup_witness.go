@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -27,6 +27,8 @@ type Witness struct {
 	Now      time.Time
 	// Preview is set if View is that of a planned commit, under which no node can have read a target.
 	Preview bool
+	// reported accepts the backups that a node has reported. The voters do not list the backups of a member's volume.
+	reported bool
 }
 
 // WitnessState is the part of a cluster.Snapshot that a Witness needs.
@@ -80,14 +82,19 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 	if problem == "" {
 		return w.skippedRename(deployment, v, &record)
 	}
-	remedies := w.recoveries(w.RestoreAdvice(deployment, v.Name), v.EngineName(deployment), 0)
-	if found := cluster.LiveCopy(w.Volumes, v.EngineName(deployment)); found != nil && w.IsMember(found.Node) { // its node has joined since the placement
-		remedies = slices.Insert(remedies, 0, "use the existing copy with "+homeAdvice(found.Node))
+	engine := v.EngineName(deployment)
+	remedies := w.recoveries(w.RestoreAdvice(deployment, v.Name), &cluster.Volume{Deployment: deployment, Name: v.Name, DockerName: engine})
+	if found := cluster.LiveCopy(w.Volumes, engine); found != nil && w.IsMember(found.Node) { // its node has joined since the placement
+		remedies = slices.Insert(remedies, 0, w.homeRemedy("use the existing copy", found))
 	}
 	if !newest.IsZero() {
-		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
+		ignore := Setting{"x-jaco-ignore-backups", strconv.Quote(newest.UTC().Format(backupTimeFormat))}
+		remedies = append(remedies, Remedy{Purpose: "continue without the newer data", HidesWrites: true}.Edit(w.View.definition(deployment), v.Name, []Setting{ignore}, nil))
 	}
-	return "volume " + v.Name + " " + problem + "; " + cmp.Or(cluster.JoinReasons(remedies...), "write the time of another backup, or remove the line")
+	if len(remedies) == 0 {
+		remedies = []Remedy{{Purpose: "write the time of another backup, or remove the line"}}
+	}
+	return Verdict{Code: WouldStartEmpty, Problem: "volume " + v.Name + " " + problem, Remedies: remedies}.String()
 }
 
 // skippedRename returns an objection if a volume without backups may be the new name of a volume that exists only in
@@ -273,8 +280,19 @@ type RestoreAdvice struct {
 	Unknown bool
 	// Note names another copy, or its backup, that may be the better choice, or is "".
 	Note string
-	// Text is the advice as a part of a message. It is "" if the volume has no backup.
-	Text string
+	// Remedies has the edit, and the steps that come before it. It is empty if the volume has no backup.
+	Remedies []Remedy
+}
+
+// String returns the advice as a part of a message.
+func (a RestoreAdvice) String() string { return Verdict{Remedies: a.Remedies}.String() }
+
+// withPassword asks for a missing password first, if its repository may hold a newer backup.
+func (a RestoreAdvice) withPassword(v *desired.Volume, record *cluster.Backup) RestoreAdvice {
+	if isLockedAfter(v, record, a.Backup.At) {
+		a.Locked, a.Remedies = record.Listing.Locked, append(manualStep(passwordAdvice(record)), a.Remedies...)
+	}
+	return a
 }
 
 // RestoreAdvice returns the edit for a volume of a deployment's newest revision.
@@ -291,7 +309,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	}
 	own, line := w.record(name), desired.VolumeRestore{}
 	if text := w.unknownBackups(deployment, v, &own); text != "" {
-		return RestoreAdvice{Unknown: true, Text: text}
+		return RestoreAdvice{Unknown: true, Remedies: manualStep(text)}
 	}
 	source, entries := own, w.ownEntries(&own)
 	if len(entries) == 0 && v.Restores() && v.Restore.Volume != "" {
@@ -299,7 +317,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		entries, line.Cluster = w.ownEntries(&source), v.Restore.Cluster
 	}
 	if len(entries) == 0 {
-		return lockedAdvice(v, &own, RestoreAdvice{Text: w.skippedRename(deployment, v, &own)})
+		return RestoreAdvice{Remedies: manualStep(w.skippedRename(deployment, v, &own))}.withPassword(v, &own)
 	}
 	all := entries
 	if since.IsZero() {
@@ -317,18 +335,17 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	}
 	advice.Restore = w.unusedLine(deployment, v.EngineName(deployment), &own, line, source.Listed(), advice.Backup)
 	advice.Remove = w.obstacles(v)
-	advice.Text = "to restore the backup of " + advice.Backup.At.UTC().Format(time.DateTime) + " UTC"
+	restore := Remedy{Purpose: "restore the backup of " + advice.Backup.At.UTC().Format(time.DateTime) + " UTC", HidesWrites: true}
 	if advice.Backup.Verification.Doubtful() {
-		advice.Text += " (verification: " + advice.Backup.Verification.Describe() + ")"
-	}
-	advice.Text += ", set `x-jaco-restore: " + w.restoreValue(deployment, v, advice.Restore) + "` " + w.View.VolumePlace(deployment, volume)
-	if len(advice.Remove) > 0 {
-		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
+		restore.Purpose += " (verification: " + advice.Backup.Verification.Describe() + ")"
 	}
 	advice.Note = otherCopyNote(all, advice.Backup, deployment, v)
-	kept := w.keptCopyAdvice(deployment, v, all, advice.Backup)
-	advice.Text, advice.Note = cluster.JoinReasons(kept, advice.Text, advice.Note), cluster.JoinReasons(kept, advice.Note)
-	return lockedAdvice(v, &own, advice)
+	restore.Note = advice.Note
+	advice.Remedies = []Remedy{restore.Edit(w.View.definition(deployment), volume, []Setting{{KeyRestore, w.restoreValue(deployment, v, advice.Restore)}}, advice.Remove)}
+	if kept := w.keptCopyAdvice(deployment, v, all, advice.Backup); kept != nil {
+		advice.Remedies, advice.Note = slices.Insert(advice.Remedies, 0, *kept), cluster.JoinReasons(kept.String(), advice.Note)
+	}
+	return advice.withPassword(v, &own)
 }
 
 // otherCopyNote names a good backup of another copy than that of the chosen backup, if it is newer or the compose file selects
@@ -391,14 +408,6 @@ func (w *Witness) withoutAbandoned(entries []cluster.BackupEntry, engine string)
 	return entries
 }
 
-// lockedAdvice asks for a missing password first, if its repository may hold a newer backup.
-func lockedAdvice(v *desired.Volume, record *cluster.Backup, advice RestoreAdvice) RestoreAdvice {
-	if isLockedAfter(v, record, advice.Backup.At) {
-		advice.Locked, advice.Text = record.Listing.Locked, cluster.JoinReasons(passwordAdvice(record), advice.Text)
-	}
-	return advice
-}
-
 // isLockedAfter reports whether a repository that no known password opens may hold a backup that is newer
 // than the given time, and that the compose file does not ignore.
 func isLockedAfter(v *desired.Volume, record *cluster.Backup, at time.Time) bool {
@@ -426,6 +435,8 @@ func (w *Witness) unknownBackups(deployment string, v *desired.Volume, record *c
 	l := record.Listing
 	switch {
 	case w.Format < cluster.FormatRelease4 || v.Backup == nil || l.At.After(w.Cluster.Since) && (!w.IsOutdated(record) || !w.IsLost(deployment, v)):
+		return ""
+	case w.reported && record.Ended.After(w.Cluster.Since):
 		return ""
 	case l.Problem == "":
 		return "JACO is reading the backup target"
@@ -474,7 +485,7 @@ func (w *Witness) RestoreSteps(deployment string, v *desired.Volume) string {
 	}
 	switch {
 	case len(remove) > 0:
-		return text + ", and " + w.View.RemovalAdvice(deployment, remove)
+		return text + ", and " + w.View.RemovalAdvice(deployment, v.Name, remove)
 	case hasEnvironment || v.HostPath != nil:
 		return text
 	}
@@ -489,7 +500,7 @@ func (w *Witness) obstacles(v *desired.Volume) []string {
 	}
 	for setting, blocks := range map[string]bool{
 		"external": v.External, "driver_opts": v.Driver == "" && len(v.Options) > 0,
-		"x-jaco-home": v.Home != "", "x-jaco-node": v.Node != "" && !w.IsMember(v.Node),
+		KeyHome: v.Home != "", KeyNode: v.Node != "" && !w.IsMember(v.Node),
 	} {
 		if blocks {
 			settings = append(settings, setting)
@@ -497,34 +508,6 @@ func (w *Witness) obstacles(v *desired.Volume) []string {
 	}
 	slices.Sort(settings)
 	return settings
-}
-
-// LostAdvice returns the remedies for a copy that is missing, or whose node has left the cluster. The
-// remedy that keeps the newest data comes first.
-func (w *Witness) LostAdvice(lost *cluster.Volume) string {
-	var restore RestoreAdvice
-	if name, found := w.View.nameOf(lost.DockerName); found {
-		if engine := w.View.DeclaredVolume(name).EngineName(name.Deployment); engine != lost.DockerName && cluster.LiveCopy(w.Volumes, engine) != nil {
-			return engine + " has replaced it; to remove it from this list, " + GiveUpAdvice(lost, w.View)
-		}
-		if live := cluster.LiveCopy(w.Volumes, lost.DockerName); live != nil && live.Node != lost.Node && live.Node == w.View.DeclaredVolume(name).Home {
-			return "the copy on node " + live.Node + " has replaced it; to remove it from this list, " + GiveUpAdvice(lost, w.View)
-		}
-		restore = w.RestoreAdvice(name.Deployment, name.Volume)
-	}
-	remedies := w.recoveries(restore, lost.DockerName, lost.Branch)
-	if node := w.LaterCopy(lost.DockerName); node != "" {
-		remedies = slices.Insert(remedies, 0, "use the later copy with "+homeAdvice(node))
-	}
-	if w.IsMember(lost.Node) {
-		remedies = append(remedies, "restore the volume on that node")
-	} else {
-		remedies = append(remedies, "let the node join again")
-	}
-	if restore.Text == "" { // with backups, the service would still wait after a Give-Up
-		remedies = append(remedies, "to start empty, "+GiveUpAdvice(lost, w.View))
-	}
-	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
 }
 
 // LaterCopy returns the member whose copy of a volume may be newer than the lost copy and its backups, or "".
@@ -552,22 +535,6 @@ func (w *Witness) LaterCopy(engine string) string {
 		return o.Node
 	}
 	return ""
-}
-
-// recoveries returns the ways to get the data of a lost volume back: from a backup, and from a copy that
-// was superseded. The way that keeps the newest data comes first. The branch is that of the lost copy, or 0.
-func (w *Witness) recoveries(restore RestoreAdvice, engine string, branch uint64) []string {
-	other := cluster.Survivor(w.Volumes, engine)
-	if other == nil || !w.IsMember(other.Node) {
-		return []string{restore.Text}
-	}
-	text := "return to the superseded copy with " + homeAdvice(other.Node)
-	b := restore.Backup
-	leftByHome := b.DockerName == engine && slices.Contains(restore.Remove, "x-jaco-home")
-	if restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch != other.Branch && (b.Branch == branch || leftByHome) {
-		return []string{restore.Text, text}
-	}
-	return []string{text, restore.Text}
 }
 
 // nameOf returns the volume of a newest revision that continues the data of a Docker volume.

@@ -47,9 +47,9 @@ func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *clus
 	}
 	restore := w.restoreAdviceSince(deployment, v.Name, later[0].At)
 	if restore.Backup.Verification == cluster.VerificationFailed {
-		return cluster.JoinReasons(problem, w.laterCopyAdvice(held, last), ignore(last.At), restore.Text)
+		return cluster.JoinReasons(problem, w.laterCopyAdvice(held, last), ignore(last.At), restore.String())
 	}
-	return cluster.JoinReasons(problem, w.laterCopyAdvice(held, last), restore.Text, ignore(last.At))
+	return cluster.JoinReasons(problem, w.laterCopyAdvice(held, last), restore.String(), ignore(last.At))
 }
 
 // RevertedObjection returns the message for a copy that is older than one of its own backups. It returns ""
@@ -65,7 +65,7 @@ func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *
 		problem += ", " + revertedCopy
 	}
 	return cluster.JoinReasons(problem,
-		w.restoreAdviceSince(deployment, v.Name, synced).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
+		w.restoreAdviceSince(deployment, v.Name, synced).String(), "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
 }
 
 // LockedObjection is like RevertedObjection, for a repository that no password opens and that has changed after
@@ -98,7 +98,7 @@ func (w *Witness) ArrivalObjection(held *cluster.Volume, incomplete bool) string
 		parts = append(parts, "use the copy from before the arrival with "+homeAdvice(before.Node))
 	}
 	if advice := w.RestoreAdvice(deployment, v.Name); !advice.Backup.At.IsZero() {
-		parts = append(parts, advice.Text)
+		parts = append(parts, advice.String())
 	}
 	if !incomplete {
 		parts = append(parts, "to continue with this copy, add `"+ignoreLine(held.AsOf)+"` "+w.View.VolumePlace(deployment, v.Name))

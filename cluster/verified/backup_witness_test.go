@@ -116,7 +116,7 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
 		t.Errorf("the advice restores the backup of %s, want %s", got, at(1))
 	}
-	if got := w.RestoreAdvice("shop", "data").Text; !strings.HasSuffix(got, "the writes to another copy, jaco_shop_data") {
+	if got := w.RestoreAdvice("shop", "data").String(); !strings.HasSuffix(got, "the writes to another copy, jaco_shop_data") {
 		t.Errorf("the advice does not name the skipped backup: %s", got)
 	}
 
@@ -215,7 +215,7 @@ func TestAdviceForHeldRename(t *testing.T) {
 			View:    &View{Deployments: map[string]*Accepted{"shop": revision("pg", path, revision("data", "/data", nil))}},
 			Records: []cluster.Backup{{Deployment: "shop", Volume: "data", Entries: []cluster.BackupEntry{{At: time.Unix(1, 0)}}}},
 		}
-		if got := w.RestoreAdvice("shop", "pg").Text; strings.Contains(got, "`x-jaco-from: shop/data`") != renamed {
+		if got := w.RestoreAdvice("shop", "pg").String(); strings.Contains(got, "`x-jaco-from: shop/data`") != renamed {
 			t.Errorf("mounted at %s: the advice is %q", path, got)
 		}
 	}

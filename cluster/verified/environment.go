@@ -2,6 +2,7 @@ package verified
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -48,8 +49,12 @@ func (v *View) TakeOverLine(deployment, engine string) string {
 }
 
 // RemovalAdvice describes how to remove settings from a volume of a deployment.
-func (v *View) RemovalAdvice(deployment string, settings []string) string {
-	return v.definition(deployment).RemovalAdvice(settings)
+func (v *View) RemovalAdvice(deployment, volume string, settings []string) string {
+	d := v.definition(deployment)
+	if d.VolumeFile(volume).Merged {
+		return "set `" + strings.Join(settings, ": "+resetValue+"` and `") + ": " + resetValue + "` there"
+	}
+	return d.RemovalAdvice(settings)
 }
 
 // FolderPath returns the folder that a deployment needs in the repository, with a final slash.

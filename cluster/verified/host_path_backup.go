@@ -87,7 +87,7 @@ func (w *Witness) PathObjection(deployment string, v *desired.Volume) string {
 		return ""
 	}
 	return fmt.Sprintf("host path %s is empty, although target %s has backups of it; %s; to start empty instead, create any file in the path",
-		v.HostPath.Path, record.Target, w.RestoreAdvice(deployment, v.Name).Text)
+		v.HostPath.Path, record.Target, w.RestoreAdvice(deployment, v.Name).String())
 }
 
 // WasGivenUp reports whether a commit has discarded a copy of a Docker volume.

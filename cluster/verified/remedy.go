@@ -1,6 +1,7 @@
 package verified
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -68,10 +69,24 @@ const giveUpInstruction = "give up the data with a commit from a root signer tha
 // resetValue cancels a setting of an earlier compose file.
 const resetValue = "!reset null"
 
+// manualStep returns a remedy that only has an instruction, or nil if the instruction is "".
+func manualStep(instruction string) []Remedy {
+	if instruction == "" {
+		return nil
+	}
+	return []Remedy{{Purpose: instruction}}
+}
+
 // Edit returns r with the edit that sets and removes keys of a volume of d.
 func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove []string) Remedy {
 	file := d.VolumeFile(volume)
 	r.File, r.Volume, r.Overlay, r.Files, r.Set = file.Path, volume, file.Overlay, file.Files, slices.Clone(set)
+	if v := d.Volume(volume); v != nil && v.HostPath != nil {
+		r.Note = cluster.JoinReasons(fmt.Sprintf("there, also give each mount of %s `type: volume` and `source: %s`", v.HostPath.Path, volume), r.Note)
+		if d.Environment == "" {
+			r.File = v.HostPath.File
+		}
+	}
 	if !file.Merged {
 		r.Remove = remove
 		return r

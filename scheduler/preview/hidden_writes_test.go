@@ -63,7 +63,7 @@ func (h *history) apply(file string) {
 		Previous: h.view.Deployments["shop"], Rules: h.view.Rules,
 	}
 	if !h.world.run(h.t.Context(), h.view) {
-		h.t.Fatal("the scheduler did not finish")
+		h.t.Fatalf("the scheduler did not finish: %v", h.world.err)
 	}
 	h.world.now = h.world.now.Truncate(time.Hour).Add(time.Hour)
 }

@@ -494,7 +494,7 @@ func TestRestoreAdviceInAnEnvironment(t *testing.T) {
 	witness := verified.NewWitness(f.state.Read(), f.verifier.View(), f.now)
 	witness.Records = []cluster.Backup{{Deployment: "wiki--staging", Volume: "data", Target: "nas", Entries: []cluster.BackupEntry{{At: at}}}}
 	witness.Records[0].Listing.At = f.now.Add(time.Second)
-	advice := witness.RestoreAdvice("wiki--staging", "data").Text
+	advice := witness.RestoreAdvice("wiki--staging", "data").String()
 	file, files := advisedFile.FindStringSubmatch(advice), advisedFiles.FindStringSubmatch(advice)
 	if file == nil || files == nil {
 		t.Fatalf("advice: %s", advice)

@@ -44,7 +44,7 @@ func (p *planner) restores(view *verified.View) {
 			// The simulation reports why a service waits. A wait for a password may end when the target is read again.
 			case w.Objection(name, v) != "" && w.RestoreAdvice(name, v.Name).Locked == "":
 			case isUnlisted(w, name, v):
-				p.warnf("volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).Text)
+				p.warnf("volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).String())
 			default:
 				p.warn(p.describeRestore(view, name, v))
 			}

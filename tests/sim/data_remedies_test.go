@@ -94,9 +94,10 @@ func (c *composeFile) removeSettings(text string) {
 }
 
 // firstRemedy returns the remedy that comes first in a text, and its match.
-// The target is always available, so advice to make it available means to wait.
+// The target is always available and a node that is down returns, so advice about them means to wait.
 func firstRemedy(text string) (first *remedy, match []string) {
 	text, _, _ = strings.Cut(text, "make the target available")
+	text, _, _ = strings.Cut(text, "bring the node back")
 	position := len(text)
 	for i := range remedies {
 		if at := remedies[i].pattern.FindStringIndex(text); at != nil && at[0] < position {

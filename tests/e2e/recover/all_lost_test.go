@@ -76,7 +76,7 @@ func TestAllLost(t *testing.T) {
 // advisesRestore reports whether status shows the line that restores a volume of a deployment.
 func advisesRestore(st *status.Status, deployment string) bool {
 	d := stage.Deployment(st, deployment)
-	return d != nil && strings.Contains(d.Reason, "set `x-jaco-restore: ")
+	return d != nil && strings.Contains(d.Reason, "write `x-jaco-restore: ")
 }
 
 // followSteps runs the commands that the output of `jaco bootstrap restore volumes` ends with.
