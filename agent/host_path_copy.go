@@ -7,9 +7,14 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/agent/transfer"
 	"github.com/jaco-sh/jaco/cluster"
 )
+
+// DirectoryCopier is implemented by a Copies that can also copy a directory within this node.
+type DirectoryCopier interface {
+	// CopyDirectory preserves owners, modes and links. After an error, the destination is incomplete.
+	CopyDirectory(ctx context.Context, from, to string) error
+}
 
 // pathCopy fills a planned volume from the host path that its x-jaco-from names. It uses the marks of a
 // restore, so no replica starts on an interrupted copy. It only reads the path.
@@ -26,6 +31,9 @@ func (c pathCopy) run(ctx context.Context) (copied bool, err error) {
 	v := c.volume
 	if v.declared == nil || !v.declared.CopiesPath() || c.record == nil || !unused(c.record) || !c.record.Restored.IsZero() || c.existedBefore() {
 		return false, nil
+	}
+	if c.paths.copier == nil {
+		return false, &finalError{errors.New("this node cannot copy host paths")}
 	}
 	if inUse, err := c.clearForRestore(ctx, v.Name, c.record); err != nil || inUse {
 		return false, err
@@ -45,7 +53,7 @@ func (c pathCopy) run(ctx context.Context) (copied bool, err error) {
 	err = c.fill(ctx, v, c.record.Generation, func() error {
 		directory, err := c.data.VolumePath(ctx, v.Name)
 		if err == nil {
-			err = transfer.Copy(ctx, source, directory)
+			err = c.paths.copier.CopyDirectory(ctx, source, directory)
 		}
 		if err != nil {
 			return c.copyError(ctx, path, err)

@@ -31,6 +31,12 @@ func (d diskData) OpenDirectory(_ context.Context, host engine.HostDirectory) (s
 	return filepath.Join(d.dir, host.Path), func() {}, nil
 }
 
+type localCopies struct{ Copies }
+
+func (localCopies) CopyDirectory(_ context.Context, from, to string) error {
+	return os.CopyFS(to, os.DirFS(from))
+}
+
 // conversion is a node whose volume shop/data is planned as a copy of /srv/db.
 type conversion struct {
 	*world
@@ -44,7 +50,7 @@ func withConversion(t *testing.T, scenario func(conversion)) {
 		c := conversion{w, w.t.TempDir(), &pathEngine{content: cluster.PathFilled}}
 		w.kill()
 		w.wrap = func(e engine.Engine) engine.Engine { c.host.Engine = e; return c.host }
-		w.configure = func(d *Deps) { d.Data = diskData{d.Data.(fakeData), c.dir} }
+		w.configure = func(d *Deps) { d.Data, d.Copies = diskData{d.Data.(fakeData), c.dir}, localCopies{} }
 		c.write("3 orders")
 		w.plan(movedVolume)
 		w.start()

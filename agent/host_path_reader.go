@@ -17,6 +17,7 @@ type pathReader struct {
 	cfg       Config
 	inspector engine.PathInspector   // may be nil
 	opener    engine.DirectoryOpener // may be nil
+	copier    DirectoryCopier        // may be nil
 	views     Views
 	state     State
 }
@@ -25,6 +26,7 @@ func newPathReader(a *Agent) *pathReader {
 	r := &pathReader{cfg: a.cfg, views: a.Views, state: a.State}
 	r.inspector, _ = a.Engine.(engine.PathInspector)
 	r.opener, _ = a.Data.(engine.DirectoryOpener)
+	r.copier, _ = a.Copies.(DirectoryCopier)
 	return r
 }
 

@@ -17,6 +17,13 @@ type copies struct{ peers *rpc.Peers }
 
 var _ agent.Copies = copies{}
 
+var _ agent.DirectoryCopier = copies{}
+
+// CopyDirectory implements agent.DirectoryCopier.
+func (copies) CopyDirectory(ctx context.Context, from, to string) error {
+	return transfer.Copy(ctx, from, to)
+}
+
 // NewCopier implements agent.Copies.
 func (c copies) NewCopier(node, volume, into string) agent.Copier {
 	return &follower{peers: c.peers, node: node, volume: volume, into: into}
