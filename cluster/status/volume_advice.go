@@ -22,7 +22,7 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	case v.Name != "" && desired.VolumeFrom(v.DockerName) == v.Deployment+"/"+v.Name:
 		// x-jaco-from cannot refer to the volume that it is set on.
 		advice = append(advice, fmt.Sprintf("declare volume %s in %s again, or set `%s` on another volume", v.Name, c.accepted.FolderPath(v.Deployment), line))
-	case v.Binding.State == cluster.BindingReplaced:
+	case v.Binding.State == cluster.BindingReplaced, v.Unnamed() && v.Written:
 		advice = append(advice, "set `"+line+"` and `x-jaco-restore: none` on a volume in a compose file")
 	default:
 		advice = append(advice, "set `"+line+"` on a volume in a compose file")
