@@ -159,20 +159,42 @@ func TestConversionStopsAllWriters(t *testing.T) {
 }
 
 func TestRolledBackConversionIsNotUsedLater(t *testing.T) {
-	m := newConversionSim(t)
-	m.fate[svc("db", "broken", 1, volume("data"), stopFirst).SpecHash] = crashes
-	m.convert("broken", fromPath("data"))
-	m.wantPlacement(t, "db@n2")
-	onPath := m.get(t, "shop", "db", 1).ID
-	m.convert("fixed", fromPath("data"))
-	m.wantPlacement(t, "db@n2")
-	m.wantObstacle(t, "has been used since; to copy the path, give the volume a new name")
-	if m.replicas[onPath].Stop {
-		t.Fatalf("the service has left the path\n%s", m.log.String())
+	for name, c := range map[string]struct {
+		fate     fate
+		reverted bool
+	}{"never started": {fate: crashes}, "exited": {fate: exitsAfterStart}, "exited and reverted": {exitsAfterStart, true}, "worked and reverted": {reverted: true}} {
+		t.Run(name, func(t *testing.T) {
+			m := newConversionSim(t)
+			m.fate[svc("db", "first", 1, volume("data"), stopFirst).SpecHash] = c.fate
+			m.convert("first", fromPath("data"))
+			m.wantPlacement(t, "db@n2")
+			if c.reverted {
+				m.accept("shop", svc("db", "path", 1, onDataPath, stopFirst))
+				m.wantPlacement(t, "db@n2")
+			}
+			onPath := m.get(t, "shop", "db", 1).ID
+			m.convert("fixed", fromPath("data"))
+			m.wantPlacement(t, "db@n2")
+			m.wantObstacle(t, "has been used since; to copy the path, give the volume a new name")
+			if m.replicas[onPath].Stop {
+				t.Fatalf("the service has left the path\n%s", m.log.String())
+			}
+			m.convert("renamed", fromPath("db"))
+			m.wantPlacement(t, "db@n2")
+			m.wantCopies(t, "n2/jaco_shop_data", "n2/jaco_shop_db")
+		})
 	}
+}
+
+// TestRenamedConvertedVolumeIsNotCopiedAgain keeps the line, which must not select the outdated path.
+func TestRenamedConvertedVolumeIsNotCopiedAgain(t *testing.T) {
+	m := newConversionSim(t)
+	m.convert("volume", fromPath("data"))
+	m.wantPlacement(t, "db@n2")
 	m.convert("renamed", fromPath("db"))
 	m.wantPlacement(t, "db@n2")
-	m.wantCopies(t, "n2/jaco_shop_data", "n2/jaco_shop_db")
+	m.wantCopies(t, "n2/jaco_shop_data")
+	m.wantObstacle(t, "x-jaco-from: shop/data")
 }
 
 // TestRollbackKeepsAConvertedVolume fails one of two services, after the other has served from the volume.

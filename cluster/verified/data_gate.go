@@ -321,7 +321,7 @@ func (g *DataGate) isRequest(a *Accepted, v *desired.Volume, own *boundVolume, r
 		hasRecords := g.witness.Format >= cluster.FormatRelease2
 		return own != nil || !hasRecords || g.witness.mayHaveBackups(a.Name, v, !hasLaterRestore)
 	}
-	return v.Engine != "" || v.CopiesPath() && g.isNewFrom(a, v, released)
+	return v.Engine != "" || v.CopiesPath() && (g.isNewFrom(a, v, released) || writesFromPath(g.running(a.Name), v))
 }
 
 // isNewFrom reports whether the volume's x-jaco-from was written for this change.

@@ -102,3 +102,11 @@ func replacesPathOf(was *desired.Deployment, old *desired.Service, is *desired.D
 		return slices.ContainsFunc(VolumesOf(is, kept), func(u VolumeUse) bool { return is.Volume(u.Name).ReplacesPath(is.Name, p.Path) })
 	})
 }
+
+// writesFromPath reports whether a revision, which may be nil, writes to the host path that a volume copies. If
+// that revision runs, the path has newer data than any earlier copy of it.
+func writesFromPath(d *desired.Deployment, v *desired.Volume) bool {
+	return d != nil && slices.ContainsFunc(d.Services, func(s desired.Service) bool {
+		return slices.Contains(d.HostPaths(&s, &desired.Cluster{}), desired.HostPath{Path: v.FromPath()})
+	})
+}
