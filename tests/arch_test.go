@@ -382,7 +382,7 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 
 // largestTypes records the method counts of the largest types, so that their growth is a decision.
 var largestTypes = map[string]int{
-	"scheduler.pass":        168,
+	"scheduler.pass":        160,
 	"desired.builder":       151,
 	"cluster.Snapshot":      132,
 	"cmd/jacod/node.member": 123,
