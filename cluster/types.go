@@ -376,7 +376,7 @@ type DeploymentStatus struct {
 	Kept []KeptService
 	// Request identifies the last retry or rollback tag that took effect. It is written from FormatRelease3 on.
 	Request RunID
-	// Awaits lists the Docker names of the released volumes because of which the newest revision is held;
+	// Awaits lists the released Docker volumes and host paths because of which the newest revision is held;
 	// see Binding. It is written from FormatRelease5 on.
 	Awaits []string
 

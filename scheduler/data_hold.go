@@ -23,7 +23,9 @@ type dataHolds struct {
 
 // DataGate returns the gate for the records and the view.
 func (in *Input) DataGate() *verified.DataGate {
-	return verified.NewDataGate(in.Witness(in.View), verified.DataState{Statuses: in.Deployments, Replicas: in.Replicas, Volumes: in.Volumes, Now: in.Now})
+	return verified.NewDataGate(in.Witness(in.View), verified.DataState{
+		Statuses: in.Deployments, Replicas: in.Replicas, Volumes: in.Volumes, HostPaths: in.HostPaths, Now: in.Now,
+	})
 }
 
 // checkData runs the gate, and updates in.Deployments with the holds that begin or end. It also removes each removed

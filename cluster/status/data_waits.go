@@ -21,11 +21,28 @@ func addDataWaits(in Input, deployments []Deployment) {
 		if gate == nil {
 			witness = verified.NewWitness(in.Snapshot, in.View, in.Now)
 			gate = verified.NewDataGate(witness, verified.DataState{
-				Statuses: in.Snapshot.DeploymentStatuses(), Replicas: in.Snapshot.Replicas(), Volumes: witness.Volumes, Now: in.Now,
+				Statuses: in.Snapshot.DeploymentStatuses(), Replicas: in.Snapshot.Replicas(), Volumes: witness.Volumes, HostPaths: in.Snapshot.HostPaths(), Now: in.Now,
 			})
 		}
 		if d.DataWaits = gate.Check(d.Name).Verdicts(); d.DataWaits == nil && waitsForVolume {
 			d.DataWaits = witness.UnavailableVolumes(a.Desired, in.Snapshot.Nodes())
+		}
+	}
+	addPathHolds(in, deployments)
+}
+
+// addPathHolds adds the verdicts on host paths.
+func addPathHolds(in Input, deployments []Deployment) {
+	s := in.Snapshot
+	records := s.HostPaths()
+	if len(records) == 0 || in.View == nil {
+		return
+	}
+	statuses := s.DeploymentStatuses()
+	holds := in.View.InForce(statuses).PathHolds(verified.PathState{Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: s.Services(), HostPaths: records})
+	for i := range deployments {
+		if hold := holds[deployments[i].Name]; hold != nil {
+			deployments[i].DataWaits = append(deployments[i].DataWaits, hold.Verdict())
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -15,7 +16,9 @@ type DataState struct {
 	Statuses []cluster.DeploymentStatus
 	Replicas []cluster.Replica
 	Volumes  []cluster.Volume
-	Now      time.Time
+	// HostPaths is read only by the DataGate.
+	HostPaths []cluster.HostPath
+	Now       time.Time
 }
 
 // Bindings holds the cluster.Binding of each volume that has data. It starts from the stored bindings, derives
@@ -187,11 +190,12 @@ func (v *boundVolume) isAt(m *mountPoint) bool {
 	return v.Deployment == m.deployment && (v.Name == m.Name || samePath) || sameFamily(v.DockerName, m.DockerName)
 }
 
+// sameFamily reports whether two Docker volumes have the same desired.BaseVolume.
 func sameFamily(a, b string) bool {
-	// Comparing the prefixes first avoids most calls of BaseVolume, which is slow.
-	const shortestBase = len("jaco_a_b")
-	n := min(len(a), len(b), shortestBase)
-	return a[:n] == b[:n] && desired.BaseVolume(a) == desired.BaseVolume(b)
+	// BaseVolume is slow, and removes nothing before the first dot.
+	stemA, _, _ := strings.Cut(a, ".")
+	stemB, _, _ := strings.Cut(b, ".")
+	return stemA == stemB && desired.BaseVolume(a) == desired.BaseVolume(b)
 }
 
 // applyReplicas binds the volumes on which replicas have started, in the order of their creation.

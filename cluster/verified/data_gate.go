@@ -25,21 +25,22 @@ const releasePeriod = 24 * time.Hour
 // The gate can only veto the volume that the signed files select.
 type DataGate struct {
 	*Bindings
-	witness *Witness
+	witness   *Witness
+	hostPaths []cluster.HostPath
 	// families caches the desired.BaseVolume of each declared volume.
 	families map[string]bool
 }
 
 // NewDataGate returns the gate for the view of a Witness, which must be as the node accepted it.
 func NewDataGate(w *Witness, s DataState) *DataGate {
-	return &DataGate{Bindings: NewBindings(w.View, s), witness: w}
+	return &DataGate{Bindings: NewBindings(w.View, s), witness: w, hostPaths: s.HostPaths}
 }
 
 // DataHold is the reason why the newest revision of a deployment must not start.
 type DataHold struct {
 	// Volumes has the verdict on each volume that lacks a request, in the order of the services.
 	Volumes []HeldVolume
-	// Awaits lists the Docker names of the released volumes, sorted.
+	// Awaits lists the released Docker volumes and host paths, sorted.
 	Awaits []string
 	// Sources lists the other deployments that release one of those volumes in the same change. They keep
 	// running their previous revision.
@@ -99,6 +100,10 @@ func (g *DataGate) Check(deployment string) *DataHold {
 		case declared.Options["device"] != "": // the compose file shows where the data is, as for a host path
 			continue
 		case own == nil && (&cluster.Volume{DockerName: m.DockerName}).DeclaredBy(running): // declared earlier, but never used
+			continue
+		}
+		if path := g.releasedPath(running, declared, &m); path != nil && own == nil {
+			hold.Volumes, hold.Awaits = append(hold.Volumes, HeldVolume{m.DockerName, pathVerdict(a.Desired, declared, path)}), append(hold.Awaits, path.Path)
 			continue
 		}
 		released := g.released(a, &m, own)
@@ -166,6 +171,24 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume) (found
 	}
 	slices.SortStableFunc(found, func(x, y candidate) int { return g.compare(a, m, y, x) })
 	return found
+}
+
+// releasedPath returns the host path with content that the running revision, which may be nil, has in the place of the
+// mount m. It returns nil if there is none, or if the volume v has a line that selects its data.
+func (g *DataGate) releasedPath(running *desired.Deployment, v *desired.Volume, m *mountPoint) *cluster.HostPath {
+	if running == nil || v.Engine != "" || v.From != "" {
+		return nil
+	}
+	next := g.view.Deployments[m.deployment].Desired
+	for _, old := range Predecessors(running, next, next.Service(m.service)) {
+		source := writtenPaths(running, old, &g.view.Cluster)[m.Path]
+		for i := range g.hostPaths {
+			if h := &g.hostPaths[i]; h.Path == source && h.MayHaveDataOf(cluster.ServiceKey{Deployment: m.deployment, Service: old.Name}) {
+				return h
+			}
+		}
+	}
+	return nil
 }
 
 // HasSuccessor reports whether the branch declares a Docker volume, its original or one of its restores.

@@ -46,6 +46,18 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 	return verdict
 }
 
+// pathVerdict describes why the volume v of d is held, although only a host path goes out of use.
+func pathVerdict(d *desired.Deployment, v *desired.Volume, path *cluster.HostPath) Verdict {
+	return Verdict{
+		Code:    WouldStartEmpty,
+		Problem: fmt.Sprintf("volume %s would start empty in place of the host path %s on node %s", v.Name, path.Path, path.Node),
+		Remedies: []Remedy{
+			Remedy{Purpose: "copy the path into the volume"}.Edit(d, v.Name, []Setting{{KeyFrom, path.Path}}, nil),
+			Remedy{Purpose: "start empty", HidesWrites: true}.Edit(d, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nil),
+		},
+	}
+}
+
 // describe returns the volume's name, node and last use.
 func (v *boundVolume) describe() string {
 	text := v.DockerName

@@ -27,8 +27,13 @@ func (p *Plan) addHold(deployment string, hold *verified.DataHold) {
 // heldRevisions warns of each new revision that would not start. It returns the message of each hold, by deployment.
 func (p *planner) heldRevisions(w *simulation, view *verified.View) map[string]string {
 	end, messages := w.input(view), map[string]string{}
-	gate := end.DataGate()
+	gate, inForce := end.DataGate(), end
+	inForce.View = view.InForce(end.Deployments)
+	pathHolds := scheduler.PathHolds(inForce)
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
+		if hold := pathHolds[name]; hold != nil {
+			p.plan.DataWaits = append(p.plan.DataWaits, DataWait{name, hold.Verdict()})
+		}
 		hold := gate.Check(name)
 		p.plan.addHold(name, hold)
 		status, _ := w.state.DeploymentStatus(name)

@@ -88,13 +88,14 @@ type branch struct {
 }
 
 func (e *explorer) start(format uint32) branch {
-	in := scheduler.Input{ClusterID: "0123456789abcdef", Format: format, Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
+	in := scheduler.Input{ClusterID: "0123456789abcdef", Format: cluster.FormatNewest, Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
 	for _, name := range []string{"node-1", "node-2"} {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 	}
 	settings, _ := desired.ParseCluster([]byte(backupTargets))
 	b := branch{sim: *newSimulation(in), view: &verified.View{Cluster: *settings}, nextRow: 1, layout: layout{{absent: true}, {absent: true}, {absent: true}}}
+	b.sim.fixed.Format = format // the state accepts the newest format, so that a history can upgrade
 	b, _ = e.push(b, "start", layout{
 		{folder: "shop", service: "db", volume: "data", path: "/data"}, {folder: "shop", service: "web", volume: "uploads", path: "/uploads"}, {absent: true},
 	})
@@ -105,7 +106,7 @@ func (e *explorer) start(format uint32) branch {
 	return b
 }
 
-// walk explores all continuations with the given number of commits. A recovery counts as a commit.
+// walk explores all continuations with the given number of commits. A recovery or an upgrade counts as a commit.
 func (e *explorer) walk(b branch, commits int) {
 	if commits == 0 {
 		return
@@ -119,6 +120,12 @@ func (e *explorer) walk(b branch, commits int) {
 		seen[next] = true
 		e.counts["histories"]++
 		if after, ok := e.push(b, change.name, next); ok && e.checkHolds(&b, &after) {
+			e.walk(after, commits-1)
+		}
+	}
+	if b.sim.fixed.Format < cluster.FormatNewest {
+		e.counts["histories"]++
+		if after, ok := e.upgrade(b); ok && e.checkRemedies(after) {
 			e.walk(after, commits-1)
 		}
 	}
@@ -154,6 +161,19 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	b.sim.store(cluster.Records{})
 	b.view, b.layout = e.compiler.accept(&b.sim, b.view, &b.layout, &next), next
 	return b, e.settle(&b)
+}
+
+// upgrade switches to the newest log format, which must not replace a replica.
+func (e *explorer) upgrade(b branch) (branch, bool) {
+	before := b.sim.running()
+	b.trace, b.sim.fixed.Format, b.earlier = append(slices.Clip(b.trace), "upgrade"), cluster.FormatNewest, nil
+	if !e.settle(&b) {
+		return b, false
+	}
+	if replaced := changes(before, b.sim.running()); len(replaced) > 0 {
+		return b, e.failf(&b, "restart", "%+v", replaced)
+	}
+	return b, true
 }
 
 // recover restores the earlier state on machines that have kept their volumes.

@@ -48,6 +48,12 @@ func TestPlanOfConversion(t *testing.T) {
 	if advice == nil {
 		t.Fatalf("no warning names the line: %q", f.plan().Warnings)
 	}
+	before := f.running()
+	f.push()
+	f.settle()
+	if changes := happened(before, f.running()); len(changes) > 0 {
+		t.Errorf("without the line, replicas changed: %q", changes)
+	}
 	mountData(advice[1])
 	wantQuiet(preview.VolumeMake)
 	f.check("conversion", "", f.plan())

@@ -233,6 +233,8 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 			p.warnf("volume %s/%s already exists, so host path %s is not copied into it; to copy the path, give the volume a new name", name, v.Name, v.FromPath())
 		}
 		delete(had, engine)
+		running, _ := p.inForce(name)
+		known = known && (&cluster.Volume{DockerName: engine}).DeclaredBy(running) // a held revision has not created it
 		switch {
 		case !known && !v.External && (p.holdsData(engine) || after.BoundPath(v.Name) != "" || p.hasCopy(v.Home, engine) || v.FromEngine() != "" && !v.Restores()):
 			add(v, engine, VolumeUse)
