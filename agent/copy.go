@@ -138,7 +138,7 @@ type volumeCopy struct {
 func (k *copyKeeper) follow(ctx context.Context, engineName string) {
 	f := &volumeCopy{copyKeeper: k, engine: engineName}
 	for {
-		changed := k.State.Changed()
+		changed, committed := k.State.Changed(), k.Views.Changed()
 		v := k.incomingRecord(engineName)
 		if v == nil || ctx.Err() != nil {
 			return
@@ -159,10 +159,15 @@ func (k *copyKeeper) follow(ctx context.Context, engineName string) {
 		if failed {
 			changed = nil
 		}
+		if v.Step == cluster.CopyLast {
+			committed = nil // every final pass stops the service
+		}
 		timer := time.NewTimer(delay)
 		select {
 		case <-ctx.Done():
 		case <-changed:
+		case <-committed: // the commit may apply the remedy
+			f.failures = 0
 		case <-timer.C:
 		}
 		timer.Stop()

@@ -78,12 +78,16 @@ func (h *dataHolds) update(in *Input, name string) {
 	}
 	status := was
 	why, awaits := h.reason(in, a, was)
-	wasHeld := len(was.Awaits) > 0 && was.RolledBack == a.Revision && !was.OnRequest
+	// The hold of a service's own volume ends only with a commit, because no plan has shown what would happen otherwise.
+	waitedForOthers := len(was.Awaits) > 0 && was.RolledBack == a.Revision && !was.OnRequest && was.FailedService == ""
 	switch {
 	case why != "" && canRollBack(in, a, was):
 		status = verified.Retried(status)
 		status.RolledBack, status.Failure, status.OnRequest = a.Revision, why, false
-	case wasHeld:
+		if hold := h.byDeployment[name]; hold != nil {
+			status.FailedService = hold.Volumes[0].Service
+		}
+	case waitedForOthers:
 		status = verified.Retried(status)
 	}
 	status.Awaits = awaits

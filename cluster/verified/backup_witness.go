@@ -309,7 +309,11 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	}
 	own, line := w.record(name), desired.VolumeRestore{}
 	if text := w.unknownBackups(deployment, v, &own); text != "" {
-		return RestoreAdvice{Unknown: true, Remedies: manualStep(text)}
+		advice := RestoreAdvice{Unknown: true, Remedies: manualStep(text)}
+		if isLockedAfter(v, &own, time.Time{}) {
+			advice.Locked = own.Listing.Locked
+		}
+		return advice
 	}
 	source, entries := own, w.ownEntries(&own)
 	if len(entries) == 0 && v.Restores() && v.Restore.Volume != "" {

@@ -116,13 +116,19 @@ func (b *Bindings) running(deployment string) *desired.Deployment {
 
 // load indexes the volumes that have data.
 func (b *Bindings) load(records []cluster.Volume) {
-	stored := map[string]cluster.Binding{}
+	stored, hasSuccessor := map[string]cluster.Binding{}, map[string]bool{}
+	for i := range records {
+		if v := &records[i]; v.PinsService() && !v.HasData {
+			hasSuccessor[v.DockerName] = true
+		}
+	}
 	for i := range records {
 		v := &records[i]
 		if v.Binding.State != "" && !v.Binding.Since.Before(stored[v.DockerName].Since) {
 			stored[v.DockerName] = v.Binding
 		}
-		hasData := v.HasData && (v.PinsService() || v.FailingOver())
+		// A superseded copy counts, because no replica may have started on its successor yet.
+		hasData := v.HasData && (v.PinsService() || v.FailingOver() || v.State == cluster.VolumeSuperseded && hasSuccessor[v.DockerName])
 		if best := b.byName[v.DockerName]; hasData && (best == nil || cluster.CompareCopies(v, &best.Volume) > 0) {
 			b.byName[v.DockerName] = &boundVolume{Volume: *v}
 		}

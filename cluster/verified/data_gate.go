@@ -50,7 +50,9 @@ type DataHold struct {
 // HeldVolume is a volume on which no replica may start.
 type HeldVolume struct {
 	DockerName string
-	Verdict    Verdict
+	// Service is the first service that mounts the volume. It is "" if the approval of another deployment may end the hold.
+	Service string
+	Verdict Verdict
 }
 
 // Verdicts returns the verdict on each volume. The receiver may be nil.
@@ -103,14 +105,18 @@ func (g *DataGate) Check(deployment string) *DataHold {
 			continue
 		}
 		if path := g.releasedPath(running, declared, &m); path != nil && own == nil {
-			hold.Volumes, hold.Awaits = append(hold.Volumes, HeldVolume{m.DockerName, pathVerdict(a.Desired, declared, path)}), append(hold.Awaits, path.Path)
+			hold.Volumes, hold.Awaits = append(hold.Volumes, HeldVolume{m.DockerName, m.service, pathVerdict(a.Desired, declared, path)}), append(hold.Awaits, path.Path)
 			continue
 		}
 		released := g.released(a, &m, own)
 		if len(released) == 0 || g.isRequest(a, declared, own, released) {
 			continue
 		}
-		hold.Volumes = append(hold.Volumes, HeldVolume{m.DockerName, g.verdict(a, declared, own, released)})
+		held := HeldVolume{m.DockerName, m.service, g.verdict(a, declared, own, released)}
+		if released[0].undecided {
+			held.Service = ""
+		}
+		hold.Volumes = append(hold.Volumes, held)
 		for _, c := range released {
 			hold.Awaits = append(hold.Awaits, c.DockerName)
 			isHeld := slices.Contains(g.status(c.Deployment).Awaits, c.DockerName)
@@ -339,7 +345,8 @@ func (g *DataGate) isRequest(a *Accepted, v *desired.Volume, own *boundVolume, r
 	case v.From == desired.FromNothing && g.isNewFrom(a, v, released):
 		return true
 	case v.Restores():
-		return !anyHas(func(c candidate) bool { return RestoreSuffix(c.DockerName) == RestoreSuffix(engine) })
+		wasInOldFolder := slices.ContainsFunc(g.view.LeftVolumes, func(l LeftVolume) bool { return l.Deployment == a.Name && l.Volume == v.Name })
+		return !wasInOldFolder && !anyHas(func(c candidate) bool { return RestoreSuffix(c.DockerName) == RestoreSuffix(engine) })
 	case v.FromEngine() != "":
 		hasRecords := g.witness.Format >= cluster.FormatRelease2
 		return own != nil || !hasRecords || g.witness.mayHaveBackups(a.Name, v, !hasLaterRestore)

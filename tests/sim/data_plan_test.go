@@ -24,6 +24,8 @@ type plannedBackup struct {
 	latest bool      // the plan allows a later backup
 	// verified is the newest backup that status showed as verified at the time of the plan.
 	verified time.Time
+	// made is the time of the plan.
+	made time.Time
 }
 
 var (
@@ -59,7 +61,7 @@ func (d *dataRun) expect(c composeFile, plan planOutput) {
 			}
 		}
 	}
-	planned := plannedBackup{latest: c.restore == "latest"}
+	planned := plannedBackup{latest: c.restore == "latest", made: time.Now()}
 	for _, b := range d.status().Backups {
 		if b.Deployment == c.name() && b.ProvedAt != nil {
 			planned.verified = *b.ProvedAt
@@ -97,13 +99,14 @@ func (d *dataRun) checkRestoredBackup(into place, b *savedBackup) {
 	}) {
 		return // the failover of a copy that was missing already
 	}
+	resultWasUnknown := b.At.After(planned.verified) && (b.passedAt.After(d.recoveredAt) || planned.made.Before(d.recoveredAt))
 	switch {
 	case !found:
 		d.fail("plan not kept: no plan announced a restore into %s, which got the backup of %s", into, clockTime(b.At))
 	case planned.at.Equal(b.At.Truncate(time.Second)):
 		d.count(eventPlannedBackup)
 	case planned.at.IsZero():
-	case planned.latest && b.At.After(planned.at) && b.At.After(planned.verified) && b.passedAt.After(d.recoveredAt):
+	case planned.latest && b.At.After(planned.at) && resultWasUnknown:
 		planned.at = b.At.Truncate(time.Second) // a recovery may repeat this restore
 		d.promised.backups[into.volume] = planned
 	default:
