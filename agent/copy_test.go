@@ -220,6 +220,21 @@ func TestFailedCopyIsRetried(t *testing.T) {
 	})
 }
 
+// TestCommitEndsCopyBackoff checks that a failed copy is retried as soon as a commit arrives, which may be its remedy.
+func TestCommitEndsCopyBackoff(t *testing.T) {
+	withCopies(t, "node-1", func(w *world) {
+		w.copies.set(time.Second, errors.New("the copy may be out of date"))
+		w.record(copying(cluster.CopyRuns, 7))
+		w.advance(10 * time.Minute)
+		w.copies.set(time.Second, nil)
+		w.state.accept(shopOn("node-1"))
+		w.advance(3 * time.Second)
+		if v := w.recorded(); v.Step != cluster.CopyReady {
+			t.Errorf("after the commit: %+v", v)
+		}
+	})
+}
+
 // TestServeVolume checks that a volume is served only to the node that an accepted revision
 // names, and that the final pass waits for writers to end.
 func TestServeVolume(t *testing.T) {
