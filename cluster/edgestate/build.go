@@ -176,12 +176,12 @@ func prefixesOf(all []cluster.Slice) []netip.Prefix {
 	return out
 }
 
-// services returns a deployment's services that are attached to any network on this node. It includes
-// services of the previous revision, whose replicas may still be running. It also includes services
-// of the previous State that still have an endpoint.
+// services returns a deployment's services that are attached to any network on this node. A service of
+// an earlier revision or of the previous State is included only while it has an endpoint. Its name would
+// otherwise hide another deployment's service, for example after a database has moved there.
 func (b *builder) services(deployment string) []Service {
-	found := map[string]*Service{}
-	if a := b.view.Deployments[deployment]; a != nil {
+	found, a := map[string]*Service{}, b.view.Deployments[deployment]
+	if a != nil {
 		b.attachAll(found, a)
 		b.attachAll(found, a.RollsBackTo)
 		b.attachAll(found, a.Previous)
@@ -191,14 +191,12 @@ func (b *builder) services(deployment string) []Service {
 		return nil
 	}
 	b.endpoints(deployment, found)
-	for _, service := range kept {
-		if len(found[service].Endpoints) == 0 {
-			delete(found, service)
-		}
-	}
 	var out []Service
 	for _, service := range slices.Sorted(maps.Keys(found)) {
-		out = append(out, *found[service])
+		isDeclared := a != nil && a.Desired != nil && a.Desired.Service(service) != nil && !slices.Contains(kept, service)
+		if isDeclared || len(found[service].Endpoints) > 0 {
+			out = append(out, *found[service])
+		}
 	}
 	return out
 }
