@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,7 +47,7 @@ func checkData(in *Input) *dataHolds {
 	affected := slices.Sorted(maps.Keys(h.byDeployment))
 	for _, name := range slices.Backward(affected) {
 		for _, source := range h.byDeployment[name].Sources {
-			if !in.View.Deployments[name].Removed {
+			if !in.View.Deployments[name].Removed && !h.isTakenOver(in, source) {
 				h.sources[source] = name
 			}
 		}
@@ -63,6 +64,27 @@ func checkData(in *Input) *dataHolds {
 		h.update(in, name)
 	}
 	return h
+}
+
+// isTakenOver reports whether a removed deployment must stop, because a deployment that is not held has one of its
+// volumes. For a deployment that stays, the verifier sets Accepted.NoReturn instead.
+func (h *dataHolds) isTakenOver(in *Input, name string) bool {
+	a := in.View.Deployments[name]
+	if a == nil || !a.Removed {
+		return false
+	}
+	good := cmp.Or(a.Find(in.statusOf(name).Converged), a)
+	for _, other := range in.View.Deployments {
+		if other.Desired == nil || other.Removed || h.byDeployment[other.Name] != nil {
+			continue
+		}
+		for _, v := range other.Desired.Volumes {
+			if engine := v.EngineName(other.Name); !v.External && cmp.Or(a.VolumeOf(engine), good.VolumeOf(engine)) != nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hasFailed reports whether a revision is rolled back for another reason than a recorded hold.
@@ -146,6 +168,17 @@ func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse
 		return ""
 	}
 	return hold.String()
+}
+
+// previousNeverRan reports whether the previous spec of s mounts a volume that has never had data. Its revision may
+// have been held, so a paused rollout must not fall back to it.
+func (h *dataHolds) previousNeverRan(s *service) bool {
+	if s.accepted.RollsBackTo != nil {
+		return false
+	}
+	return slices.ContainsFunc(verified.VolumesOf(s.accepted.Fallback().Desired, s.previous), func(u verified.VolumeUse) bool {
+		return s.accepted.VolumeOf(u.DockerName) == nil && h.gate.Of(u.DockerName).State == ""
+	})
 }
 
 // bind sets the binding of each volume copy.

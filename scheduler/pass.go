@@ -101,7 +101,7 @@ func newPass(in Input) *pass {
 	p.dependencies.indexRestartDependencies()
 	for _, s := range p.services.all {
 		s.sharesNetwork = len(p.services.networkUsers(s)) > 0
-		s.noFallback = s.previous != nil && p.rollbacks.previousEndangersData(s)
+		s.noFallback = s.previous != nil && (p.rollbacks.previousEndangersData(s) || p.holds.previousNeverRan(s))
 	}
 	return p
 }

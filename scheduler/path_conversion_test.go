@@ -169,6 +169,11 @@ func TestRolledBackConversionIsNotUsedLater(t *testing.T) {
 			m.convert("first", fromPath("data"))
 			m.wantPlacement(t, "db@n2")
 			if c.reverted {
+				if c.fate != exitsAfterStart { // the service runs on the volume, and may leave it only once it is stopped
+					m.accept("shop", svc("db", "first", 0, volume("data"), stopFirst))
+					m.options("shop", fromPath("data"))
+					m.settle(100)
+				}
 				m.accept("shop", svc("db", "path", 1, onDataPath, stopFirst))
 				m.wantPlacement(t, "db@n2")
 			}

@@ -114,7 +114,7 @@ func RunningView(s *cluster.Snapshot, accepted *View) *View {
 	if accepted == nil {
 		return nil
 	}
-	accepted = accepted.WithoutRetired(s)
+	accepted = accepted.WithoutRetired(s).withRoutesOfSources(s)
 	return ScheduledView(s, accepted).withRoutesOf(accepted).withRoutesOfRemoved()
 }
 

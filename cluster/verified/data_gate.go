@@ -49,6 +49,7 @@ type DataHold struct {
 
 // HeldVolume is a volume on which no replica may start.
 type HeldVolume struct {
+	// DockerName is "" if the service would start on a host path.
 	DockerName string
 	// Service is the first service that mounts the volume. It is "" if the approval of another deployment may end the hold.
 	Service string
@@ -90,10 +91,11 @@ type candidate struct {
 // revision is not checked again.
 func (g *DataGate) Check(deployment string) *DataHold {
 	a := g.view.Deployments[deployment]
-	if a == nil || a.Desired == nil || len(a.Desired.Volumes) == 0 || g.status(deployment).Converged == a.Revision {
+	if a == nil || a.Desired == nil || len(a.Desired.Volumes)+len(g.all) == 0 || g.status(deployment).Converged == a.Revision {
 		return nil
 	}
-	hold, running := &DataHold{}, g.running(deployment)
+	running := g.running(deployment)
+	hold := g.checkNewPaths(running, a.Desired)
 	for _, m := range mountPoints(a.Desired) {
 		own, declared := g.byName[m.DockerName], a.Desired.Volume(m.Name)
 		switch {
@@ -147,7 +149,7 @@ func (g *DataGate) status(deployment string) cluster.DeploymentStatus {
 //   - the volumes that another deployment releases in the same change;
 //   - for a new deployment, the volumes that were released at most releasePeriod before it.
 func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume) (found []candidate) {
-	status := g.status(a.Name)
+	status, running := g.status(a.Name), g.running(a.Name)
 	for _, v := range g.all {
 		c := candidate{boundVolume: v}
 		if g.onBranch(v) {
@@ -165,7 +167,7 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume) (found
 				found = append(found, candidate{boundVolume: v, sameChange: g.sameChange(a, v)})
 			}
 		case !isCurrent:
-		case v.Deployment == a.Name:
+		case v.Deployment == a.Name || !v.Unnamed() && v.DeclaredBy(running):
 			found = append(found, c)
 		case v.Unnamed() || !MayShareData(g.view.Environments, a.Name, v.Deployment):
 		default:
@@ -177,24 +179,6 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume) (found
 	}
 	slices.SortStableFunc(found, func(x, y candidate) int { return g.compare(a, m, y, x) })
 	return found
-}
-
-// releasedPath returns the host path with content that the running revision, which may be nil, has in the place of the
-// mount m. It returns nil if there is none, or if the volume v has a line that selects its data.
-func (g *DataGate) releasedPath(running *desired.Deployment, v *desired.Volume, m *mountPoint) *cluster.HostPath {
-	if running == nil || v.Engine != "" || v.From != "" {
-		return nil
-	}
-	next := g.view.Deployments[m.deployment].Desired
-	for _, old := range Predecessors(running, next, next.Service(m.service)) {
-		source := writtenPaths(running, old, &g.view.Cluster)[m.Path]
-		for i := range g.hostPaths {
-			if h := &g.hostPaths[i]; h.Path == source && h.MayHaveDataOf(cluster.ServiceKey{Deployment: m.deployment, Service: old.Name}) {
-				return h
-			}
-		}
-	}
-	return nil
 }
 
 // HasSuccessor reports whether the branch declares a Docker volume, its original or one of its restores.
@@ -252,8 +236,10 @@ func (g *DataGate) sameChange(a *Accepted, v *boundVolume) bool {
 		return true
 	}
 	for r := g.view.Deployments[v.Deployment]; r != nil && r.Previous != nil; r = r.Previous {
-		if !v.DeclaredBy(r.Desired) && v.DeclaredBy(r.Previous.Desired) {
-			return g.hasOpenRevision(a, func(own *Accepted) bool { return own.Revision == r.Revision || own.Claim == r.Claim })
+		releases := !v.DeclaredBy(r.Desired) && v.DeclaredBy(r.Previous.Desired)
+		isTogether := g.hasOpenRevision(a, func(own *Accepted) bool { return own.Revision == r.Revision || own.Claim == r.Claim })
+		if releases || isTogether && v.inUse { // a volume stays in use if the revision that released it was rolled back
+			return isTogether
 		}
 	}
 	return false
@@ -290,7 +276,9 @@ func (g *DataGate) mayBeReleased(a *Accepted, m *mountPoint, v *boundVolume) boo
 // compare orders two candidates for the mount m of revision a. The more likely predecessor is greater. Among the
 // volumes that fit the mount, that is the volume that was in use last.
 func (g *DataGate) compare(a *Accepted, m *mountPoint, x, y candidate) int {
-	fits := func(c candidate) int { return count(c.isAt(m) || c.mountPath() == m.Path) }
+	fits := func(c candidate) int {
+		return count(c.isAt(m) || c.mountPath() == m.Path || c.Service == m.service && c.Name == m.Name)
+	}
 	isOfThisChange := func(c candidate) int { return count(c.sameChange || c.inUse && c.Deployment == a.Name) }
 	return cmp.Or(
 		cmp.Compare(count(!x.undecided), count(!y.undecided)),
@@ -298,6 +286,7 @@ func (g *DataGate) compare(a *Accepted, m *mountPoint, x, y candidate) int {
 		cmp.Compare(isOfThisChange(x), isOfThisChange(y)),
 		g.lastUse(x.boundVolume).Compare(g.lastUse(y.boundVolume)),
 		cmp.Compare(g.resemblance(a, m, x), g.resemblance(a, m, y)),
+		x.Binding.Since.Compare(y.Binding.Since),
 	)
 }
 
@@ -345,7 +334,9 @@ func (g *DataGate) isRequest(a *Accepted, v *desired.Volume, own *boundVolume, r
 	case v.From == desired.FromNothing && g.isNewFrom(a, v, released):
 		return true
 	case v.Restores():
-		wasInOldFolder := slices.ContainsFunc(g.view.LeftVolumes, func(l LeftVolume) bool { return l.Deployment == a.Name && l.Volume == v.Name })
+		wasInOldFolder := slices.ContainsFunc(g.view.LeftVolumes, func(l LeftVolume) bool {
+			return l.Deployment == a.Name && l.DockerName != engine && RestoreSuffix(l.DockerName) == RestoreSuffix(engine)
+		})
 		return !wasInOldFolder && !anyHas(func(c candidate) bool { return RestoreSuffix(c.DockerName) == RestoreSuffix(engine) })
 	case v.FromEngine() != "":
 		hasRecords := g.witness.Format >= cluster.FormatRelease2

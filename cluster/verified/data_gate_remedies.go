@@ -36,6 +36,9 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 	if len(verdict.Remedies) > 1 {
 		verdict.Problem += "; several volumes are released, so check which has this service's data"
 	}
+	if other := g.otherWaiting(a.Name, released[0]); other != "" {
+		verdict.Problem += fmt.Sprintf("; %s also waits for that data, so check whose it is", g.view.DisplayName(other))
+	}
 	leave := g.leave(a, v, own, released)
 	if own != nil && v.Restore == nil && slices.Contains(g.view.PastChoices.Originals, own.DockerName) {
 		leave.Note = "a commit from before the recovery has asked for that, and it took effect unless it was rolled back"
@@ -46,16 +49,15 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 	return verdict
 }
 
-// pathVerdict describes why the volume v of d is held, although only a host path goes out of use.
-func pathVerdict(d *desired.Deployment, v *desired.Volume, path *cluster.HostPath) Verdict {
-	return Verdict{
-		Code:    WouldStartEmpty,
-		Problem: fmt.Sprintf("volume %s would start empty in place of the host path %s on node %s", v.Name, path.Path, path.Node),
-		Remedies: []Remedy{
-			Remedy{Purpose: "copy the path into the volume"}.Edit(d, v.Name, []Setting{{KeyFrom, path.Path}}, nil),
-			Remedy{Purpose: "start empty", HidesWrites: true}.Edit(d, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nil),
-		},
+// otherWaiting returns the first other deployment that is held because of a candidate, or "".
+func (g *DataGate) otherWaiting(deployment string, c candidate) (first string) {
+	for name, s := range g.statuses {
+		waits := name != deployment && name != c.Deployment && g.view.Deployments[name] != nil && slices.Contains(s.Awaits, c.DockerName)
+		if waits && (first == "" || name < first) {
+			first = name
+		}
 	}
+	return first
 }
 
 // describe returns the volume's name, node and last use.

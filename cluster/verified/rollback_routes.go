@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -30,6 +31,39 @@ func (v *View) withRoutesOf(accepted *View) *View {
 		}
 		d.Routes = slices.DeleteFunc(slices.Clone(d.Routes), func(r desired.Route) bool { return accepted.hasLost(newest, &r) })
 		adapted.Desired, out.Deployments[name] = &d, &adapted
+	}
+	return &out
+}
+
+// withRoutesOfSources returns a view in which a held deployment does not take routes from a deployment that keeps running
+// for it. Both deployments then await the same volume. The view must be as the node accepted it.
+func (v *View) withRoutesOfSources(s *cluster.Snapshot) *View {
+	var held []*cluster.DeploymentStatus
+	for d := range s.AllDeploymentStatuses() {
+		if a := v.Deployments[d.Name]; len(d.Awaits) > 0 && a != nil && a.Desired != nil {
+			held = append(held, d)
+		}
+	}
+	if len(held) < 2 {
+		return v
+	}
+	out := *v
+	out.Deployments = maps.Clone(v.Deployments)
+	for _, source := range held {
+		a := v.Deployments[source.Name]
+		if !a.RolledBack(*source) {
+			continue
+		}
+		for _, other := range held {
+			if other == source || !slices.ContainsFunc(other.Awaits, func(name string) bool { return slices.Contains(source.Awaits, name) }) {
+				continue
+			}
+			running := a.RollbackTarget(*source)
+			if own := v.Deployments[other.Name].LastConverged(*other); own != nil {
+				running = running.withoutRoutes(own.Desired.Routes)
+			}
+			out.Deployments[other.Name] = out.Deployments[other.Name].withoutRoutes(running.Desired.Routes)
+		}
 	}
 	return &out
 }

@@ -1,11 +1,8 @@
 package preview
 
 import (
-	"cmp"
 	"crypto/sha1" //nolint:gosec // only identifies contents
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"testing/fstest"
 
@@ -185,7 +182,7 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 				a.Previous.Leaving, a.Previous.Removed = false, false
 			}
 		}
-		view.Deployments[name] = withTakeOvers(a, is)
+		view.Deployments[name], view.CurrentHolders = a, verified.NextHolders(view.CurrentHolders, d)
 	}
 	view.LeftVolumes = claimcheck.Renaming{
 		Before: before, After: after, Commit: view.Commit, Rules: signing.RulesChanges,
@@ -199,23 +196,23 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 			view.Deployments[l.From] = &removed
 		}
 	}
+	for name, a := range view.Deployments {
+		view.Deployments[name] = withTakeOvers(a, &view)
+	}
 	return &view
 }
 
 // withTakeOvers returns a copy of a revision whose predecessors may not run again if another deployment has their volume.
-func withTakeOvers(a *verified.Accepted, newest map[string]*desired.Deployment) *verified.Accepted {
-	if a == nil {
-		return nil
-	}
+func withTakeOvers(a *verified.Accepted, view *verified.View) *verified.Accepted {
 	copied := *a
-	copied.Previous, copied.NoReturn = withTakeOvers(a.Previous, newest), ""
-	for _, other := range slices.Sorted(maps.Keys(newest)) {
-		if other != a.Name && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool {
-			return slices.ContainsFunc(newest[other].Volumes, func(o desired.Volume) bool {
-				return desired.BaseVolume(o.EngineName(other)) == desired.BaseVolume(v.EngineName(a.Name))
-			})
-		}) {
-			copied.NoReturn = cmp.Or(copied.NoReturn, other+" has taken over a volume")
+	if a.Previous == nil {
+		return &copied
+	}
+	copied.Previous = withTakeOvers(a.Previous, view)
+	copied.Previous.NoReturn = ""
+	for _, v := range a.Previous.Desired.Volumes {
+		if holder := view.LostTo(a.Name, v.EngineName(a.Name)); holder != "" {
+			copied.Previous.NoReturn = holder + " has taken over a volume"
 		}
 	}
 	return &copied

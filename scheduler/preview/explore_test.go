@@ -17,6 +17,7 @@ import (
 // TestEveryShortHistory pushes every series of a few commits to a cluster with two nodes. It uses the real compiler,
 // scheduler and state machine. Each app writes a row after each commit, and the checks follow those rows:
 //   - An app never runs without its rows, unless the user has written a line for it that has not been deployed before.
+//   - No volume has two writers.
 //   - While a commit is held, each app that ran keeps running.
 //   - The first remedy of each verdict ends the wait, and leads each app to its rows.
 //   - A commit does not wait if it selects the rows of each app, and leaves no rows behind.
@@ -75,6 +76,9 @@ type branch struct {
 	view   *verified.View
 	layout layout
 	trace  []string
+	// forked is set if an app runs twice: on requested data, and in a deployment that keeps running for another hold. Both
+	// replicas then have rows of their own, so the history ends.
+	forked bool
 
 	earlier  *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
 	disks    map[string]rows   // by cluster.VolumeKey
@@ -84,7 +88,9 @@ type branch struct {
 	lastUsed [appCount]string // the Docker name
 	runs     [appCount]bool
 	asked    [appCount]bool // the app has a line that has not been deployed
-	leftRows bool           // some rows have gone out of use, other than by a switch within their deployment
+	// crashedOn is the last requested volume on which the database has only crashed. It may have written there.
+	crashedOn string
+	leftRows  bool // some rows have gone out of use, other than by a switch within their deployment
 }
 
 func (e *explorer) start(format uint32) branch {
@@ -109,6 +115,10 @@ func (e *explorer) start(format uint32) branch {
 // walk explores all continuations with the given number of commits. A recovery or an upgrade counts as a commit.
 func (e *explorer) walk(b branch, commits int) {
 	if commits == 0 {
+		return
+	}
+	if b.forked {
+		e.counts["ended by a fork"]++
 		return
 	}
 	seen := map[layout]bool{b.layout: true}
@@ -149,9 +159,6 @@ func (e *explorer) failf(b *branch, kind, format string, args ...any) bool {
 // push deploys a layout, and checks the rows of the apps that run.
 func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	b.trace, b.earlier = append(slices.Clip(b.trace), name), b.sim.state
-	if next[appDB].node != b.layout[appDB].node { // only the marks on the disks show a move that the state lacks
-		b.earlier = nil
-	}
 	for i, a := range next {
 		was := b.layout[i]
 		isNew := a.from != "" && a.from != was.from || a.restore != "" && a.restore != was.restore
@@ -244,21 +251,31 @@ func (e *explorer) write(b *branch) bool {
 	for key, v := range b.sim.volumes() {
 		if v.Origin == cluster.OriginMove && v.State == cluster.VolumePresent && b.moves[key] != v.Generation {
 			b.disks[key], b.moves[key] = b.disks[v.Parent], v.Generation
+			b.earlier = nil // only the marks on the disks show a move that the state lacks
 		}
 	}
-	declared := e.compiler.compile(&b.layout)
+	declared, writers := e.compiler.compile(&b.layout), map[string]int{}
 	var serving [appCount]cluster.Replica // an old replica may also run, because another app of its folder is held
 	for _, r := range b.sim.running() {
 		spec, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
 		if spec == nil {
 			return e.failf(b, "unknown spec", "%s/%s", r.Deployment, r.Service)
 		}
-		if i, _ := appOf(spec); serving[i].ID == "" || r.Deployment == b.layout[i].folder {
+		i, _ := appOf(spec)
+		engine := b.view.EngineVolumes(&r)[0]
+		if writers[engine]++; writers[engine] > 1 {
+			return e.failf(b, "two writers", "%s", engine)
+		}
+		b.forked = b.forked || serving[i].ID != ""
+		if serving[i].ID == "" || r.Deployment == b.layout[i].folder {
 			serving[i] = r
 		}
 	}
 	for i, r := range serving {
 		if r.ID == "" {
+			if wanted := b.layout[i]; wanted.crashes && b.asked[i] && !wanted.absent {
+				b.crashedOn, b.leftRows = declared[wanted.folder].EngineVolume(wanted.volume), true
+			}
 			continue
 		}
 		engine := b.view.EngineVolumes(&r)[0]
@@ -348,7 +365,8 @@ func (e *explorer) checkRemedies(b branch) bool {
 		return e.failf(&after, "useless remedy", "first %v, then %v", holds, still)
 	}
 	for i, a := range next {
-		if !a.absent && (!after.runs[i] || expected[i]&^after.expected[i] != 0 && !b.asked[i]) {
+		lostRows := expected[i]&^after.expected[i] != 0 && !b.asked[i] && after.lastUsed[i] != b.crashedOn
+		if !a.absent && (!after.runs[i] || lostRows) {
 			return e.failf(&after, "wrong remedy", "app %d runs: %t, on %s; %v; %v", i, after.runs[i], after.lastUsed[i], holds, after.sim.reasons())
 		}
 	}

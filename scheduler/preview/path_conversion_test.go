@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -67,5 +68,40 @@ func TestPlanOfLateConversion(t *testing.T) {
 	mountData("x-jaco-from: /srv/db")
 	if got := f.plan().Warnings; !slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, "already exists, so host path /srv/db is not copied") }) {
 		t.Errorf("the warnings are %q", got)
+	}
+}
+
+// TestRevertedConversionIsHeld checks that a service returns to the outdated host path only after it was stopped.
+func TestRevertedConversionIsHeld(t *testing.T) {
+	f, mountData := newPathFleet(t)
+	const file = "deployments/blog/compose.yaml"
+	revert := func() {
+		f.edit(file, "data:/d", "/srv/db:/d")
+		f.edit(file, "volumes: {data: {x-jaco-from: none}}", "")
+	}
+	deploy := func() []string {
+		before := f.running()
+		f.push()
+		f.settle()
+		return happened(before, f.running())
+	}
+	mountData("x-jaco-from: none")
+	deploy()
+	revert()
+	if waits := f.plan().DataWaits; len(waits) != 1 || waits[0].Code != verified.WouldUseOldData {
+		t.Errorf("the plan has the verdicts %+v", waits)
+	}
+	if changes := deploy(); len(changes) > 0 {
+		t.Errorf("after the revert, replicas changed: %q", changes)
+	}
+
+	mountData("x-jaco-from: none")
+	f.edit(file, "deploy: {", "deploy: {replicas: 0, ")
+	deploy()
+	revert()
+	f.edit(file, "replicas: 0, ", "")
+	deploy()
+	if r, runs := f.running()["blog/db.1"]; !runs || len(f.verifier.View().EngineVolumes(&r)) > 0 {
+		t.Errorf("after the remedy, these replicas run: %+v", f.running())
 	}
 }

@@ -425,18 +425,6 @@ func TestRenamedFolderKeepsServing(t *testing.T) {
 	f.deploy("notes", "")
 	f.write("deployments/notes/jaco.yaml", "routes: [{domain: notes.example.com, service: app, port: 80}]\n")
 	f.submit("notes")
-	wantRoute := func(want string) {
-		t.Helper()
-		var got []string
-		for name, a := range verified.RunningView(f.state.Read(), f.verifier.View()).Deployments {
-			if len(a.Desired.Routes) > 0 {
-				got = append(got, name)
-			}
-		}
-		if !slices.Equal(got, []string{want}) {
-			t.Errorf("%q have the route, want %s", got, want)
-		}
-	}
 	before := f.running()
 	f.move("notes", "memos")
 	if changes := planned(f.plan()); len(changes) > 0 {
@@ -448,11 +436,11 @@ func TestRenamedFolderKeepsServing(t *testing.T) {
 	if changes := happened(before, f.running()); len(changes) > 0 {
 		t.Errorf("replicas changed: %q", changes)
 	}
-	wantRoute("notes")
+	f.wantRoute("notes")
 	f.follow(f.reason("memos"), "memos")
 	f.wantVolume("memos", "jaco_notes_data")
 	f.wantVolume("notes", "")
-	wantRoute("memos")
+	f.wantRoute("memos")
 	if f.verifier.View().Deployments["notes"] != nil {
 		t.Error("the view still has the removed deployment")
 	}
