@@ -154,7 +154,7 @@ func TestRestoreAndRename(t *testing.T) {
 	s.awaitWrite()
 	hidden = s.missingRows(time.Now())
 	s.push(map[string]string{stage.Path("store"): pausedDatabase(restore, from)})
-	s.awaitText("was restored from `latest` before")
+	s.awaitText("would switch back to jaco_shop_data.latest")
 	s.awaitWrite()
 	if n := s.missingRows(time.Now()); n != hidden {
 		t.Errorf("a second latest changed the missing rows from %d to %d", hidden, n)
