@@ -1,6 +1,7 @@
 package month
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"testing"
@@ -16,16 +17,23 @@ func startComposeHost(t *testing.T) *month {
 	loader := rig.Must[map[string]string](t)(rig.SharedFiles(ctx, "/bin/sh")) // Traefik needs the dynamic loader
 	traefik := rig.Image{Ref: "traefik:3", Binary: rig.Tool(t, "traefik"), Copies: loader}
 	postgres := rig.Must[rig.Image](t)(stage.Postgres(ctx, "postgres:test"))
-	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Registry: true, Images: []rig.Image{postgres}})
+	m := &month{t: t}
+	c := stage.NewCluster(t, stage.ClusterConfig{
+		Nodes: 1, Transport: stage.HTTP, Registry: true, Images: []rig.Image{postgres},
+		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
+			config.Settings["name"], m.nextNodeName = cmp.Or(m.nextNodeName, node.Name), ""
+		},
+	})
 	host := c.Member(0)
 	for _, image := range []rig.Image{traefik, {Ref: baseImage, Binary: rig.Must[string](t)(rig.Bin("app"))}} {
 		rig.Must[string](t)(host.Node.Engine.Build(ctx, image))
 	}
 
-	m := &month{Cluster: c, t: t, alice: c.NewShell(t, host, c.Alice, c.Repo)}
+	m.Cluster, m.alice = c, c.NewShell(t, host, c.Alice, c.Repo)
 	first := release{build: m.buildImage(), message: "hello"}
-	m.shop = &site{m: m, name: "shop", committed: first, expected: first}
-	m.blog = &site{m: m, name: "blog", committed: first, expected: first}
+	m.shop = &site{deployment: deployment{m, "shop"}, committed: first, expected: first}
+	m.blog = &site{deployment: deployment{m, "blog"}, committed: first, expected: first}
+	m.database = &m.shop.deployment
 	c.Check(os.CopyFS(filepath.Join(m.alice.Home, "srv"), os.DirFS("testdata")))
 	variables := "REGISTRY=" + c.Registry.Addr + "\nWEB_TAG=" + first.build + "\n"
 	m.alice.Write(map[string]string{

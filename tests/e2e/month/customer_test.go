@@ -23,6 +23,11 @@ type customer struct {
 	shop    *site
 	running sync.WaitGroup
 	placed  atomic.Int64 // the number of the last order
+	placing sync.RWMutex // read-locked during each order, and locked during a pause
+
+	// Only the test's goroutine uses these fields.
+	stop    map[string]func() // ends the orders through a node
+	dropped map[string]bool   // the acknowledged orders that a restore was asked to drop
 
 	mu           sync.Mutex // guards the fields below
 	acknowledged []string
@@ -31,21 +36,46 @@ type customer struct {
 }
 
 func newCustomer(t *testing.T, shop *site) *customer {
-	c := &customer{ctx: t.Context(), shop: shop, newest: map[string]int64{}}
+	c := &customer{ctx: t.Context(), shop: shop, stop: map[string]func(){}, dropped: map[string]bool{}, newest: map[string]int64{}}
 	t.Cleanup(c.running.Wait)
 	return c
 }
 
 // orderThrough starts to send orders through one more node.
 func (c *customer) orderThrough(node *rig.Node) {
+	ctx, cancel := context.WithCancel(c.ctx)
+	stopped := make(chan struct{})
+	c.stop[node.Name] = func() { cancel(); <-stopped }
 	c.running.Go(func() {
-		for tick := time.Tick(orderInterval); c.ctx.Err() == nil; <-tick {
+		defer close(stopped)
+		for tick := time.Tick(orderInterval); ctx.Err() == nil; <-tick {
 			c.placeOrder(node)
 		}
 	})
 }
 
+// stopOrderingThrough returns once the last order through the node has ended.
+func (c *customer) stopOrderingThrough(node *rig.Node) { c.stop[node.Name]() }
+
+// pauseDuring calls do while no order is in progress, with the number of acknowledged orders.
+func (c *customer) pauseDuring(do func(acknowledged int)) {
+	c.placing.Lock()
+	defer c.placing.Unlock()
+	do(len(c.acknowledged))
+}
+
+// dropOrdersAfter records that a restore keeps only the first n of the orders that are acknowledged so far.
+func (c *customer) dropOrdersAfter(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, order := range c.acknowledged[n:] {
+		c.dropped[order] = true
+	}
+}
+
 func (c *customer) placeOrder(through *rig.Node) {
+	c.placing.RLock()
+	defer c.placing.RUnlock()
 	number := c.placed.Add(1)
 	order := strconv.FormatInt(number, 10)
 	_, err := c.shop.request(c.ctx, through, http.MethodPost, "/orders/"+order)

@@ -39,8 +39,16 @@ func (m *month) push(message string) {
 	m.alice.Run("git add -A && git commit -qS -m '" + message + "' && git push -q")
 }
 
+// pushAllApproved pushes alice's changes, and bob approves all of them at once.
+func (m *month) pushAllApproved(message string) {
+	m.t.Helper()
+	m.push(message)
+	m.bob.Run("yes | jaco audit review --sign")
+	m.Deliver(m.Any())
+}
+
 // file returns the path of one of the deployment's files in the repository.
-func (s *site) file(name string) string { return "deployments/" + s.name + "/" + name }
+func (d *deployment) file(name string) string { return "deployments/" + d.name + "/" + name }
 
 // configure edits the application's settings in alice's clone.
 func (s *site) configure(message, fault string) {
@@ -50,10 +58,10 @@ func (s *site) configure(message, fault string) {
 }
 
 // pushApproved pushes alice's changes of the deployment, and bob approves them.
-func (s *site) pushApproved(message string) {
-	s.m.t.Helper()
-	s.m.push(message)
-	s.m.bob.Run("yes | jaco audit review " + s.name + " --sign")
+func (d *deployment) pushApproved(message string) {
+	d.m.t.Helper()
+	d.m.push(message)
+	d.m.bob.Run("yes | jaco audit review " + d.name + " --sign")
 }
 
 // pushBuild builds an image, and the image bot commits its tag.

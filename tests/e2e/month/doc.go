@@ -1,12 +1,15 @@
 // Package month takes one cluster through a team's month, and never resets it. The cluster starts as a
 // Docker Compose host with Traefik, a shop on PostgreSQL and a blog. The team imports the host, grows it
-// to three nodes, and lives through releases, rollbacks and faults. The team uses only git, the CLI, and
-// the commands that JACO or the manual prints.
+// to three nodes, and lives through releases, rollbacks and faults. It backs up the database's folder,
+// converts it into a volume, moves and restores it, gives it its own deployment, and replaces its server.
+// The team uses only git, the CLI, and the commands that JACO or the manual prints.
 //
-// A customer places orders through every node all the time. After each step, the suite checks that:
+// A customer places orders through every node. The customer pauses only to make clear which orders a
+// requested backup or restore covers. After each step, the suite checks that:
 //
 //   - every node reports every deployment as Healthy, and then serves the expected release;
-//   - the database and the shop's volume have every acknowledged order;
+//   - the database and the shop's volume have every acknowledged order, except that the database
+//     lacks exactly the orders that a restore was asked to drop;
 //   - the shop has received no order twice.
 //
 // Steps that do not depend on each other run in an order that a seed determines. The test logs the seed
@@ -18,5 +21,5 @@
 // With -short, the steps make fewer releases.
 //
 // To add a step, write a function and list it in month_test.go with its prerequisites. A step must work
-// after any other step, so it ends with all nodes running and no deployment held.
+// after any other step, so it ends with all of the cluster's nodes running and no deployment held.
 package month

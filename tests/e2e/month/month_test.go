@@ -36,6 +36,11 @@ var steps = []step{
 	{"no-leader", crashWithoutLeader, after{"third-node"}},
 	{"hung-blog", hangWithoutData, after{"import"}},
 	{"hung-shop", hangWithData, after{"team"}},
+	{"back-up", backUpFolder, after{"team"}},
+	{"convert", convertFolder, after{"back-up", "third-node"}},
+	{"restore", restoreDatabase, after{"convert"}},
+	{"split", splitStack, after{"convert"}},
+	{"replace-server", replaceServer, after{"convert"}},
 }
 
 // month is the state that the steps share.
@@ -45,8 +50,10 @@ type month struct {
 
 	alice, bob, ci *stage.Shell // bob and ci are set by the step "team"
 	shop, blog     *site
+	database       *deployment // the shop, until the step "split"
 	customer       *customer
-	builds         int // the number of the last build
+	builds         int    // the number of the last build
+	nextNodeName   string // if set, the next new machine gets this name
 }
 
 func TestMonth(t *testing.T) {

@@ -12,10 +12,15 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
+// deployment is a folder in the repository's deployments.
+type deployment struct {
+	m    *month
+	name string
+}
+
 // site is a deployment whose service web runs one replica of the application, at the domain NAME.test.
 type site struct {
-	m         *month
-	name      string
+	deployment
 	committed release // the release in the repository
 	expected  release // the release that clients must get
 }
@@ -99,11 +104,11 @@ func (s *site) waitForRestart(before page) (p page) {
 }
 
 // waitForStatus waits until the deployment meets a condition in the status of every running node.
-func (s *site) waitForStatus(desc string, cond func(*status.Deployment) bool) {
-	s.m.t.Helper()
-	s.m.Eventually(waitTimeout, s.name+" "+desc, func(st *status.Status) (bool, string) {
-		d := stage.Deployment(st, s.name)
-		return d != nil && cond(d), stage.Summary(st)
+func (d *deployment) waitForStatus(desc string, cond func(*status.Deployment) bool) {
+	d.m.t.Helper()
+	d.m.Eventually(waitTimeout, d.name+" "+desc, func(st *status.Status) (bool, string) {
+		found := stage.Deployment(st, d.name)
+		return found != nil && cond(found), stage.Summary(st)
 	})
 }
 

@@ -26,7 +26,7 @@ func keepHostName(m *month) {
 
 // crashWithoutLeader kills jacod on the other nodes. The shop's node must restart the crashed shop.
 func crashWithoutLeader(m *month) {
-	m.Eventually(waitTimeout, "three voters", func(st *status.Status) (bool, string) { return st.Cluster.Voters == 3, stage.Summary(st) })
+	m.waitForThreeVoters()
 	survivor := m.shop.node()
 	m.Kill(slices.DeleteFunc(m.Running(), func(n stage.Member) bool { return n.Name() == survivor.Name() })...)
 	m.Eventually(waitTimeout, "the loss of the leader", func(st *status.Status) (bool, string) { return st.Cluster.Leader == "", stage.Summary(st) })
@@ -60,6 +60,11 @@ func hangWithData(m *month) {
 		return len(d.Actions) > 0 && strings.Contains(command, d.Actions[0].Tag) && d.Actions[0].State == status.TagDone
 	})
 	m.shop.waitForRestart(hung)
+}
+
+func (m *month) waitForThreeVoters() {
+	m.t.Helper()
+	m.Eventually(waitTimeout, "three voters", func(st *status.Status) (bool, string) { return st.Cluster.Voters == 3, stage.Summary(st) })
 }
 
 // crash ends a site's process, and returns the page of its successor.

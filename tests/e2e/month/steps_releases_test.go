@@ -1,7 +1,6 @@
 package month
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -16,9 +15,7 @@ func updateStopFirst(m *month) {
 		m.shop.pushBuild()
 		m.shop.waitForRollout()
 	}
-	if _, failures := m.customer.waitForOrders(); len(failures) > len(before) {
-		m.t.Errorf("%d orders failed during the updates:\n%.2000v", len(failures)-len(before), errors.Join(failures[len(before):]...))
-	}
+	checkNoOrderFailed(m, before, "the updates")
 }
 
 // pushBadReleases breaks the shop again and again. Each build of the bot retries the broken compose file.

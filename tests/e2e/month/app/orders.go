@@ -15,6 +15,8 @@ import (
 const (
 	receiptsFile = "/data/receipts"
 	queryTimeout = time.Minute
+	// connectTimeout limits the wait for a database whose machine has died.
+	connectTimeout = 15 * time.Second
 )
 
 // orders stores each order as a row in the database, and as a line in receiptsFile.
@@ -67,13 +69,21 @@ func (o *orders) respond(w http.ResponseWriter, r *http.Request, statement strin
 func (o *orders) query(ctx context.Context, statement string, args ...any) (value string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if err := o.connect(ctx); err != nil {
+		return "", err
+	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if o.conn == nil || o.conn.Ping(ctx) != nil {
-		if o.conn, err = pgx.Connect(ctx, o.url); err != nil {
-			return "", err
-		}
-	}
 	err = o.conn.QueryRow(ctx, statement, args...).Scan(&value)
 	return value, err
+}
+
+// connect replaces the connection unless it works.
+func (o *orders) connect(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	if o.conn == nil || o.conn.Ping(ctx) != nil {
+		o.conn, err = pgx.Connect(ctx, o.url)
+	}
+	return err
 }

@@ -6,7 +6,7 @@ services:
     environment:
       POSTGRES_PASSWORD: ${DB_PASSWORD}
     healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres], interval: 5s, retries: 60}
-    volumes: ["pgdata:/data"]
+    volumes: ["./data:/data"]
   web:
     image: ${REGISTRY}/app:${WEB_TAG}
     restart: always
@@ -23,7 +23,6 @@ services:
       traefik.http.services.shop.loadbalancer.server.port: "8080"
     networks: [default, proxy]
 volumes:
-  pgdata:
   receipts:
 networks:
   proxy: {external: true}

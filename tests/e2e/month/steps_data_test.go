@@ -1,0 +1,194 @@
+package month
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+)
+
+// databaseBackup is the database's x-jaco-backup. It is scheduled for February 29, so that the steps decide
+// which backup is the newest.
+const databaseBackup = `
+schedule: "0 0 29 2 *"
+dump: {command: [pg_dump, -h, 127.0.0.1, -U, postgres, -Fc, postgres]}
+verify:
+  restore: [pg_restore, -h, 127.0.0.1, -U, postgres, -d, postgres, --clean, --if-exists, --exit-on-error]
+  check: [psql, -h, 127.0.0.1, -U, postgres, -c, select count(*) > 0 from rows]
+`
+
+// databaseFolder returns the host path in which the Compose project kept the database.
+func (m *month) databaseFolder() string { return filepath.Join(m.alice.Home, "srv/shop/data") }
+
+// databaseNode returns the node to which the database moves. No shell and no site depends on its machine.
+func (m *month) databaseNode() string { return m.Member(2).Name() }
+
+// backUpFolder adds a backup to the database's host path, without a restart.
+func backUpFolder(m *month) {
+	row := `shop:` + regexp.QuoteMeta(m.databaseFolder()) + ` +` + m.Member(0).Name()
+	m.mustPrint("jaco status backups", row+` +- +no backup`)
+	before := m.Started("shop")
+
+	m.openYAML("cluster.yaml").set("backup", fmt.Sprintf(`{targets: {nas: {path: %s/nas}}, cluster: {schedule: "*/30 * * * *"}}`, m.Rig.Dir))
+	m.openYAML(m.shop.file("compose.yaml")).set("services.db.volumes",
+		"- type: bind\n  source: ./data\n  target: /data\n  x-jaco-backup:"+strings.ReplaceAll(databaseBackup, "\n", "\n    "))
+	m.pushAllApproved("Back up the database")
+	m.Eventually(waitTimeout, "a verified backup of the folder", func(st *status.Status) (bool, string) {
+		return slices.ContainsFunc(st.Backups, func(b status.Backup) bool {
+			return b.HostPath == m.databaseFolder() && b.ProvedAt != nil
+		}), fmt.Sprintf("%+v", st.Backups)
+	})
+	m.mustPrint("jaco status backups", row+` +nas +ok `)
+	if after := m.Started("shop"); !maps.Equal(after, before) {
+		m.t.Errorf("adding the backup restarted the shop: %v became %v", before, after)
+	}
+}
+
+// convertFolder replaces the database's host path with a volume, and moves the volume. The folder must keep
+// the files that the database left in it.
+func convertFolder(m *month) {
+	readFolder := func() string {
+		return m.alice.Run("cd " + m.databaseFolder() + " && find . -printf '%p %U:%G %m %s %T@\\n' | sort | cksum && find . -type f | sort | xargs cat | cksum")
+	}
+	m.openYAML(m.shop.file("compose.jaco.yaml")).cut("services")
+	compose := m.openYAML(m.shop.file("compose.yaml"))
+	compose.set("services.db.volumes", `["data:/data"]`)
+	compose.set("volumes.data", "x-jaco-from: "+m.databaseFolder())
+	compose.set("volumes.data.x-jaco-backup", databaseBackup)
+	m.shop.pushApproved("Keep the database in a volume")
+	m.shop.waitForRollout()
+	before := readFolder()
+	m.alice.Run("test -s " + m.databaseFolder() + "/pgdata/global/pg_control")
+	checkOrders(m)
+
+	compose.cut("volumes.data.x-jaco-from")
+	compose.set("volumes.data.x-jaco-node", m.databaseNode())
+	m.edit(m.shop.file("jaco.yaml"), `  - name: db\n(    .*\n)*`, "")
+	m.shop.pushApproved("Move the database")
+	m.shop.waitForRollout()
+	if node, _ := m.RunningContainer("shop", "db"); node.Name != m.databaseNode() {
+		m.t.Errorf("the database runs on %s, want %s", node.Name, m.databaseNode())
+	}
+	m.waitUntilPrinted("jaco status volumes", regexp.QuoteMeta(m.databaseFolder())+` +`+m.Member(0).Name()+` +unused`)
+	if after := readFolder(); after != before {
+		m.t.Errorf("the folder changed after the conversion: its checksums were\n%sand are\n%s", before, after)
+	}
+}
+
+// backUpNow requests a backup of the database, and lets the customer place further orders. It returns the
+// number of acknowledged orders in the backup, and the line that restores it.
+func backUpNow(m *month) (saved int, restoreLine string) {
+	m.t.Helper()
+	m.customer.pauseDuring(func(acknowledged int) {
+		saved = acknowledged
+		tag := fmt.Sprintf("backup/%s/order-%d", m.database.name, saved)
+		m.bob.Run("git pull -q --ff-only && git tag -s -m 'Back up now' " + tag + " && git push -q origin " + tag)
+		m.Deliver(m.Any())
+		m.Eventually(waitTimeout, "the requested backup", func(st *status.Status) (bool, string) {
+			return slices.ContainsFunc(st.BackupRequests, func(r status.BackupRequest) bool {
+				return r.Tag == tag && r.State == status.BackupRequestDone
+			}), fmt.Sprintf("%+v", st.BackupRequests)
+		})
+	})
+	restoreLine = m.mustPrint("jaco status backups "+m.database.name, `x-jaco-restore: \{.*\}`)[0] // the newest backup comes first
+	checkOrders(m)
+	return saved, restoreLine
+}
+
+// restoreDatabase restores a backup with the printed line, which drops exactly the orders since that backup.
+func restoreDatabase(m *month) {
+	saved, line := backUpNow(m)
+	key, value, _ := strings.Cut(line, ": ")
+	m.openYAML(m.database.file("compose.yaml")).set("volumes.data."+key, value)
+	if plan := readJSON[preview.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
+		m.t.Errorf("the plan does not warn that the restore hides writes:\n%s", m.alice.Run("jaco status plan"))
+	}
+	m.customer.pauseDuring(func(int) {
+		m.database.pushApproved("Restore the database")
+		m.alice.Run("jaco status --wait")
+		m.customer.dropOrdersAfter(saved)
+	})
+}
+
+// splitStack moves the database into its own deployment, and forgets x-jaco-from. The old database must serve
+// every order until the first remedy is pushed.
+func splitStack(m *month) {
+	shopdb := &deployment{m: m, name: "shopdb"}
+	moveDatabaseFiles(m, shopdb)
+	m.mustPrint("jaco status plan", `shopdb would wait: `)
+	planned := readJSON[preview.Plan](m, "jaco status plan").DataWaits
+	if len(planned) != 1 || planned[0].Deployment != shopdb.name {
+		m.t.Fatalf("the plan has the waits %+v, want one for shopdb", planned)
+	}
+
+	running := m.Started("shop")
+	_, failures := m.customer.waitForOrders()
+	m.pushAllApproved("Give the database its own deployment")
+	m.shop.waitForStatus("to be held", func(d *status.Deployment) bool { return d.Sync == status.AxisHeld })
+	remedy := shopdb.waitForRemedies(planned[0].Code, verified.KeyFrom)[0]
+	if remedy.HidesWrites || remedy.String() != planned[0].Remedies[0].String() {
+		m.t.Fatalf("status advises %q, and the plan advised %q; want the same remedy, which keeps all writes", remedy, planned[0].Remedies[0])
+	}
+	m.apply(remedy)
+	if waits := readJSON[preview.Plan](m, "jaco status plan").DataWaits; len(waits) > 0 {
+		m.t.Fatalf("after the remedy %q, the plan still has the waits %+v", remedy, waits)
+	}
+	checkNoOrderFailed(m, failures, "the hold")
+	if now := m.Started("shop"); !maps.Equal(now, running) || len(m.Started(shopdb.name)) > 0 {
+		m.t.Fatalf("containers changed during the hold: the shop's %v became %v, and shopdb has %v", running, now, m.Started(shopdb.name))
+	}
+
+	shopdb.pushApproved("Continue with the old data")
+	m.alice.Run("jaco status --wait")
+	m.database = shopdb
+}
+
+// moveDatabaseFiles moves the database's service and volume from the shop's files to a new deployment. It then
+// fixes the plan's refusals as the plan advises, and pushes only trust.yaml.
+func moveDatabaseFiles(m *month, to *deployment) {
+	m.Check(m.Repo.Write(map[string]string{
+		to.file("jaco.yaml"):    "environment: [secrets.sops.env]\n",
+		to.file("compose.yaml"): "services:\n  db: {}\nvolumes:\n  data: {}\nnetworks:\n  proxy: {external: true}\n",
+	}))
+	m.alice.Run("cp " + m.shop.file("secrets.sops.env") + " " + to.file(""))
+	old, compose := m.openYAML(m.shop.file("compose.yaml")), m.openYAML(to.file("compose.yaml"))
+	old.cut("services.web.depends_on")
+	compose.set("services.db", old.cut("services.db"))
+	compose.set("services.db.networks", "[proxy]")
+	compose.set("volumes.data", old.cut("volumes.data"))
+
+	const refusedPlan = "jaco status plan; test $? = 4"
+	entry := m.mustPrint(refusedPlan, `\{deployment: shopdb, .*\]\}`)[0]
+	m.edit("trust.yaml", `(?m)^allow:`, "$0\n  - "+entry)
+	m.edit("trust.yaml", `(?m)^version: 3`, "version: 4")
+	m.alice.Run("git commit -qS -m 'Grant privileges to the database' trust.yaml && git push -q && jaco status --wait")
+	m.alice.Run(m.mustPrint(refusedPlan, `sops rotate .*`)[0])
+}
+
+// replaceServer destroys the database's machine, joins a new machine under the old name, and follows status.
+// Only the orders since the last backup are lost.
+func replaceServer(m *month) {
+	m.waitForThreeVoters()
+	saved, _ := backUpNow(m)
+	dead, name := m.Member(2), m.databaseNode()
+	m.customer.stopOrderingThrough(dead.Node)
+	m.Check(dead.Node.PowerOff(m.t.Context()))
+
+	m.waitUntilPrinted("jaco status nodes", `(?m)^`+name+` .*Down`)
+	if remedies := m.database.waitForRemedies(verified.DataNodeDown, verified.KeyRestore); remedies[0].HidesWrites {
+		m.t.Errorf("the first remedy for a node that may return hides writes: %s", remedies[0])
+	}
+	m.nextNodeName = name
+	addNode(m)
+
+	m.apply(m.database.waitForRemedies(verified.DataLost, verified.KeyRestore)[0])
+	m.customer.dropOrdersAfter(saved)
+	m.database.pushApproved("Restore the database")
+	m.alice.Run("jaco status --wait")
+}
