@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -47,7 +46,7 @@ func checkData(in *Input) *dataHolds {
 	affected := slices.Sorted(maps.Keys(h.byDeployment))
 	for _, name := range slices.Backward(affected) {
 		for _, source := range h.byDeployment[name].Sources {
-			if !in.View.Deployments[name].Removed && !h.isTakenOver(in, source) {
+			if !in.View.Deployments[name].Removed && !h.mustStop(in, source) {
 				h.sources[source] = name
 			}
 		}
@@ -66,20 +65,22 @@ func checkData(in *Input) *dataHolds {
 	return h
 }
 
-// isTakenOver reports whether a removed deployment must stop, because a deployment that is not held has one of its
-// volumes. For a deployment that stays, the verifier sets Accepted.NoReturn instead.
-func (h *dataHolds) isTakenOver(in *Input, name string) bool {
+// mustStop reports whether a removed deployment cannot keep running. Either its last good revision may not run again, or
+// a deployment that is not held has one of its volumes.
+func (h *dataHolds) mustStop(in *Input, name string) bool {
 	a := in.View.Deployments[name]
 	if a == nil || !a.Removed {
 		return false
 	}
-	good := cmp.Or(a.Find(in.statusOf(name).Converged), a)
+	if status := in.statusOf(name); status.Converged != a.Revision && a.Previous != nil && !a.CanRollBack(status) {
+		return true
+	}
 	for _, other := range in.View.Deployments {
 		if other.Desired == nil || other.Removed || h.byDeployment[other.Name] != nil {
 			continue
 		}
 		for _, v := range other.Desired.Volumes {
-			if engine := v.EngineName(other.Name); !v.External && cmp.Or(a.VolumeOf(engine), good.VolumeOf(engine)) != nil {
+			if !v.External && a.VolumeOf(v.EngineName(other.Name)) != nil {
 				return true
 			}
 		}
@@ -109,7 +110,7 @@ func (h *dataHolds) update(in *Input, name string) {
 		if hold := h.byDeployment[name]; hold != nil {
 			status.FailedService = hold.Volumes[0].Service
 		}
-	case waitedForOthers:
+	case waitedForOthers && !a.Removed: // a removed deployment never rolls forward
 		status = verified.Retried(status)
 	}
 	status.Awaits = awaits

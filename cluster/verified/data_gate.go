@@ -203,7 +203,7 @@ func (g *DataGate) isNewer(v, own *boundVolume, m *mountPoint) bool {
 	case own.Binding.ReleasedAt.IsZero():
 		return false
 	}
-	return v.Binding.Since.After(own.Binding.ReleasedAt) || v.isAt(m) && g.lastUse(v).After(own.Binding.ReleasedAt)
+	return !v.Binding.Since.Before(own.Binding.ReleasedAt) || v.isAt(m) && g.lastUse(v).After(own.Binding.ReleasedAt)
 }
 
 // MayShareData reports whether a deployment could be meant to continue the data of another deployment. Only the

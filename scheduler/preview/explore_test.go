@@ -36,6 +36,9 @@ func TestEveryShortHistory(t *testing.T) {
 	for _, b := range bounds {
 		t.Run(fmt.Sprintf("%d commits of %d edits in format %d", b.commits, b.edits, b.format), func(t *testing.T) {
 			e := &explorer{t: t, compiler: compiler{}, edits: combined(layoutEdits, b.edits), counts: map[string]int{}}
+			if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename
+				e.edits = slices.DeleteFunc(e.edits, func(change edit) bool { return change.name == "from none" })
+			}
 			root := e.start(b.format)
 			clear(e.counts)
 			e.walk(root, b.commits)
