@@ -166,6 +166,9 @@ func (w *Witness) recoveries(restore RestoreAdvice, lost *cluster.Volume) []Reme
 	}
 	back := w.homeRemedy("return to the superseded copy", other)
 	back.HidesWrites = true
+	if restore.Unknown {
+		back.Note = "a backup may be newer than that copy"
+	}
 	b := restore.Backup
 	leftByHome := b.DockerName == lost.DockerName && slices.Contains(restore.Remove, KeyHome)
 	hasOtherWrites := b.Branch != 0 && b.Branch != other.Branch && (b.Branch == lost.Branch || leftByHome)
