@@ -138,7 +138,7 @@ type volumeCopy struct {
 func (k *copyKeeper) follow(ctx context.Context, engineName string) {
 	f := &volumeCopy{copyKeeper: k, engine: engineName}
 	for {
-		changed, committed := k.State.Changed(), k.Views.Changed()
+		changed, view := k.State.Changed(), k.Views.View()
 		v := k.incomingRecord(engineName)
 		if v == nil || ctx.Err() != nil {
 			return
@@ -160,17 +160,31 @@ func (k *copyKeeper) follow(ctx context.Context, engineName string) {
 			changed = nil
 		}
 		if v.Step == cluster.CopyLast {
-			committed = nil // every final pass stops the service
+			view = nil // every final pass stops the service, so a commit does not shorten its delay
 		}
-		timer := time.NewTimer(delay)
+		f.sleep(ctx, delay, changed, view)
+	}
+}
+
+// sleep waits for the delay, for the channel changed, or for a view other than the given one, whose commit may apply a
+// remedy. The channel and the view may be nil.
+func (f *volumeCopy) sleep(ctx context.Context, delay time.Duration, changed <-chan struct{}, view *verified.View) {
+	timer := time.NewTimer(delay)
+	defer timer.Stop()
+	for {
+		views := f.Views.Changed()
+		if view != nil && f.Views.View() != view {
+			f.failures = 0
+			return
+		}
 		select {
+		case <-views:
+			continue
 		case <-ctx.Done():
 		case <-changed:
-		case <-committed: // the commit may apply the remedy
-			f.failures = 0
 		case <-timer.C:
 		}
-		timer.Stop()
+		return
 	}
 }
 

@@ -64,7 +64,7 @@ func sampleRecord() *Record {
 		}},
 		Reanchors: []Reanchored{{Commit: signing.Hash{20}, From: signing.Hash{21}, Claim: 3, At: noon, By: "uid:0"}},
 		Units: map[string]UnitRecord{"shop": {
-			Active: pin, Previous: pin, Earlier: []*Pin{pin}, Invalid: &InvalidPin{Revision: signing.Hash{8}, Tree: signing.Hash{9}, Reason: "compose.yaml:3"},
+			Removed: true, Active: pin, Previous: pin, Earlier: []*Pin{pin}, Invalid: &InvalidPin{Revision: signing.Hash{8}, Tree: signing.Hash{9}, Reason: "compose.yaml:3"},
 		}},
 		Prune:          []verified.PrunedVolume{{Deployment: "old", Volume: "data", DockerName: "jaco_old_data", Revision: signing.Hash{18}}},
 		GiveUps:        []verified.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
