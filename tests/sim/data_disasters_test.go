@@ -123,7 +123,7 @@ func (d *dataRun) destroy(machines ...*machine) {
 			if err := m.engine.removeVolumeLocked(name); err != nil {
 				d.t.Fatal(err)
 			}
-			delete(d.promised.kept, place{m.name, name})
+			maps.DeleteFunc(d.promised.kept, func(at place, _ bool) bool { return at.volume == name }) // it may have moved since the plan
 		}
 		m.engine.mu.Unlock()
 	}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -49,13 +50,14 @@ var remedies = []remedy{
 		c.home, c.node = match[1], ""
 		return ""
 	}},
-	{regexp.MustCompile("(?:in (deployments/\\S+), )?(?:add|write|set) `x-jaco-from: ([^`]+)`([^;]*, and [^;]*)?"), eventRemedyFrom, func(_ *dataRun, c *composeFile, match []string) string {
+	{regexp.MustCompile("(?:in (deployments/\\S+), )?(?:add|write|set) `x-jaco-from: ([^`]+)`(?: and `x-jaco-restore: ([^`]+)`)?([^;]*, and [^;]*)?"), eventRemedyFrom, func(_ *dataRun, c *composeFile, match []string) string {
 		if c.environment != "" && match[1] == "deployments/"+c.folder+"/compose.yaml" {
 			c.sharedFrom = match[2]
 		} else {
 			c.from = match[2]
 		}
-		c.removeSettings(match[3])
+		c.restore = cmp.Or(match[3], c.restore)
+		c.removeSettings(match[4])
 		return ""
 	}},
 	{regexp.MustCompile(`add its password to backup\.targets\.main\.previous_passwords|previous_passwords: not encrypted to`), eventRemedyPassword, func(d *dataRun, _ *composeFile, _ []string) string {
