@@ -26,6 +26,7 @@ type Run struct {
 	// unchecked makes the backup due at once, because it begins with a check for a reverted disk.
 	unchecked bool
 	created   time.Time // when the volume's live copy was created
+	outdated  bool      // no service has used the volume since another volume took its place
 	due       time.Time // when a scheduled backup was due
 
 	// The fields below are zero for a scheduled backup.

@@ -72,6 +72,9 @@ func Due(in Input) (due []Run, wake time.Time) {
 			}
 			wake = Earliest(wake, retryAt)
 		}
+		if r.outdated { // a backup would make old data the newest backup
+			return
+		}
 		if r.due = r.dueAt(in.Now, created); !r.due.IsZero() && !r.due.After(in.Now) {
 			scheduled = append(scheduled, r)
 		} else {
@@ -134,6 +137,7 @@ func (in *Input) volumeRun(deployment string, a *verified.Accepted, v *desired.V
 	return &Run{
 		Name: name, Volume: v, DockerName: engineName, Environment: environment, Accepted: a, Target: target, Before: in.Last(name),
 		Branch: live.Branch, Generation: live.Generation, created: live.CreatedAt, MarkPending: in.Format >= cluster.FormatRelease4,
+		outdated: live.Binding.State == cluster.BindingReplaced || live.Binding.State == cluster.BindingOrphan,
 	}
 }
 
