@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,10 +77,11 @@ func (p *player) wantAsked(first, end int) {
 	asked := func() bool {
 		done := map[string]bool{}
 		for _, r := range p.runs {
-			// The exit codes after a brief power failure and after an orderly shutdown. The run counts as
+			// The exit codes after a power failure and after an orderly shutdown. The run counts as
 			// failed and is not repeated.
-			const killed, terminated = 137, 143
-			if r.Request != nil && (r.Phase == cluster.Complete || r.Phase == cluster.Failed && r.ExitCode != nil && (*r.ExitCode == killed || *r.ExitCode == terminated)) {
+			const killed, terminated, lostAtBoot = 137, 143, 255
+			interrupted := r.Phase == cluster.Failed && r.ExitCode != nil && slices.Contains([]int{killed, terminated, lostAtBoot}, *r.ExitCode)
+			if r.Request != nil && (r.Phase == cluster.Complete || interrupted) {
 				done[r.Request.Tag] = true
 			}
 		}
