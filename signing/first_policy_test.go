@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/tests/harness/forgesig"
 )
 
 // testdata/first holds the policies that `jaco bootstrap init` writes, one for each git workflow.
@@ -156,18 +158,18 @@ func TestFirstPolicyWithForges(t *testing.T) {
 		{"rebased", commitOnSide("-S") + "git cherry-pick side", true, true},
 		{"merged with a change of its own", commitOnSide("-S") + "git merge -q --no-ff --no-commit side && echo 9 > deployments/blog/compose.yaml && git add -A && git commit -q -m Merge", true, true},
 	}
-	hubs := forges(t)
+	hubs := forgesig.All(t, fixtureNow)
 	// Forgejo and Gitea sign with git.
-	hubs["forgejo"] = forge{key: newTestRepo(t).public("hub") + "\n"}
+	hubs["forgejo"] = forgesig.Forge{Key: newTestRepo(t).public("hub") + "\n"}
 	for name, hub := range hubs {
-		press := mergeButton(hub.sign)
-		if hub.sign == nil {
+		press := mergeButton(hub.Sign)
+		if hub.Sign == nil {
 			press = func(g *gitClone) {
 				g.signAs("hub")
 				g.run(g.dir, nil, "git", "commit", "-q", "--amend", "--no-edit", "-S")
 			}
 		}
-		g, from := newFirstClone(t, "merge-button", hub.key)
+		g, from := newFirstClone(t, "merge-button", hub.Key)
 		for _, way := range ways {
 			t.Run(name+"/"+way.name, func(t *testing.T) { way.try(t, g, from, press) })
 		}

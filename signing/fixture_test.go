@@ -251,3 +251,55 @@ func (g *gitOracle) mustRun(t testing.TB, stdin []byte, name string, args ...str
 	}
 	return output
 }
+
+// fixtureSignature returns the payload and the signature of a fixture commit.
+func fixtureSignature(t testing.TB, name string) (payload, signature []byte) {
+	t.Helper()
+	commit, err := DecodeCommit(readFixture(t, "commits/"+name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return commit.Payload, commit.Signature
+}
+
+// BenchmarkVerifyCommit measures hashing, decoding and verifying one commit.
+func BenchmarkVerifyCommit(b *testing.B) {
+	for _, name := range []string{"ssh-ed25519", "openpgp-ed25519", "ssh-rsa3072"} {
+		b.Run(name, func(b *testing.B) {
+			ring := fixtureKeyring(b)
+			object := Object{Type: CommitObject, Data: readFixture(b, "commits/"+name)}
+			id, err := HashObject(object)
+			if err != nil {
+				b.Fatal(err)
+			}
+			src := fixtureSource{id: object}
+			b.ReportAllocs()
+			for b.Loop() {
+				commit, err := ReadCommit(src, id)
+				if err != nil {
+					b.Fatal(err)
+				}
+				if _, err := ring.Verify(commit.Payload, commit.Signature, fixtureNow); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+func TestFixtureTags(t *testing.T) {
+	for _, name := range fixtureNames(t, "tags") {
+		tag, err := DecodeTag(readFixture(t, "tags/"+name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := fixtureKeyring(t).Verify(tag.Payload, tag.Signature, fixtureNow)
+		if name == "unsigned" {
+			if !errors.Is(err, ErrUnsigned) {
+				t.Errorf("%s: %v", name, err)
+			}
+		} else if err != nil || !strings.HasSuffix(key.Kind, "ed25519") {
+			t.Errorf("%s: key %q, %v", name, key.Kind, err)
+		}
+	}
+}

@@ -61,7 +61,7 @@ func FuzzGitSignatures(f *testing.F) {
 	var seeds []Object
 	for _, tt := range fixtureTable() {
 		if tt.git == gitAccepts && tt.want == nil {
-			seeds = append(seeds, Object{CommitObject, readFixture(f, "commits/"+tt.name)})
+			seeds = append(seeds, Object{Type: CommitObject, Data: readFixture(f, "commits/"+tt.name)})
 		}
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -196,15 +196,15 @@ func differentialSeeds(t testing.TB) []Object {
 	t.Helper()
 	var seeds []Object
 	for _, name := range fixtureNames(t, "commits") {
-		seeds = append(seeds, Object{CommitObject, readFixture(t, "commits/"+name)})
+		seeds = append(seeds, Object{Type: CommitObject, Data: readFixture(t, "commits/"+name)})
 	}
 	for _, name := range fixtureNames(t, "tags") {
-		o := Object{TagObject, readFixture(t, "tags/"+name)}
+		o := Object{Type: TagObject, Data: readFixture(t, "tags/"+name)}
 		seeds = append(seeds, o, o, o, o) // give the few tags more weight
 	}
 	for _, name := range fixtureNames(t, "objects") {
 		if strings.HasSuffix(name, ".tree") {
-			seeds = append(seeds, Object{TreeObject, readFixture(t, "objects/"+name)})
+			seeds = append(seeds, Object{Type: TreeObject, Data: readFixture(t, "objects/"+name)})
 		}
 	}
 	return seeds

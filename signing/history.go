@@ -1,10 +1,10 @@
 package signing
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"strconv"
+
+	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
 // Limits of the caches of one verification. Sizes are in bytes.
@@ -12,9 +12,6 @@ const (
 	rawCacheSize    = 16 << 20
 	commitCacheSize = 32 << 20
 	treeCacheSize   = 32 << 20
-
-	maxTemplates    = 256
-	maxTemplateSize = 64 << 10
 )
 
 // node is a commit's entry in the commit graph.
@@ -29,12 +26,12 @@ type node struct {
 // history reads commits and trees, and caches them so that they are not hashed and decoded
 // repeatedly. It belongs to one verification and is not safe for concurrent use.
 type history struct {
-	src       Source
-	nodes     map[Hash]node
-	raw       generations[[]byte]
-	commits   generations[*Commit]
-	trees     generations[[]TreeEntry]
-	templates map[int]treeTemplate // by size of the tree in bytes
+	src     Source
+	nodes   map[Hash]node
+	raw     *gitobject.Cache[[]byte]
+	commits *gitobject.Cache[*Commit]
+	trees   *gitobject.Cache[[]TreeEntry]
+	decoder gitobject.TreeDecoder
 
 	sections map[Hash]*clusterSections // parsed versions of cluster.yaml, by blob
 	policy   *parsedPolicy             // the last result of policyOf, or nil
@@ -52,14 +49,13 @@ type history struct {
 
 func newHistory(src Source) *history {
 	return &history{
-		src:       guardedSource{src},
-		nodes:     make(map[Hash]node),
-		templates: make(map[int]treeTemplate),
-		sections:  make(map[Hash]*clusterSections),
-		computed:  Objects{},
-		raw:       generations[[]byte]{limit: rawCacheSize},
-		commits:   generations[*Commit]{limit: commitCacheSize},
-		trees:     generations[[]TreeEntry]{limit: treeCacheSize},
+		src:      guardedSource{src},
+		nodes:    make(map[Hash]node),
+		sections: make(map[Hash]*clusterSections),
+		computed: Objects{},
+		raw:      gitobject.NewCache[[]byte](rawCacheSize),
+		commits:  gitobject.NewCache[*Commit](commitCacheSize),
+		trees:    gitobject.NewCache[[]TreeEntry](treeCacheSize),
 	}
 }
 
@@ -74,58 +70,22 @@ func (h *history) node(id Hash) (node, error) {
 	if err != nil {
 		return node{}, err
 	}
-	n, err := parseNode(data)
+	parents, date, err := gitobject.DecodeParents(data)
 	if err != nil {
 		return node{}, fmt.Errorf("commit %s: %w", id, err)
 	}
+	n := node{parents: parents, date: date}
 	h.nodes[id] = n
-	h.raw.put(id, data, len(data))
-	return n, nil
-}
-
-// parseNode parses the parents and the committer date of a commit.
-func parseNode(data []byte) (node, error) {
-	var n node
-	line, rest, ok := bytes.Cut(data, []byte("\n"))
-	if _, isTree := bytes.CutPrefix(line, []byte("tree ")); !ok || !isTree {
-		return n, malformed("the commit does not start with a tree header")
-	}
-	for {
-		line, rest, ok = bytes.Cut(rest, []byte("\n"))
-		if ok && bytes.HasPrefix(line, []byte("tree ")) {
-			continue // a second tree header is malformed, but the ancestors must stay reachable
-		}
-		value, isParent := bytes.CutPrefix(line, []byte("parent "))
-		if !isParent {
-			break
-		}
-		parent, err := ParseHash(string(clip(value)))
-		if err != nil || !ok {
-			return n, malformed("invalid parent header")
-		}
-		if parent.IsZero() {
-			continue // the zero id cannot be fetched; the strict decoder rejects the commit
-		}
-		if n.parents = append(n.parents, parent); len(n.parents) > maxParents {
-			return n, malformed("more than %d parents", maxParents)
-		}
-	}
-	line, _, _ = bytes.Cut(rest, []byte("\n"))
-	if value, found := bytes.CutPrefix(line, []byte("committer ")); found {
-		words := bytes.Fields(value[bytes.LastIndexByte(value, '>')+1:])
-		if len(words) > 0 {
-			n.date, _ = strconv.ParseInt(string(words[0]), 10, 64) // 0 if invalid
-		}
-	}
+	h.raw.Put(id, data, len(data))
 	return n, nil
 }
 
 // commit reads and strictly decodes a commit.
 func (h *history) commit(id Hash) (*Commit, error) {
-	if c, cached := h.commits.get(id); cached {
+	if c, cached := h.commits.Get(id); cached {
 		return c, nil
 	}
-	data, cached := h.raw.get(id)
+	data, cached := h.raw.Get(id)
 	if !cached {
 		var err error
 		if data, err = ReadObject(h.src, id, CommitObject); err != nil {
@@ -137,66 +97,25 @@ func (h *history) commit(id Hash) (*Commit, error) {
 		return nil, err
 	}
 	c.ID = id
-	h.commits.put(id, c, 2*len(data))
+	h.commits.Put(id, c, 2*len(data))
 	return c, nil
 }
 
 // tree reads and strictly decodes a tree.
 func (h *history) tree(id Hash) ([]TreeEntry, error) {
-	if entries, cached := h.trees.get(id); cached {
+	if entries, cached := h.trees.Get(id); cached {
 		return entries, nil
 	}
 	data, err := ReadObject(h.computed.Over(h.src), id, TreeObject)
 	if err != nil {
 		return nil, err
 	}
-	entries, ok := h.templates[len(data)].decode(data)
-	if !ok {
-		if entries, err = DecodeTree(data); err != nil {
-			return nil, fmt.Errorf("tree %s: %w", id, err)
-		}
+	entries, err := h.decoder.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("tree %s: %w", id, err)
 	}
-	if len(data) <= maxTemplateSize {
-		if len(h.templates) == maxTemplates {
-			clear(h.templates)
-		}
-		h.templates[len(data)] = treeTemplate{data: data, entries: entries}
-	}
-	h.trees.put(id, entries, 64*len(entries)+64)
+	h.trees.Put(id, entries, 64*len(entries)+64)
 	return entries, nil
-}
-
-// treeTemplate is a strictly decoded tree that speeds up decoding similar trees. Most trees in a
-// history differ from an earlier tree only in the ids of some entries.
-type treeTemplate struct {
-	data    []byte
-	entries []TreeEntry
-}
-
-// decode decodes a tree that has exactly the template's modes and names, in the same order. It
-// returns false for any other tree.
-func (t treeTemplate) decode(data []byte) ([]TreeEntry, bool) {
-	if len(data) != len(t.data) {
-		return nil, false
-	}
-	entries := make([]TreeEntry, len(t.entries))
-	offset := 0
-	for i, entry := range t.entries {
-		end := offset + len("100644") + 1 + len(entry.Name) + 1
-		if entry.Mode == ModeTree {
-			end--
-		}
-		if !bytes.Equal(data[offset:end], t.data[offset:end]) {
-			return nil, false
-		}
-		offset = end + len(Hash{})
-		entry.ID = Hash(data[end:offset])
-		if entry.ID.IsZero() {
-			return nil, false
-		}
-		entries[i] = entry
-	}
-	return entries, offset == len(data)
 }
 
 // surface returns the top-level entries of a commit that JACO uses: cluster.yaml, deployments, keys
@@ -211,39 +130,6 @@ func (h *history) surface(id Hash) (surface, error) {
 		return surface{}, err
 	}
 	return h.surfaceOf(root)
-}
-
-// generations is a two-generation cache that approximates LRU. When the young generation is full,
-// it replaces the old generation. A hit in the old generation copies the entry to the young
-// generation.
-type generations[V any] struct {
-	limit      int // maximum weight of one generation
-	weight     int // current weight of the young generation
-	young, old map[Hash]weighed[V]
-}
-
-type weighed[V any] struct {
-	value  V
-	weight int
-}
-
-func (g *generations[V]) get(id Hash) (V, bool) {
-	if found, ok := g.young[id]; ok {
-		return found.value, true
-	}
-	found, ok := g.old[id]
-	if ok {
-		g.put(id, found.value, found.weight)
-	}
-	return found.value, ok
-}
-
-func (g *generations[V]) put(id Hash, value V, weight int) {
-	if g.young == nil || g.weight+weight > g.limit {
-		g.old, g.young, g.weight = g.young, make(map[Hash]weighed[V]), 0
-	}
-	g.young[id] = weighed[V]{value, weight}
-	g.weight += weight
 }
 
 // refusalError is the internal form of a Refusal. Functions return it as an error, and Verify

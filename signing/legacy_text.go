@@ -3,6 +3,8 @@ package signing
 import (
 	"fmt"
 	"strings"
+
+	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
 // This file converts between a blockCause and its stored form, the text in Blocked.Reason. Users
@@ -18,12 +20,12 @@ import (
 // legacyTreeErrors lists the errors of DecodeTree whose stored spelling differs from their current
 // spelling. Each text is a suffix of the error message.
 var legacyTreeErrors = []struct{ current, stored string }{
-	{treeEntryDuplicate, " stands twice"},
-	{": " + treeEntryZeroID, ": the zero id"},
-	{": " + treeNameEmpty, ": empty name"},
-	{": " + treeNameDots, ": not a name"},
-	{": " + treeNameSlash, ": a slash in a name"},
-	{": " + treeNameDotGit, ": git's own directory, or what a file system takes for it"},
+	{gitobject.TextDuplicateEntry, " stands twice"},
+	{": " + gitobject.TextZeroID, ": the zero id"},
+	{": " + gitobject.TextEmptyName, ": empty name"},
+	{": " + gitobject.TextDotName, ": not a name"},
+	{": " + gitobject.TextSlashInName, ": a slash in a name"},
+	{": " + gitobject.TextDotGitName, ": git's own directory, or what a file system takes for it"},
 }
 
 // legacyReason returns the Blocked.Reason of a unit that has this problem.

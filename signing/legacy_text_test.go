@@ -49,7 +49,7 @@ func TestLegacyBlockedReasons(t *testing.T) {
 func TestLegacyTreeErrors(t *testing.T) {
 	file := rawEntry("100644", "a")
 	for stored, tree := range map[string]string{
-		"tree of 8388609 bytes: more than 8388608":  strings.Repeat("x", maxTreeSize+1),
+		"tree of 8388609 bytes: more than 8388608":  strings.Repeat("x", 8<<20+1),
 		"tree entry without a mode":                 "x",
 		`tree entry mode "100600" is not canonical`: rawEntry("100600", "a"),
 		"tree ends in the middle of an entry":       file[:len(file)-1],

@@ -166,6 +166,9 @@ func (h *history) guessDropped(before, commit Hash) (func(*Signer, Key) bool, er
 	}, nil
 }
 
+// blanks are the white space characters within a line.
+const blanks = " \t\r"
+
 var yamlComment = regexp.MustCompile(`(?m)(^|[ \t])#.*$`)
 
 // entryOf returns the lines of a YAML text, which may be invalid, that have the name as a mapping key,
@@ -177,7 +180,7 @@ func entryOf(text, name string) string {
 	for line := range strings.SplitSeq(text, "\n") {
 		indent := len(line) - len(strings.TrimLeft(line, blanks))
 		switch {
-		case isBlank(line):
+		case indent == len(line):
 			continue
 		case depth >= 0 && indent > depth:
 		case strings.Contains(line, name) && key.MatchString(line):
@@ -186,7 +189,7 @@ func entryOf(text, name string) string {
 			depth = -1
 			continue
 		}
-		entry.WriteString(trimBlanks(line) + "\n")
+		entry.WriteString(strings.Trim(line, blanks) + "\n")
 	}
 	return entry.String()
 }

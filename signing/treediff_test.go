@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 )
 
@@ -163,50 +162,6 @@ func TestThreeWay(t *testing.T) {
 		if got := c.shape.isAutomatic(versions); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
-	}
-}
-
-// TestTreeTemplate checks that decoding with a template gives the same result as DecodeTree.
-func TestTreeTemplate(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		names := []string{"a", "b", "c", "d"}
-		tree := func() []TreeEntry {
-			var entries []TreeEntry
-			for _, name := range names {
-				entry := TreeEntry{Mode: rapid.SampledFrom([]uint32{ModeFile, ModeTree, ModeSymlink}).Draw(rt, "mode"), Name: name}
-				entry.ID[0] = rapid.SampledFrom([]byte{0, 1, 1, 1, 2}).Draw(rt, "id")
-				entries = append(entries, entry)
-			}
-			return entries
-		}
-		first, second := tree(), tree()
-		t1 := treeTemplate{data: encodeTree(first), entries: first}
-		data := encodeTree(second)
-		got, ok := t1.decode(data)
-		want, err := DecodeTree(data)
-		if ok && (err != nil || !cmp.Equal(got, want)) {
-			rt.Fatalf("the short way gives %v, the strict decoder %v, %v", got, want, err)
-		}
-		if _, own := t1.decode(t1.data); own == slices.ContainsFunc(first, func(e TreeEntry) bool { return e.ID.IsZero() }) {
-			rt.Fatalf("of itself: %v", own)
-		}
-	})
-}
-
-// TestCache checks that generations keeps recently used entries and evicts the rest.
-func TestCache(t *testing.T) {
-	g := generations[int]{limit: 10}
-	for i := range 100 {
-		g.put(Hash{byte(i + 1)}, i, 1)
-		if v, ok := g.get(Hash{1}); !ok || v != 0 {
-			t.Fatalf("after %d: the first is gone, though it was asked for each time", i)
-		}
-		if n := len(g.young) + len(g.old); n > 20 {
-			t.Fatalf("after %d: %d entries", i, n)
-		}
-	}
-	if _, ok := g.get(Hash{2}); ok {
-		t.Error("the second is still there")
 	}
 }
 

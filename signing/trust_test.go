@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -264,7 +266,12 @@ func TestTrustRevokedSubkey(t *testing.T) {
 		t.Fatal(err)
 	}
 	payload, signature := fixtureSignature(t, "openpgp-subkey")
-	for _, fingerprint := range []string{keys[0].Fingerprint, keys[0].openpgp[len(keys[0].openpgp)-1].fingerprint} {
+	entities, err := openpgp.ReadArmoredKeyRing(bytes.NewReader(readFixture(t, "keys/openpgp-subkey.asc")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	subkey, _ := entities[0].SigningKey(fixtureNow)
+	for _, fingerprint := range []string{keys[0].Fingerprint, fmt.Sprintf("%X", subkey.PublicKey.Fingerprint)} {
 		text := "version: 1\nroot: {signers: [alice]}\nsigners:\n  alice: {keys: [keys/a.asc]}\n" +
 			fmt.Sprintf("revoked: [{key: %q, reason: gone}]\n", strings.ToLower(fingerprint))
 		trust, err := ParseTrust([]byte(text), func(string) ([]byte, error) { return readFixture(t, "keys/openpgp-subkey.asc"), nil })

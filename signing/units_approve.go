@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
 // evaluateUnits decides which units are approved at the step's mainline commit, and makes that
@@ -239,7 +241,7 @@ func (h *history) entryVersion(s surface, name string) (version, error) {
 	if strings.HasPrefix(name, `"`) {
 		raw, _ = strconv.Unquote(name) // the inverse of plainName; no entry is named ""
 	}
-	if entry, found := findEntry(entries, raw); found && plainName(entry.Name) == name {
+	if entry, found := gitobject.FindEntry(entries, raw); found && plainName(entry.Name) == name {
 		return version{mode: entry.Mode, id: entry.ID}, nil
 	}
 	return version{}, nil

@@ -148,7 +148,7 @@ func (r *testRepo) sign(by string, payload []byte) []byte {
 	if err != nil {
 		r.tb.Fatal(err)
 	}
-	return sshArmor().encode(signature.Marshal())
+	return armorSSH(signature.Marshal())
 }
 
 // merge adds a merge that takes the side branch's changes since base. Change holds any further

@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"go/ast"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -68,6 +70,26 @@ func exportedAPI(t *testing.T, dir string) []string {
 		case *types.TypeName:
 			lines = append(lines, typeAPI(dir+"."+name, object.Type())...)
 		}
+	}
+	return withAliasNames(pkg, lines)
+}
+
+// withAliasNames replaces the names of other packages' types with the aliases that pkg declares for
+// them. A type can then move to another package, and its fields and methods are still compared.
+func withAliasNames(pkg *types.Package, lines []string) []string {
+	aliases := map[string]string{}
+	for _, name := range pkg.Scope().Names() {
+		object, isType := pkg.Scope().Lookup(name).(*types.TypeName)
+		if !isType || !object.IsAlias() || !object.Exported() {
+			continue
+		}
+		if target, isNamed := types.Unalias(object.Type()).(*types.Named); isNamed && target.Obj().Pkg() != pkg {
+			aliases[typeText(target)] = pkg.Name() + "." + name
+		}
+	}
+	qualified := regexp.MustCompile(`\w+\.\w+`)
+	for i, line := range lines {
+		lines[i] = qualified.ReplaceAllStringFunc(line, func(name string) string { return cmp.Or(aliases[name], name) })
 	}
 	return lines
 }

@@ -51,10 +51,10 @@ var heavy = map[string][]string{
 	"github.com/compose-spec/compose-go":     {"desired", "cmd/jaco/stackimport"},
 	"github.com/tidwall/btree":               {"cluster"},
 	"github.com/hashicorp/raft":              {"cluster/consensus"},
-	"github.com/ProtonMail/go-crypto":        {"signing"},
+	"github.com/ProtonMail/go-crypto":        {"signing/signature"},
 	"github.com/google/go-containerregistry": {"gitsync/images"},
-	"github.com/hiddeco/sshsig":              {"signing", "cluster/clustertest", "gitsync/images"},
-	"golang.org/x/crypto/ssh":                {"signing", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive"},
+	"github.com/hiddeco/sshsig":              {"cluster/clustertest", "gitsync/images"},
+	"golang.org/x/crypto/ssh":                {"signing/signature", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive"},
 	"filippo.io/age":                         {"cluster/identity"},
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
@@ -74,7 +74,7 @@ var heavy = map[string][]string{
 
 // pure lists the packages whose results must depend only on their arguments.
 var pure = []string{
-	"signing", "desired", "desired/proxyimport", "desired/sops",
+	"signing", "signing/gitobject", "signing/signature", "desired", "desired/proxyimport", "desired/sops",
 	"cluster", "cluster/claimcheck", "cluster/edgestate", "cluster/liveness", "cluster/proof", "cluster/status", "cluster/verified",
 }
 
