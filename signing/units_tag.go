@@ -59,6 +59,9 @@ func newTagOffer(id Hash, data []byte) *tagOffer {
 func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 	if o.trust != trust {
 		who, err := trust.signature(o.tag.Payload, o.tag.Signature, rv.opts.Now)
+		if key, planned := rv.planned[o.id]; planned {
+			who, err = trust.KeySigner(key, rv.opts.Now)
+		}
 		who.Commit = o.id
 		o.trust, o.answer, o.refused = trust, who, err != nil || trust.isForge(who.Signer)
 	}

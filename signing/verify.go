@@ -95,6 +95,7 @@ type rangeVerifier struct {
 	tip        Hash
 	ahead      []Hash // the current mainline commit and those after it
 	signatures signatures
+	planned    plannedKeys // nil except in Predict
 
 	// The next fields hold the verification state reached so far (see Position),
 	// including the trust policy in force.
@@ -152,6 +153,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		history:      h,
 		opts:         opts,
 		signatures:   signatures{history: h, now: opts.Now, known: make(map[Hash]signatureResult)},
+		planned:      plannedKeysOf(src),
 		commit:       from.Commit,
 		anchor:       from.Anchor,
 		units:        unitStates(from),
@@ -190,6 +192,11 @@ func (rv *rangeVerifier) layout() layout {
 
 // signer returns the signer of a commit, or the reason why its signature does not count.
 func (rv *rangeVerifier) signer(id Hash) (Approval, error) {
+	if key, planned := rv.planned[id]; planned {
+		who, err := rv.trust.KeySigner(key, rv.opts.Now)
+		who.Commit = id
+		return who, err
+	}
 	return rv.signatures.of(id, rv.ahead, rv.trust)
 }
 
