@@ -10,7 +10,7 @@ import (
 // only add commits and tags, because a protected branch cannot be rewritten. Under RulesChanges,
 // no command approves a change.
 func (rv *rangeVerifier) adviceFor(r *Refusal) string {
-	if rv.opts.Rules < RulesChanges && r.Reason != ReasonTampered && r.Reason != ReasonRewritten {
+	if !rv.rules.approvesChanges && r.Reason != ReasonTampered && r.Reason != ReasonRewritten {
 		return rv.legacyAdvice(r)
 	}
 	switch r.Reason {
@@ -76,7 +76,7 @@ func (rv *rangeVerifier) adviceForRewrite(r *Refusal) string {
 func (rv *rangeVerifier) reanchorEffect(target Hash) string {
 	units := rv.differingUnits(target)
 	switch {
-	case rv.opts.Rules < RulesChanges:
+	case !rv.rules.approvesChanges:
 		return "until all nodes are upgraded, this approves every change, so review " + units
 	case units == "none":
 		return "this approves nothing"

@@ -2,6 +2,7 @@ package signing
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -55,12 +56,18 @@ func (e *edit) setChanges(changes []change) {
 	}
 }
 
-// advance verifies the next mainline commit and makes it the accepted commit. If the commit is bad,
-// the accepted commit is unchanged.
-func (rv *rangeVerifier) advance(id Hash) error {
-	if rv.opts.Rules < RulesChanges {
-		return rv.advanceLegacy(id)
-	}
+// changeProcedure is the procedure of RulesChanges and later versions.
+type changeProcedure struct{}
+
+func (changeProcedure) prepare(rv *rangeVerifier) error { return rv.adoptPending() }
+
+func (changeProcedure) revisit(s *step) error { return s.evaluateChanges() }
+
+func (changeProcedure) reanchor(rv *rangeVerifier, to *reanchorTarget, _ []*tagOffer) (problem string, err error) {
+	return "", rv.skipTo(to)
+}
+
+func (changeProcedure) advance(rv *rangeVerifier, id Hash) error {
 	s := &step{verifier: rv}
 	if err := s.readEdits(id); err != nil {
 		return blame(id, err)
@@ -126,7 +133,8 @@ func (s *step) mainline() *edit {
 // lastPull returns the value of Position.Pulled after the step.
 func (s *step) lastPull() Hash {
 	rv := s.verifier
-	if rv.opts.Rules >= RulesChanges && !s.revisit && len(s.commit.Parents) > 1 && s.commit.Parents[0] != rv.commit {
+	pulled := len(s.commit.Parents) > 1 && s.commit.Parents[0] != rv.commit
+	if rv.rules.tracksPulls && pulled && !s.revisit {
 		return s.commit.ID
 	}
 	return rv.pulled
@@ -260,7 +268,11 @@ func (s *step) evaluateChanges() (err error) {
 	if s.policy, err = s.evaluatePolicy(); err != nil {
 		return err
 	}
-	return s.evaluateUnits()
+	var edited []string
+	for _, e := range s.edits {
+		edited = slices.AppendSeq(edited, maps.Keys(e.changes))
+	}
+	return s.evaluateUnits(edited, s.evaluateUnit)
 }
 
 // topFolder returns the entry of deployments/ that contains the path, or the path itself.

@@ -14,7 +14,7 @@ type environmentPath struct{ environment, path string }
 // environments do not stall. The commit's signature counts only in the environments that have such a
 // tag. Otherwise a signer of staging could release a commit to production that its author signed for
 // another branch.
-func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
+func (s *legacyStep) targetedInEnvironments(n commitChange) (bool, error) {
 	rv, c := s.verifier, n.change
 	local := rv.environments
 	if len(local) == 0 {
@@ -59,7 +59,7 @@ func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
 //   - The return to cluster.yaml. While the cluster has its own file, any signer can edit
 //     cluster.yaml without an approval.
 //   - Changes to the cluster file that the step's mainline commit does not use.
-func (s *step) withholdUnseen(c *Commit, changes []change) error {
+func (s *legacyStep) withholdUnseen(c *Commit, changes []change) error {
 	l := s.verifier.layout()
 	if len(l.pinned) == 0 || len(changes) == 0 {
 		return nil
@@ -101,7 +101,7 @@ func (s *step) withholdUnseen(c *Commit, changes []change) error {
 	return nil
 }
 
-func (s *step) withhold(environment, path string) {
+func (s *legacyStep) withhold(environment, path string) {
 	if s.withheld == nil {
 		s.withheld = make(map[environmentPath]bool)
 	}
@@ -109,7 +109,7 @@ func (s *step) withhold(environment, path string) {
 }
 
 // isWithheld reports whether the signatures on the step's commits must not count for a unit's path.
-func (s *step) isWithheld(at site, path string) bool {
+func (s *legacyStep) isWithheld(at site, path string) bool {
 	if at.unit == ClusterUnit {
 		path = clusterFile // also for its guarded sections
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// evaluateUnitLegacy corresponds to evaluateUnit.
-func (s *step) evaluateUnitLegacy(name string, trust *Trust) (unitState, bool, error) {
+// evaluateVouchedUnit is the unitEvaluator of the legacy rules.
+func (s *legacyStep) evaluateVouchedUnit(name string, trust *Trust) (unitState, bool, error) {
 	state := s.verifier.units[name]
 	at, here, err := s.layout.locate(s.surface, name)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *step) evaluateUnitLegacy(name string, trust *Trust) (unitState, bool, e
 }
 
 // vouchedDifferences is like history.differences, and adds the approvals so far.
-func (s *step) vouchedDifferences(at site, trust *Trust, state unitState, here version) ([]difference, blockCause, error) {
+func (s *legacyStep) vouchedDifferences(at site, trust *Trust, state unitState, here version) ([]difference, blockCause, error) {
 	rv := s.verifier
 	var sections SectionReader
 	if rv.opts.Guards(trust) {
@@ -87,7 +87,7 @@ func (s *step) vouchedDifferences(at site, trust *Trust, state unitState, here v
 // addUnitApprovals finds the trailers and tags that approve the whole unit, and adds those
 // approvals to each differing path. It skips tags that add no new approver. If the unit is
 // proposed, a tag on a pull request's head can count too.
-func (s *step) addUnitApprovals(at site, trust *Trust, here version, since Hash, differing []difference, proposed bool) error {
+func (s *legacyStep) addUnitApprovals(at site, trust *Trust, here version, since Hash, differing []difference, proposed bool) error {
 	rv := s.verifier
 	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return !at.inScope(c.unit) })
 	tags, err := rv.tags.forUnit(rv.history, at)
@@ -145,7 +145,7 @@ func (s *step) addUnitApprovals(at site, trust *Trust, here version, since Hash,
 
 // ownSectionVouches records, in the map "held", the approvals that a commit's signature gives to
 // the guarded sections of cluster.yaml that the commit itself changes.
-func (s *step) ownSectionVouches(held vouches, c *Commit, who Approval) error {
+func (s *legacyStep) ownSectionVouches(held vouches, c *Commit, who Approval) error {
 	rv := s.verifier
 	bases := []surface{{}}
 	switch {
@@ -173,7 +173,7 @@ func (s *step) ownSectionVouches(held vouches, c *Commit, who Approval) error {
 // that differs from all bases. The signer's approval is included only if the edit starts from
 // approved content, or from content that the same signer has approved. Otherwise a small edit would
 // also approve lines that someone else wrote.
-func (s *step) editedSections(held vouches, own surface, bases []surface, who Approval) (vouches, error) {
+func (s *legacyStep) editedSections(held vouches, own surface, bases []surface, who Approval) (vouches, error) {
 	rv := s.verifier
 	state := rv.units[ClusterUnit]
 	blobs := []Hash{state.tree}

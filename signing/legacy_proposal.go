@@ -63,7 +63,7 @@ func (set proposalSet) sorted() []Proposal {
 
 // proposalsOf returns the proposals that may affect a unit: its stored proposals, and the step's new
 // proposals.
-func (s *step) proposalsOf(state unitState) proposalSet {
+func (s *legacyStep) proposalsOf(state unitState) proposalSet {
 	if len(state.proposed) == 0 {
 		return s.proposals.added
 	}
@@ -77,7 +77,7 @@ func (s *step) proposalsOf(state unitState) proposalSet {
 
 // applyProposals removes the commit signatures from the approvals of the unit's proposed paths. It
 // returns the proposals to store if the unit stays pending.
-func (s *step) applyProposals(at site, state unitState, differing []difference) []Proposal {
+func (s *legacyStep) applyProposals(at site, state unitState, differing []difference) []Proposal {
 	set := s.proposalsOf(state)
 	if len(set) == 0 {
 		return nil
@@ -105,7 +105,7 @@ func (s *step) applyProposals(at site, state unitState, differing []difference) 
 
 // blockedProposals returns all proposals in a blocked unit's folder, so that the commit that fixes
 // the folder does not approve them. Too many proposals are replaced by one for the whole folder.
-func (s *step) blockedProposals(at site, state unitState) proposalSet {
+func (s *legacyStep) blockedProposals(at site, state unitState) proposalSet {
 	folder := at.path()
 	kept := proposalSet{}
 	for path, p := range s.proposalsOf(state) {
@@ -122,7 +122,7 @@ func (s *step) blockedProposals(at site, state unitState) proposalSet {
 // addUntrackedPaths returns the unit's stored proposals, and a proposal for each differing path that
 // a forge may have written while the path was not part of the unit. For example, the cluster did not
 // run the folder, or a merge has restored an old version.
-func (s *step) addUntrackedPaths(at site, state unitState, differing []difference) ([]Proposal, error) {
+func (s *legacyStep) addUntrackedPaths(at site, state unitState, differing []difference) ([]Proposal, error) {
 	rv := s.verifier
 	if len(differing) == 0 || rv.anchor || len(s.trustAfter().Proposers()) == 0 {
 		return state.proposed, nil

@@ -92,7 +92,7 @@ func (t *proposalTracker) follow(changes []change) {
 }
 
 // tracksProposals reports whether the step can add or move proposals.
-func (s *step) tracksProposals() bool {
+func (s *legacyStep) tracksProposals() bool {
 	rv := s.verifier
 	for _, state := range rv.units {
 		if len(state.proposed) > 0 {
@@ -103,7 +103,7 @@ func (s *step) tracksProposals() bool {
 }
 
 // trackProposals records the proposals that a verified commit makes, moves or copies.
-func (s *step) trackProposals(c *Commit, changes []change, who Approval) error {
+func (s *legacyStep) trackProposals(c *Commit, changes []change, who Approval) error {
 	rv := s.verifier
 	if len(changes) == 0 || !s.proposals.loaded && !s.tracksProposals() {
 		return nil
@@ -116,7 +116,7 @@ func (s *step) trackProposals(c *Commit, changes []change, who Approval) error {
 }
 
 // trackCommit is trackProposals for one of the given commits, which are the step's new commits.
-func (s *step) trackCommit(c *Commit, changes []change, who Approval, members []Hash) error {
+func (s *legacyStep) trackCommit(c *Commit, changes []change, who Approval, members []Hash) error {
 	t := &s.proposals
 	if !s.verifier.trust.proposes(who.Signer) {
 		if err := s.loadForks(members); err != nil {
@@ -135,7 +135,7 @@ func (s *step) trackCommit(c *Commit, changes []change, who Approval, members []
 
 // loadForks finds the accepted commits from which the step's commits fork, and records their files
 // that the branch has replaced since. It does that once for each step.
-func (s *step) loadForks(members []Hash) error {
+func (s *legacyStep) loadForks(members []Hash) error {
 	rv, t := s.verifier, &s.proposals
 	if len(t.forks) > 0 {
 		return nil
@@ -174,7 +174,7 @@ func (s *step) loadForks(members []Hash) error {
 // trackMergedProposals handles a person's merge under "history: first-parent", where the merged
 // commits are not verified. They can still include a forge's commits, for example after "git pull".
 // If they cannot be examined, all of the merge's changes become proposed.
-func (s *step) trackMergedProposals(merge *Commit, brought []change) error {
+func (s *legacyStep) trackMergedProposals(merge *Commit, brought []change) error {
 	err := s.trackSideBranch(merge)
 	if _, refused := asRefusal(blame(merge.ID, err)); refused {
 		for _, c := range brought {
@@ -186,7 +186,7 @@ func (s *step) trackMergedProposals(merge *Commit, brought []change) error {
 }
 
 // trackSideBranch calls trackCommit for a merge and for the commits that it brings in.
-func (s *step) trackSideBranch(merge *Commit) error {
+func (s *legacyStep) trackSideBranch(merge *Commit) error {
 	rv := s.verifier
 	members, err := rv.history.newCommits(merge.ID, rv.opts.MaxStep-1, rv.commit)
 	if err != nil {
@@ -218,7 +218,7 @@ func (s *step) trackSideBranch(merge *Commit) error {
 //
 // A merge of more than two parents, or without a single merge base, has no clear automatic result.
 // The forge is then responsible for every path in which the merge differs from any parent.
-func (s *step) proposedChanges(c *Commit, who Approval) ([]change, error) {
+func (s *legacyStep) proposedChanges(c *Commit, who Approval) ([]change, error) {
 	rv := s.verifier
 	own, err := s.signedChanges(c)
 	if err != nil {
@@ -252,7 +252,7 @@ func (s *step) proposedChanges(c *Commit, who Approval) ([]change, error) {
 
 // listAllPaths adds every path of the step's tree to held, without an approval. It replaces
 // vouchForAll if the first commit after an anchor is a proposal, so that all units become pending.
-func (s *step) listAllPaths(held vouches) error {
+func (s *legacyStep) listAllPaths(held vouches) error {
 	all, err := s.verifier.history.changes([]surface{s.surface, {}}, same)
 	for _, change := range all {
 		if change.area != areaTrust {

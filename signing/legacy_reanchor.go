@@ -2,6 +2,14 @@ package signing
 
 import "fmt"
 
+func (legacyProcedure) reanchor(rv *rangeVerifier, to *reanchorTarget, offers []*tagOffer) (problem string, err error) {
+	next, problem, err := rv.reanchorTrust(to, offers)
+	if err != nil || problem != "" {
+		return problem, err
+	}
+	return "", rv.moveTo(to, next)
+}
+
 // reanchorTrust loads the trust policy of a reanchor's target commit. A policy that differs from
 // the policy in force must have a higher version, and the reanchor's signers must meet its root
 // threshold too. If the target is not acceptable, the result "problem" explains why.
@@ -59,12 +67,12 @@ func (rv *rangeVerifier) approveAnchor() error {
 		return err
 	}
 	held := vouches{}
-	s := &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}
+	s := &legacyStep{step: &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}}
 	s.vouches, s.anchorSigners = map[Hash]vouches{c.ID: held}, rv.reanchored.Signers
 	for _, who := range s.anchorSigners {
 		if err := s.vouchForAll(held, who); err != nil {
 			return err
 		}
 	}
-	return s.evaluateUnits()
+	return s.evaluateVouches()
 }

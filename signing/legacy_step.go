@@ -2,6 +2,7 @@ package signing
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -9,8 +10,13 @@ import (
 // resulting file, and refuse a commit that breaks a rule. They must keep giving the same verdicts,
 // because nodes and audit bundles verify old claims again. Do not change or extend them.
 
-// legacyStep holds the part of a step that only the rules before RulesChanges use.
+// legacyProcedure is the procedure of the rules before RulesChanges.
+type legacyProcedure struct{}
+
+// legacyStep is a step with the state that only legacyProcedure needs.
 type legacyStep struct {
+	*step
+
 	vouches      map[Hash]vouches // per-path approvals by member; an entry is deleted once the member's last child has inherited it
 	children     map[Hash]int     // for each commit, the number of its children in the step that are not verified yet
 	vouchedPaths int              // total number of paths in the map vouches
@@ -24,9 +30,12 @@ type legacyStep struct {
 	ancestors     map[Hash]map[Hash]bool   // cache for ancestorsInStep
 }
 
-// advanceLegacy implements advance.
-func (rv *rangeVerifier) advanceLegacy(id Hash) error {
-	s := &step{verifier: rv, legacyStep: legacyStep{vouches: make(map[Hash]vouches), children: make(map[Hash]int)}}
+func (legacyProcedure) prepare(*rangeVerifier) error { return nil }
+
+func (legacyProcedure) revisit(s *step) error { return (&legacyStep{step: s}).evaluateVouches() }
+
+func (legacyProcedure) advance(rv *rangeVerifier, id Hash) error {
+	s := &legacyStep{step: &step{verifier: rv}, vouches: make(map[Hash]vouches), children: make(map[Hash]int)}
 	if _, _, err := s.signer(id); err != nil { // first, so that an unsigned commit cannot trigger an expensive walk
 		return blame(id, err)
 	}
@@ -47,11 +56,11 @@ func (rv *rangeVerifier) advanceLegacy(id Hash) error {
 		return blame(id, err)
 	}
 	previousHold := rv.vouchHold
-	rv.holdForVouchers(s)
+	rv.holdForVouchers(s.step)
 	if s.trust != nil {
 		rv.holdTrustChange(s)
 	}
-	if err := s.evaluateUnits(); err != nil {
+	if err := s.evaluateVouches(); err != nil {
 		if rv.vouchHold = previousHold; s.trust != nil {
 			rv.trustHold = nil
 		}
@@ -61,9 +70,14 @@ func (rv *rangeVerifier) advanceLegacy(id Hash) error {
 	return blame(id, rv.collectTrustApprovals(s))
 }
 
+// evaluateVouches applies the step to the units, and makes its mainline commit the accepted commit.
+func (s *legacyStep) evaluateVouches() error {
+	return s.evaluateUnits(slices.Collect(maps.Keys(s.vouches[s.commit.ID])), s.evaluateVouchedUnit)
+}
+
 // verifyMember verifies one commit of the step, and records its signer as an approver of the
 // changes that the commit itself made.
-func (s *step) verifyMember(id Hash) error {
+func (s *legacyStep) verifyMember(id Hash) error {
 	rv := s.verifier
 	who, by, err := s.signer(id)
 	if err != nil {
@@ -135,7 +149,7 @@ func (s *step) verifyMember(id Hash) error {
 
 // changesOf returns the changes for which the commit's signer is responsible. With "history:
 // first-parent", that includes everything that a merge brings in.
-func (s *step) changesOf(c *Commit, who Approval) ([]change, error) {
+func (s *legacyStep) changesOf(c *Commit, who Approval) ([]change, error) {
 	rv := s.verifier
 	if rv.trust.proposes(who.Signer) {
 		return s.proposedChanges(c, who)
@@ -160,7 +174,7 @@ func (t *Trust) vouchers(who Approval) []Approval {
 // vouchOnChain extends the approval of the mainline commit's signer beyond the commit's own
 // changes. In the first commit after an anchor, the signer approves the whole tree. If
 // merges_approve is set in trust.yaml, the signer of a merge approves the merged changes.
-func (s *step) vouchOnChain(held vouches, who Approval) error {
+func (s *legacyStep) vouchOnChain(held vouches, who Approval) error {
 	rv := s.verifier
 	if rv.anchor && rv.trust.proposes(who.Signer) {
 		return s.listAllPaths(held)
@@ -194,7 +208,7 @@ func (s *step) vouchOnChain(held vouches, who Approval) error {
 }
 
 // checkChanges enforces the rules for changing trust.yaml and keys/.
-func (s *step) checkChanges(c *Commit, changes []change, who Approval) error {
+func (s *legacyStep) checkChanges(c *Commit, changes []change, who Approval) error {
 	trust := 0
 	for _, change := range changes {
 		if change.area == areaTrust {
@@ -220,7 +234,7 @@ func (s *step) checkChanges(c *Commit, changes []change, who Approval) error {
 // inherit returns the per-path approvals (vouches) that a commit inherits from its parents within
 // the step. Approvals from earlier steps are not included; the method step.differences reads those
 // from the unit's stored state.
-func (s *step) inherit(c *Commit) vouches {
+func (s *legacyStep) inherit(c *Commit) vouches {
 	var held vouches
 	for _, parent := range distinctParents(c.Parents) {
 		from, inside := s.vouches[parent]
@@ -267,7 +281,7 @@ func distinctParents(parents []Hash) []Hash {
 // anchor or a reanchor, where the whole tree needs approval. It skips trust.yaml and keys/, because
 // the anchor pins them. If require_target is set, every path is also treated as a change that must
 // be signed for this branch (see checkTarget).
-func (s *step) vouchForAll(held vouches, who Approval) error {
+func (s *legacyStep) vouchForAll(held vouches, who Approval) error {
 	all, err := s.verifier.history.changes([]surface{s.surface, {}}, same)
 	if err != nil {
 		return err
@@ -325,7 +339,7 @@ func (v vouches) clone() vouches {
 // signer returns the signer of a commit in the step. If the commit's own signature does not count,
 // a root signer may have vouched for the commit. In that case the results are that root signer and
 // the voucher.
-func (s *step) signer(id Hash) (Approval, *voucher, error) {
+func (s *legacyStep) signer(id Hash) (Approval, *voucher, error) {
 	who, err := s.verifier.signer(id)
 	if _, refused := asRefusal(err); !refused {
 		return who, nil, err
@@ -343,7 +357,7 @@ func (s *step) signer(id Hash) (Approval, *voucher, error) {
 // recordVoucher records that commit c is valid only because of a Vouch-For trailer. A change of the
 // trust policy cannot be vouched for: if c makes such a change, recordVoucher returns the original
 // refusal of c.
-func (s *step) recordVoucher(c *Commit, by *voucher, changes []change) error {
+func (s *legacyStep) recordVoucher(c *Commit, by *voucher, changes []change) error {
 	refusal := s.refusalOf(c.ID)
 	if slices.ContainsFunc(changes, func(change change) bool { return change.area == areaTrust }) {
 		return refusal
@@ -354,7 +368,7 @@ func (s *step) recordVoucher(c *Commit, by *voucher, changes []change) error {
 
 // refusalOf returns the refusal that would apply to the commit if no root signer had vouched for
 // it.
-func (s *step) refusalOf(id Hash) *refusalError {
+func (s *legacyStep) refusalOf(id Hash) *refusalError {
 	_, err := s.verifier.signer(id)
 	if err == nil {
 		err = refuse(ReasonMerge, "the commit is signed by a forge, but is not a clean merge")

@@ -16,7 +16,7 @@ type commitChange struct {
 // this branch covers them. The parameter "by" is the commit to read the trailer from: c itself, or
 // the commit that vouches for c. It is nil if a forge signed c, because a forge signs any message
 // that is entered in its web interface.
-func (s *step) recordTarget(c, by *Commit, changes []change) {
+func (s *legacyStep) recordTarget(c, by *Commit, changes []change) {
 	rv := s.verifier
 	if !rv.trust.RequireTarget {
 		return
@@ -37,7 +37,7 @@ func (s *step) recordTarget(c, by *Commit, changes []change) {
 // A Deploy-Target trailer on the mainline commit covers that commit and everything that it merges.
 // The same trailer on a side branch commit covers only that commit's changes. An approval tag
 // covers its unit.
-func (s *step) checkTarget() error {
+func (s *legacyStep) checkTarget() error {
 	if s.targeted {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (s *step) checkTarget() error {
 }
 
 // isTargeted reports whether an approval tag lets the change enter the history.
-func (s *step) isTargeted(n commitChange) (bool, error) {
+func (s *legacyStep) isTargeted(n commitChange) (bool, error) {
 	switch rv := s.verifier; {
 	case n.change.area == areaTrust:
 		return s.targetedByTag(n, site{unit: TrustUnit})
@@ -68,7 +68,7 @@ func (s *step) isTargeted(n commitChange) (bool, error) {
 // targetedByTag reports whether an approval tag for the site covers the change. The tag's signer
 // must be allowed to approve the change. The tag must point to the commit that made the change, or
 // to a descendant of that commit within the step.
-func (s *step) targetedByTag(n commitChange, at site) (bool, error) {
+func (s *legacyStep) targetedByTag(n commitChange, at site) (bool, error) {
 	rv, c := s.verifier, n.change
 	offers, err := s.targetOffers(at)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *step) targetedByTag(n commitChange, at site) (bool, error) {
 }
 
 // targetOffers returns the unit's approval tags that point to a member of the step, sorted by id.
-func (s *step) targetOffers(at site) ([]*tagOffer, error) {
+func (s *legacyStep) targetOffers(at site) ([]*tagOffer, error) {
 	key := strings.Join(at.scopes(), " ")
 	if found, known := s.targets[key]; known {
 		return found, nil
@@ -111,7 +111,7 @@ func (s *step) targetOffers(at site) ([]*tagOffer, error) {
 }
 
 // ancestorsInStep returns the given member and its ancestors within the step.
-func (s *step) ancestorsInStep(id Hash) map[Hash]bool {
+func (s *legacyStep) ancestorsInStep(id Hash) map[Hash]bool {
 	if found, known := s.ancestors[id]; known {
 		return found
 	}

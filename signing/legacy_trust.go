@@ -5,7 +5,7 @@ import "strings"
 // changeTrust validates a change of trust.yaml or keys/. The commit must change nothing else, be
 // signed by a root signer, and increment the version by one. The root threshold is checked later,
 // by trustHold.
-func (s *step) changeTrust(who Approval) error {
+func (s *legacyStep) changeTrust(who Approval) error {
 	rv := s.verifier
 	if rv.trustHold != nil {
 		return refuse(ReasonTrust, "the previous change to the trust policy is not approved yet")

@@ -26,7 +26,7 @@ type trustHold struct {
 }
 
 // holdTrustChange starts tracking the step's trust change.
-func (rv *rangeVerifier) holdTrustChange(s *step) {
+func (rv *rangeVerifier) holdTrustChange(s *legacyStep) {
 	rv.trustHold = &trustHold{
 		commit: s.commit.ID, old: rv.trust, next: s.trust,
 		segment: make(map[Hash]bool), byOld: make(map[string]bool), byNew: make(map[string]bool),
@@ -43,7 +43,7 @@ func (rv *rangeVerifier) holdTrustChange(s *step) {
 // mainline commit and from the tags on that commit. It clears rv.trustHold once the root thresholds
 // of the old and the new policy are met. It returns a refusal if the thresholds are not met within
 // Options.MaxStep further commits.
-func (rv *rangeVerifier) collectTrustApprovals(s *step) error {
+func (rv *rangeVerifier) collectTrustApprovals(s *legacyStep) error {
 	h := rv.trustHold
 	if h == nil {
 		return nil

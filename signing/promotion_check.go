@@ -54,7 +54,7 @@ func (s *step) checkPromotion(at site, trust *Trust, state *unitState, here vers
 		c.paths = append(c.paths, d.path)
 	}
 	unsigned := func(d difference) bool { return len(trust.countingApprovals(d.path, d.signers)) == 0 }
-	if s.verifier.opts.Rules >= RulesChanges && slices.ContainsFunc(differing, unsigned) {
+	if s.verifier.rules.promotionNeedsSigner && slices.ContainsFunc(differing, unsigned) {
 		// Anyone may have written the files, so do not read them yet.
 		for _, path := range c.paths {
 			if c.isShared(path) {

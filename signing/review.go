@@ -113,7 +113,7 @@ type reviewer struct {
 	history       *history
 	layout        layout
 	now           time.Time
-	rules         Rules
+	rules         ruleSet
 	sections      SectionReader // nil under RulesWholeFile
 	images        ImageReader
 	before, after surface
@@ -121,7 +121,7 @@ type reviewer struct {
 }
 
 func (t *Trust) newReviewer(src Source, at Position, opts Options) *reviewer {
-	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, rules: opts.Rules, images: opts.Images, review: &Review{}}
+	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, rules: opts.Rules.ruleSet(), images: opts.Images, review: &Review{}}
 	r.history.environment = firstEnvironment(at.Environments)
 	r.layout = layout{history: r.history, pinned: at.Environments, declared: t.Environments, units: unitStates(at)}
 	if opts.Guards(t) {
@@ -198,7 +198,7 @@ func (r *reviewer) unit(name string, approved Unit) error {
 	u.Folder, u.Environment = at.origin()
 	vouched := map[string]Vouch{}
 	for _, v := range approved.Vouched {
-		if r.rules < RulesChanges || approved.Waits == here.id { // a further change starts without approvals
+		if !r.rules.approvesChanges || approved.Waits == here.id { // a further change starts without approvals
 			vouched[v.Path] = v
 		}
 	}
@@ -297,7 +297,7 @@ func (r *reviewer) trustFiles(src Source, tree Hash, waiting *WaitingPolicy) (er
 		return err
 	case err != nil:
 		r.refuseTrust("%v", err)
-	case r.rules >= RulesChanges:
+	case r.rules.approvesChanges:
 		if problem := r.trust.successorProblem(next, r.now); problem != "" {
 			r.refuseTrust("%s", problem)
 		}

@@ -22,6 +22,74 @@ const (
 	RulesRelease5
 )
 
+// ruleSet is the behavior that a version of the rules selects. Only this file compares versions. To
+// change a verdict, add a field, and set it for the newest version in Rules.ruleSet.
+type ruleSet struct {
+	procedure procedure
+
+	// guardsSections gives the guarded sections of cluster.yaml their own approvals, and allows reapprovals.
+	guardsSections bool
+	// stopAtAncestors and exactMerges select how the commit graph is walked; see history.
+	stopAtAncestors bool
+	exactMerges     bool
+
+	// approvesChanges is set if the procedure approves changes, and not the resulting files. Reviews
+	// and advice describe the procedure accordingly.
+	approvesChanges bool
+	// tracksPulls sets Position.Pulled.
+	tracksPulls bool
+	// anchorAffectsAllUnits evaluates every unit after an anchor, even if no commit has changed it.
+	anchorAffectsAllUnits bool
+	// trailersNeedTarget applies require_target to the trailers of a commit.
+	trailersNeedTarget bool
+	// trailersNeedOwnMessage ignores trailers that the signer may have copied; see hasOwnMessage.
+	trailersNeedOwnMessage bool
+	// reapprovalNeedsWholeUnit ignores a reapproval by a tag that is about a single change.
+	reapprovalNeedsWholeUnit bool
+	// reapprovalNeedsFirstParent ignores a reapproval that names a commit of a side branch.
+	reapprovalNeedsFirstParent bool
+	// promotionNeedsSigner checks receipts only after each changed file has an approval.
+	promotionNeedsSigner bool
+}
+
+// ruleSet returns the behavior of a version. Each version includes the earlier versions.
+func (r Rules) ruleSet() ruleSet {
+	set := ruleSet{procedure: legacyProcedure{}}
+	if r >= RulesSections {
+		set.guardsSections = true
+	}
+	if r >= RulesFleetSize {
+		set.stopAtAncestors = true
+	}
+	if r >= RulesChanges {
+		set.procedure = changeProcedure{}
+		set.exactMerges = true
+		set.approvesChanges = true
+		set.tracksPulls = true
+		set.anchorAffectsAllUnits = true
+		set.trailersNeedTarget = true
+		set.trailersNeedOwnMessage = true
+		set.reapprovalNeedsWholeUnit = true
+		set.reapprovalNeedsFirstParent = true
+		set.promotionNeedsSigner = true
+	}
+	return set
+}
+
+// procedure is the part of the walk that has two implementations: changeProcedure and legacyProcedure.
+type procedure interface {
+	// prepare converts the stored state of earlier rules, before the walk starts.
+	prepare(rv *rangeVerifier) error
+	// advance verifies the next mainline commit and makes it the accepted commit. If the commit is bad,
+	// the accepted commit is unchanged.
+	advance(rv *rangeVerifier, id Hash) error
+	// revisit evaluates a step at the accepted commit, to apply new tags.
+	revisit(s *step) error
+	// reanchor performs a reanchor that has met the root threshold. If the target is not acceptable,
+	// the result "problem" explains why, and the state is unchanged.
+	reanchor(rv *rangeVerifier, to *reanchorTarget, offers []*tagOffer) (problem string, err error)
+}
+
 // checkPolicy returns an error if the policy has a field that releases with older rules refuse.
 // Accepting such a policy during an upgrade would make the nodes disagree.
 func (r Rules) checkPolicy(t *Trust) error {

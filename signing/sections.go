@@ -52,7 +52,7 @@ func defaultsToRoot(path string) bool { return path == clusterFile || isSectionP
 // regardless of Options.Rules. That cannot change the verdict on an older history, because older
 // JACO versions refuse the field.
 func (o Options) Guards(t *Trust) bool {
-	return o.Sections != nil && (o.Rules >= RulesSections || t.sections != nil)
+	return o.Sections != nil && (o.Rules.ruleSet().guardsSections || t.sections != nil)
 }
 
 // RuleExceedsRoot reports whether the rule for cluster.yaml accepts approvals that would not be

@@ -9,10 +9,14 @@ import (
 	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
+// unitEvaluator returns the state of a unit after a step, and whether the step's mainline commit
+// becomes its approved revision.
+type unitEvaluator func(name string, trust *Trust) (unitState, bool, error)
+
 // evaluateUnits decides which units are approved at the step's mainline commit, and makes that
 // commit the accepted commit. It uses the policy in force after the commit, so a trust change takes
-// effect without a further commit.
-func (s *step) evaluateUnits() error {
+// effect without a further commit. The parameter "edited" lists the paths that the step's commits change.
+func (s *step) evaluateUnits(edited []string, evaluate unitEvaluator) error {
 	rv, trust := s.verifier, s.trustAfter()
 	if err := rv.addSectionGrounds(trust); err != nil {
 		return err
@@ -21,16 +25,12 @@ func (s *step) evaluateUnits() error {
 	if err := s.pinEnvironments(trust); err != nil {
 		return err
 	}
-	names, err := s.affectedUnits()
+	names, err := s.affectedUnits(edited)
 	if err != nil {
 		return err
 	}
 	results := make(map[string]unitState, len(names))
 	var approved []string
-	evaluate := s.evaluateUnit
-	if rv.opts.Rules < RulesChanges {
-		evaluate = s.evaluateUnitLegacy
-	}
 	for _, name := range names {
 		state, moved, err := evaluate(name, trust)
 		if err != nil {
@@ -87,11 +87,7 @@ func (rv *rangeVerifier) revisit() error {
 	if err != nil {
 		return err
 	}
-	s := &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}
-	if rv.opts.Rules < RulesChanges {
-		return s.evaluateUnits()
-	}
-	return s.evaluateChanges()
+	return rv.rules.procedure.revisit(&step{verifier: rv, commit: c, surface: rv.surface, revisit: true})
 }
 
 // anyWaiting reports whether a unit has a change that awaits approvals.
@@ -144,23 +140,16 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 
 // affectedUnits returns the units whose content, approvals or rules the step may have changed,
 // sorted.
-func (s *step) affectedUnits() ([]string, error) {
+func (s *step) affectedUnits(edited []string) ([]string, error) {
 	rv := s.verifier
 	names := make(map[string]bool)
-	for path := range s.vouches[s.commit.ID] {
+	for _, path := range edited {
 		if unit := affectedUnit(path); unit != "" {
 			s.layout.addUnits(names, unit)
 		}
 	}
-	for _, e := range s.edits {
-		for path := range e.changes {
-			if unit := affectedUnit(path); unit != "" {
-				s.layout.addUnits(names, unit)
-			}
-		}
-	}
 	rearranged := !slices.Equal(s.layout.pinned, rv.environments) || !slices.Equal(s.layout.declared, rv.trust.Environments)
-	anchored := rv.anchor && rv.opts.Rules >= RulesChanges
+	anchored := rv.anchor && rv.rules.anchorAffectsAllUnits
 	if anchored {
 		names[ClusterUnit] = true
 	}

@@ -242,7 +242,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	}
 	for _, o := range offers {
 		who, valid := o.signer(rv, trust)
-		if !valid || rv.opts.Rules >= RulesChanges && approvesOneChange(o, state) {
+		if !valid || rv.rules.reapprovalNeedsWholeUnit && approvesOneChange(o, state) {
 			continue
 		}
 		added, err := add(who, o.tag.Object)
@@ -306,7 +306,7 @@ func (t *Trust) unsatisfied(paths []difference) []difference {
 //     the approval was signed after the key was revoked.
 func (s *step) namesCurrentContent(named Hash, unit site, state unitState, standing Standing) (bool, error) {
 	h := s.verifier.history
-	found := s.verifier.opts.Rules < RulesChanges && slices.Contains(s.members, named)
+	found := !s.verifier.rules.reapprovalNeedsFirstParent && slices.Contains(s.members, named)
 	for id, n := s.commit.ID, 0; !found && n < approvalReach; n++ {
 		if found = id == named; found || id == state.revision {
 			break

@@ -29,10 +29,8 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 	if err := rv.addSectionGrounds(rv.trust); err != nil {
 		return nil, fmt.Errorf("read the accepted %s: %w", clusterFile, err)
 	}
-	if opts.Rules >= RulesChanges {
-		if err := rv.adoptPending(); err != nil {
-			return nil, fmt.Errorf("read the pending changes: %w", err)
-		}
+	if err := rv.rules.procedure.prepare(rv); err != nil {
+		return nil, fmt.Errorf("read the pending changes: %w", err)
 	}
 	if err := rv.revisit(); err != nil {
 		return nil, fmt.Errorf("verify tags at accepted commit %s: %w", from.Commit, err)
@@ -66,7 +64,7 @@ func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 	rv.vouched = nil
 	for i, id := range line {
 		rv.ahead = line[i:]
-		if err = rv.advance(id); err != nil {
+		if err = rv.rules.procedure.advance(rv, id); err != nil {
 			at = id
 			break
 		}
@@ -92,6 +90,7 @@ func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 type rangeVerifier struct {
 	history    *history
 	opts       Options
+	rules      ruleSet
 	tip        Hash
 	ahead      []Hash // the current mainline commit and those after it
 	signatures signatures
@@ -137,7 +136,8 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 	if opts.Now.IsZero() {
 		return nil, errors.New("the verification time (Options.Now) is not set")
 	}
-	if opts.Rules >= RulesSections && opts.Sections == nil {
+	rules := opts.Rules.ruleSet()
+	if rules.guardsSections && opts.Sections == nil {
 		return nil, errors.New("RulesSections requires Options.Sections")
 	}
 	if opts.MaxStep <= 0 {
@@ -147,11 +147,13 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		opts.Branch = "main"
 	}
 	h := newHistory(src)
-	h.environment, h.stopAtAncestors = firstEnvironment(from.Environments), opts.Rules >= RulesFleetSize
-	h.exactMerges = opts.Rules >= RulesChanges
+	h.environment = firstEnvironment(from.Environments)
+	h.stopAtAncestors = rules.stopAtAncestors
+	h.exactMerges = rules.exactMerges
 	rv := &rangeVerifier{
 		history:      h,
 		opts:         opts,
+		rules:        rules,
 		signatures:   signatures{history: h, now: opts.Now, known: make(map[Hash]signatureResult)},
 		planned:      plannedKeysOf(src),
 		commit:       from.Commit,

@@ -71,16 +71,13 @@ func (rv *rangeVerifier) reanchor(tip Hash, refusal *refusalError) ([]Hash, erro
 		if err != nil {
 			return nil, err
 		}
-		if len(found.signers) >= rv.trust.RootThreshold && rv.opts.Rules >= RulesChanges {
-			return line[i+1:], rv.skipTo(found)
-		}
 		if len(found.signers) >= rv.trust.RootThreshold {
-			next, problem, err := rv.reanchorTrust(found, offers)
+			problem, err := rv.rules.procedure.reanchor(rv, found, offers)
 			if err != nil {
 				return nil, err
 			}
 			if problem == "" {
-				return line[i+1:], rv.moveTo(found, next)
+				return line[i+1:], nil
 			}
 			refusal = &refusalError{commit: refusal.commit, reason: refusal.reason,
 				detail: fmt.Sprintf("the root signers requested a reanchor to %s, but %s", id.Short(), problem)}

@@ -32,8 +32,6 @@ type step struct {
 	revisit         bool          // the commit is already accepted, and the step only applies new tags or completes a reanchor
 	awaitedVouchers map[Hash]bool // later mainline commits that vouch for members
 	vouchedRefusal  *refusalError // the original refusal of the first member that depends on a commit in awaitedVouchers
-
-	legacyStep
 }
 
 // maxStepPaths limits the total number of changed paths that one step tracks. Without the limit, a
@@ -88,7 +86,7 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 	trust := s.verifier.trust
 	trailersCount := own && !trust.isForge(who.Signer)
 	// The diff of a merge shows no trailers, so a merge cannot make them meet require_target.
-	meant := own && (s.verifier.opts.Rules < RulesChanges || s.verifier.isMeantForBranch(c))
+	meant := own && (!s.verifier.rules.trailersNeedTarget || s.verifier.isMeantForBranch(c))
 	grants := meant && s.verifier.hasOwnMessage(c)
 	if trailersCount && grants {
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
@@ -124,7 +122,13 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 // something. A rebase or a cherry-pick signs another person's message, and keeps that commit's author
 // and date. A merge copies the message of a merged tag.
 func (rv *rangeVerifier) hasOwnMessage(c *Commit) bool {
-	return rv.opts.Rules < RulesChanges || len(c.Parents) < 2 && c.Author.Email == c.Committer.Email && c.Author.Time.Equal(c.Committer.Time)
+	if !rv.rules.trailersNeedOwnMessage {
+		return true
+	}
+	merge := len(c.Parents) > 1
+	sameAuthor := c.Author.Email == c.Committer.Email
+	sameDate := c.Author.Time.Equal(c.Committer.Time)
+	return !merge && sameAuthor && sameDate
 }
 
 // maxSubject is the length in bytes at which SignedCommit.Subject is truncated.
