@@ -244,6 +244,11 @@ func (j *fakeJudge) Policies(_ signing.Source, commits []signing.Hash) ([]TagPol
 	return policies, nil
 }
 
+// IgnoredTags implements Judge. No change waits.
+func (j *fakeJudge) IgnoredTags(signing.Source, signing.Hash, *Evaluation, []signing.Hash, []InvalidTag) ([]IgnoredTag, error) {
+	return nil, nil
+}
+
 var _ Judge = (*fakeJudge)(nil)
 
 func (j *fakeJudge) Evaluate(_ context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error) {

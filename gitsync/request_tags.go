@@ -23,9 +23,10 @@ func (s *Syncer) requestRuns(ctx context.Context, state *runState) error {
 		}
 	}
 	for _, tag := range state.selected.ignored {
-		if progress, known := state.requests[tag.tagRef]; known {
+		ref := tagRef{name: tag.Name, id: tag.ID}
+		if progress, known := state.requests[ref]; known {
 			progress.ignored = true
-			state.requests[tag.tagRef] = progress
+			state.requests[ref] = progress
 		}
 	}
 	defer s.mirror.release()

@@ -29,8 +29,10 @@ type Soft struct {
 	LastError error
 	// NearLimits lists the kinds of tags that had almost reached Limits.Tags at the last fetch.
 	NearLimits limit.Warnings
-	// IgnoredTags is the warning about the tags that no listed signer signed, or "".
-	IgnoredTags string
+	// IgnoredTags lists the tags that do not count, the most important first. OmittedTags is the number
+	// of further tags.
+	IgnoredTags []IgnoredTag
+	OmittedTags int
 }
 
 // repository is the part of Mirror that a Syncer uses.

@@ -54,6 +54,6 @@ func (s *Syncer) selectTags(src signing.Source, state *runState, commits []signi
 		}
 	}
 	state.selected = selected
-	s.update(func() { s.soft.NearLimits, s.soft.IgnoredTags = selected.nearLimits, selected.warning() })
+	s.update(func() { s.soft.NearLimits = selected.nearLimits })
 	return nil
 }

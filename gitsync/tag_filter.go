@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/desired/limit"
 	"github.com/jaco-sh/jaco/signing"
@@ -24,6 +25,9 @@ type tagFilter struct {
 type signatureResult struct {
 	signer, problem string
 	early           bool // the key is not valid yet, so the result must not be reused
+	// commit and createdAt are the values for InvalidTag.
+	commit    signing.Hash
+	createdAt time.Time
 }
 
 type signatureKey struct {
@@ -49,7 +53,7 @@ func (t signedTag) group() tagGroup {
 type tagSelection struct {
 	approvals  []signing.Hash
 	requests   []signedTag
-	ignored    []fetchedTag // the tags that no listed signer signed
+	ignored    []InvalidTag
 	nearLimits limit.Warnings
 }
 
@@ -66,8 +70,8 @@ func (f *tagFilter) apply(src signing.Source, tags []fetchedTag, policies []TagP
 		if err != nil {
 			return result, fmt.Errorf("tag %s: %w", tag.name, err)
 		}
-		if tag.problem = found.problem; tag.problem != "" {
-			result.ignored = append(result.ignored, tag)
+		if found.problem != "" {
+			result.ignored = append(result.ignored, InvalidTag{Name: tag.name, ID: tag.id, Problem: found.problem, Commit: found.commit, CreatedAt: found.createdAt})
 			continue
 		}
 		next := signedTag{tag.tagRef, found.signer}
@@ -105,7 +109,7 @@ func (f *tagFilter) verify(src signing.Source, tag fetchedTag, policies []TagPol
 				return result, err
 			}
 			signer, err := policy.Signer(decoded)
-			if result = (signatureResult{signer: signer}); err != nil {
+			if result = (signatureResult{signer: signer, commit: decoded.Object, createdAt: decoded.Tagger.Time}); err != nil {
 				result.problem, result.early = err.Error(), errors.Is(err, signing.ErrKeyNotYetValid)
 			}
 		}
@@ -142,17 +146,4 @@ func (f *tagFilter) warnings(counts map[tagGroup]int) limit.Warnings {
 		}, subject, int64(counts[g]))
 	}
 	return ws
-}
-
-// warning describes the ignored tags, or returns "".
-func (s *tagSelection) warning() string {
-	if len(s.ignored) == 0 {
-		return ""
-	}
-	count, first := "1 tag is", s.ignored[0]
-	if len(s.ignored) > 1 {
-		count = fmt.Sprintf("%d tags are", len(s.ignored))
-	}
-	return fmt.Sprintf("%s ignored for lack of a valid signature by a signer in trust.yaml, such as %.100q: %.200s\n"+
-		"Create tags with `git tag -s`. Delete an ignored tag with `git push --delete origin TAG`.", count, first.name, first.problem)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -60,8 +59,8 @@ Synced at one
 backup/shop/1: signed, from before
 run/shop/report/1: signed, from before`)
 		soft := s.Status()
-		if !slices.Equal(j.offered, []signing.Hash{good}) || !strings.HasPrefix(soft.IgnoredTags, "7 tags are ignored") || len(soft.NearLimits) != 2 {
-			t.Errorf("%s: offered %v, warnings %q and %v", name, j.offered, soft.IgnoredTags, soft.NearLimits)
+		if !slices.Equal(j.offered, []signing.Hash{good}) || len(soft.IgnoredTags) != 7 || len(soft.NearLimits) != 2 {
+			t.Errorf("%s: offered %v, ignored %v, warnings %v", name, j.offered, soft.IgnoredTags, soft.NearLimits)
 		}
 	}
 }
@@ -91,8 +90,8 @@ advance one to two with 1 objects
 Synced at two
 run/shop/report/early: signed, ignored before
 run/shop/report/together: signed`)
-	if text := s.Status().IgnoredTags; text != "" {
-		t.Errorf("the warning remains: %s", text)
+	if tags := s.Status().IgnoredTags; len(tags) > 0 {
+		t.Errorf("still ignored: %v", tags)
 	}
 }
 

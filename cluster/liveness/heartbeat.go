@@ -87,6 +87,9 @@ type Heartbeat struct {
 	// Upgrade is the node's progress toward the jacod version that a commit requests. It is nil if
 	// no version is requested.
 	Upgrade *UpgradeStatus `json:"upgrade,omitempty"`
+	// IgnoredTags is set if the node polls the repository and is not the leader. It has only the tags
+	// that concern a waiting change.
+	IgnoredTags IgnoredTags `json:"ignored_tags,omitzero"`
 	// Format is the newest log format that the node can read. It is 0 for versions that read only
 	// FormatRelease1.
 	Format uint32 `json:"format,omitempty"`
@@ -137,8 +140,9 @@ type LeaderStatus struct {
 	UpgradeTurn *UpgradeTurn `json:"upgrade_turn,omitempty"`
 	// NearLimits lists the limits that the git repository has almost reached.
 	NearLimits limit.Warnings `json:"near_limits,omitempty"`
-	// IgnoredTags is the warning about the repository's tags that no listed signer signed, or "".
-	IgnoredTags string `json:"ignored_tags,omitempty"`
+	// IgnoredTags is set if the leader polls the repository. Older versions send a text under the key
+	// "ignored_tags".
+	IgnoredTags IgnoredTags `json:"ignored_tag_list,omitzero"`
 }
 
 // LastHeartbeat is the latest heartbeat that the leader received from a node.

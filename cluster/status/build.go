@@ -55,7 +55,7 @@ type Soft struct {
 	FetchedAt time.Time // zero if unknown
 	// NearLimits and IgnoredTags come from the answering node's own git syncer, if it has one.
 	NearLimits  limit.Warnings
-	IgnoredTags string
+	IgnoredTags liveness.IgnoredTags
 	// AddressChange is set if the answering node's address has changed.
 	AddressChange *liveness.AddressChange
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot
@@ -105,6 +105,7 @@ func Build(in Input) *Status {
 	addDataWaits(in, status.Deployments)
 	addActions(in, status.Deployments)
 	addRollbacks(in, status.Deployments)
+	addIgnoredTags(in, status)
 	status.Cluster = Cluster{
 		Version: in.Soft.Version,
 		Node:    in.Soft.Node,

@@ -48,6 +48,8 @@ func (r Reader) Status(all *Status) *Status {
 			Pending:  readable(r, s.Pending, func(p *Pending) (string, []*string) { return p.Deployment, []*string{&p.Reason} }),
 			Outdated: readable(r, s.Outdated, func(o *Outdated) (string, []*string) { return o.Deployment, []*string{&o.Reason} }),
 			Tags:     readable(r, s.Tags, func(t *Tag) (string, []*string) { return t.Deployment, []*string{&t.Reason} }),
+
+			IgnoredTags: readable(r, s.IgnoredTags, func(t *IgnoredTag) (string, []*string) { return t.Deployment, []*string{&t.Tag, &t.Reason} }),
 		},
 		Deployments:    readable(r, all.Deployments, deploymentTexts),
 		Routes:         readable(r, all.Routes, func(v *Route) (string, []*string) { return v.Deployment, []*string{&v.Reason} }),
@@ -112,6 +114,10 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 	}
 	for i := range d.Actions {
 		texts = append(texts, &d.Actions[i].Reason)
+	}
+	d.IgnoredTags = slices.Clone(d.IgnoredTags)
+	for i := range d.IgnoredTags {
+		texts = append(texts, &d.IgnoredTags[i].Tag, &d.IgnoredTags[i].Reason)
 	}
 	if d.Rollback != nil {
 		d.Rollback = new(*d.Rollback)

@@ -81,6 +81,10 @@ type Sync struct {
 	// Tags lists the run and backup tags that are pending, or that finished since the last
 	// accepted commit.
 	Tags []Tag `json:"tags,omitempty"`
+	// IgnoredTags lists the approval tags that do not count for a waiting change, and all tags without a
+	// valid signature. OmittedIgnoredTags is the number of further tags.
+	IgnoredTags        []IgnoredTag `json:"ignored_tags,omitempty"`
+	OmittedIgnoredTags int          `json:"omitted_ignored_tags,omitempty"`
 	// ImageTagsBy lists the rules of trust.yaml under which a forge may change image tags without
 	// an approval.
 	ImageTagsBy []signing.ImageTagRule `json:"image_tags_by,omitempty"`
@@ -175,6 +179,8 @@ type Deployment struct {
 	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect.
 	Ignored []IgnoredField `json:"ignored"`
+	// IgnoredTags lists the approval tags that do not count for the waiting change.
+	IgnoredTags []IgnoredTag `json:"ignored_tags,omitempty"`
 	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.
 	RolledBackOnRequest bool `json:"rolled_back_on_request,omitempty"`
 	// Withdrawn is the revision that the tag has rolled back. Target can be newer. It is "" during an

@@ -142,18 +142,6 @@ func backupTagState(in Input, q *cluster.TagRequest, backups []BackupRequest) (T
 	return TagDone, ""
 }
 
-// ignoredTagWarnings returns the git syncer's warning about unsigned tags, if it has one.
-func ignoredTagWarnings(in Input) []string {
-	text := in.Soft.IgnoredTags
-	if leader := in.Soft.FromLeader; leader != nil {
-		text = cmp.Or(text, leader.IgnoredTags)
-	}
-	if text == "" {
-		return nil
-	}
-	return []string{text}
-}
-
 // unresolvedRefusals returns the tags that were refused within the last day, newest first. A refusal is
 // resolved once the cluster has accepted a later tag of the same name, or of the same kind from the same signer, unless the two
 // tags are for different deployments that both exist.

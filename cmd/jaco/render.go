@@ -43,6 +43,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	for _, p := range pendingSettings(&st.Sync) {
 		fmt.Fprintf(out, "Waiting  %s  %s\n", shortID(p.Revision), p.Reason)
 		renderCommand(out, p.NextStep())
+		renderIgnoredTags(out, st.Sync.IgnoredTagsOf(p.Deployment), wide)
 	}
 	fmt.Fprintln(out)
 	if len(st.Deployments) == 0 {
@@ -54,7 +55,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		d := &st.Deployments[i]
 		reason := reasonCell(d.Reason, wide)
 		if d.Sync == status.AxisAwaitingApproval || d.Sync == status.AxisHeld || d.Sync == status.AxisInvalid || d.RolledBackOnRequest || pausedService(d) != "" {
-			reason = t.reason(d.DisplayName(), d.Reason) // a person must act
+			reason = t.reason(d.DisplayName(), d.Reason+ignoredTagLines(d.IgnoredTags, wide)) // a person must act
 		}
 		t.add(textCell(d.DisplayName()), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d)),
 			textCell(revisionText(d.Revision, wide)), textCell(revisionText(d.Target, wide)), textCell(strings.Join(d.Signers, ",")), reason)
@@ -72,6 +73,9 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	renderActions(out, st.Deployments, "")
 	renderNotes(out, st.Deployments, "")
 	renderIgnored(out, st.Deployments, "", wide)
+	if wide {
+		renderOtherIgnoredTags(out, &st.Sync)
+	}
 	return nil
 }
 
@@ -95,7 +99,8 @@ func renderSyncLine(out io.Writer, s *status.Sync) {
 }
 
 // renderSync prints the repository's sync state, including the changes that await approval and the
-// advice for a refused head. Wide output adds earlier refusals, and the git commands that approve without a review.
+// advice for a refused head. Wide output adds earlier refusals, all ignored tags, and the git commands that approve
+// without a review.
 func renderSync(out io.Writer, st *status.Status, wide bool) error {
 	s := &st.Sync
 	renderSyncLine(out, s)
@@ -121,6 +126,7 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 		if p.Review == "" || wide {
 			renderCommand(out, p.Command)
 		}
+		renderIgnoredTags(out, s.IgnoredTagsOf(p.Deployment), wide)
 	}
 	for _, o := range s.Outdated {
 		renderOutdated(out, &st.Cluster, o)
@@ -135,6 +141,9 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 		if r.Advice != "" {
 			fmt.Fprintln(out, indent(r.Advice))
 		}
+	}
+	if wide {
+		renderOtherIgnoredTags(out, s)
 	}
 	return nil
 }
@@ -176,6 +185,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	if d.Reason != "" {
 		fmt.Fprintf(out, "%s\n", indent(d.Reason))
 	}
+	renderIgnoredTags(out, d.IgnoredTags, wide)
 	fmt.Fprintln(out)
 	t := newTable(out, "SERVICE", "SLOT", "REPLICA", "NODE", "PHASE", "REVISION", "CONTAINER", "ADDRESS", "IMAGE", "REASON")
 	for _, s := range d.Services {

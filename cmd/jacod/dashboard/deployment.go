@@ -87,7 +87,7 @@ func (d *Dashboard) serveDeployment(w http.ResponseWriter, r *http.Request) {
 	one.Jobs = filterSlice(st.Jobs, func(v *status.Job) bool { return v.Deployment == name })
 	one.Backups = filterSlice(st.Backups, func(v *status.Backup) bool { return v.Deployment == name })
 	one.Unprotected = filterSlice(st.Unprotected, func(v *status.Unprotected) bool { return v.Deployment == name })
-	one.Pending = d.pendingCards(r.Context(), filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
+	one.Pending = d.pendingCards(r.Context(), &st.Sync, filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
 	var err error
 	if viewerOf(r).mayReadLogs() {
 		ctx, cancel := context.WithTimeout(r.Context(), remoteDataTimeout)

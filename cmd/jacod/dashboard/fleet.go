@@ -77,7 +77,7 @@ func (d *Dashboard) serveFleet(w http.ResponseWriter, r *http.Request) {
 	p := page{Title: "Fleet", Menu: "/", Status: d.statusFor(r)}
 	if p.Status != nil {
 		data := newFleetPage(p.Status.Deployments, routesByDeployment(p.Status.Routes), r.URL.Query())
-		data.Pending = d.pendingCards(r.Context(), p.Status.Sync.Pending)
+		data.Pending = d.pendingCards(r.Context(), &p.Status.Sync, p.Status.Sync.Pending)
 		p.Data = data
 	}
 	d.renderPage(w, r, "fleet.html", p)

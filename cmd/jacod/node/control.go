@@ -60,7 +60,7 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 	if syncer := m.repo.Syncer(); syncer != nil {
 		soft := syncer.Status()
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
-		input.Soft.NearLimits, input.Soft.IgnoredTags = soft.NearLimits, soft.IgnoredTags
+		input.Soft.NearLimits, input.Soft.IgnoredTags = soft.NearLimits, m.repo.IgnoredTags()
 	}
 	return input
 }

@@ -272,6 +272,9 @@ func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 	if text := m.metricsProblem.Load(); text != nil && *text != "" {
 		hb.Reason = strings.TrimPrefix(hb.Reason+"; "+*text, "; ")
 	}
+	if m.term.Load() == nil {
+		hb.IgnoredTags = m.repo.IgnoredTags().OfWaitingChanges()
+	}
 	hb.Images = m.prefetch.Load()
 	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(knownRound), m.feed.Traffic()
 	var err error

@@ -71,7 +71,7 @@ func (t *term) addSyncStatus(status *liveness.LeaderStatus) {
 	if syncer := t.member.repo.Syncer(); syncer != nil {
 		soft := syncer.Status()
 		status.Head, status.FetchedAt, status.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
-		status.NearLimits, status.IgnoredTags = soft.NearLimits, soft.IgnoredTags
+		status.NearLimits = soft.NearLimits
 	}
 }
 

@@ -61,7 +61,7 @@ func TestUnsignedTagsOnlyWarn(t *testing.T) {
 	}
 	f.push()
 	st := f.sync()
-	if got := warningsWith(st, "tag"); len(got) != 1 || !strings.HasPrefix(got[0], "24 tags are ignored") || len(st.Sync.Tags) > 0 {
+	if got := warningsWith(st, "tag"); len(got) != 1 || !strings.HasPrefix(got[0], "20 tags are ignored") || len(st.Sync.IgnoredTags) != 24 || len(st.Sync.Tags) > 0 {
 		t.Errorf("warnings %q, tags %+v", got, st.Sync.Tags)
 	}
 	for e, err := range f.member().state.Read().SearchAudit(cluster.AuditSearch{}) {
@@ -97,7 +97,7 @@ func TestManyUnsignedTagsDoNotStopSignedTags(t *testing.T) {
 	f.tag("alice", "approve/shop/1", head, "Approve")
 	f.tag("alice", "run/shop/bill/1", head, "Run")
 	st := f.push()
-	if all := f.requests(); f.web("shop").Image != "web:hotfix" || len(all) != 1 || all[0].Refused != "" || len(warningsWith(st, "20002 tags are ignored")) != 1 {
+	if all := f.requests(); f.web("shop").Image != "web:hotfix" || len(all) != 1 || all[0].Refused != "" || len(warningsWith(st, "at least 100 tags are ignored")) != 1 || st.Sync.OmittedIgnoredTags != 19902 {
 		t.Errorf("sync %+v, requests %+v, warnings %q", st.Sync, all, st.Cluster.Warnings)
 	}
 }

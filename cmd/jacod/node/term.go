@@ -155,6 +155,7 @@ func (t *term) status() *liveness.LeaderStatus {
 	status.Diverged = t.lastDiverged()
 	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
 	t.addSyncStatus(status)
+	status.IgnoredTags = m.repo.IgnoredTags()
 	return status
 }
 
