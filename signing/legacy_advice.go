@@ -6,7 +6,7 @@ package signing
 func (rv *rangeVerifier) legacyAdvice(r *Refusal) string {
 	const upgrade = "Finish the upgrade of all nodes. The cluster then verifies this commit again, and `jaco status sync` shows any remaining steps.\n"
 	if r.Reason == ReasonTrustPending {
-		return remedy("To approve the change, review it and run this as a root signer who has not signed yet:", rv.awaits.Command)
+		return remedy("To approve the change, review it and run this as a root signer who has not signed yet:", rv.awaits.pending(rv).Command)
 	}
 	if _, err := rv.signer(r.Commit); err != nil || r.Reason == ReasonMerge {
 		return upgrade + remedy("To continue before that, review commit "+r.Commit.Short()+", and approve it "+rv.asRootSigner()+":",

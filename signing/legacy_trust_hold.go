@@ -106,8 +106,8 @@ func (h *trustHold) add(rv *rangeVerifier, payload, signature []byte) bool {
 func (rv *rangeVerifier) rollBackTrustChange() error {
 	h := rv.trustHold
 	rv.restore(h.saved)
-	rv.awaits = h.pending(rv)
-	return &refusalError{commit: h.commit, reason: ReasonTrustPending, detail: rv.awaits.Reason}
+	rv.awaits = h
+	return &refusalError{commit: h.commit, reason: ReasonTrustPending, detail: h.pending(rv).Reason}
 }
 
 // pending describes the approvals that the trust change still needs.

@@ -129,7 +129,7 @@ type rangeVerifier struct {
 	dropped  *Unsigned
 
 	reanchored *Reanchored
-	awaits     *Pending // the approvals that would resolve the refusal, or nil
+	awaits     rootRequest // the request whose approval would resolve the refusal, or nil
 }
 
 func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, error) {
@@ -216,7 +216,6 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		Approved:   slices.Sorted(maps.Keys(rv.approved)),
 		Reapproved: slices.Sorted(maps.Keys(rv.reapproved)),
 		Passed:     rv.passed,
-		Pending:    rv.pending(),
 		Tags:       sortedHashes(rv.counted),
 		Reanchored: rv.reanchored,
 		Policies:   rv.policies,
@@ -235,19 +234,10 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		}
 	}
 	v.GiveUps, v.GiveUpProblems = rv.giveUps.filter(v.Commits)
-	r, refused := asRefusal(stopped)
-	if !refused {
-		return v, nil
+	if r, refused := asRefusal(stopped); refused {
+		v.Refusal = &Refusal{Commit: r.commit, Chain: cmp.Or(chain, r.commit), Reason: r.reason, Detail: r.detail}
 	}
-	v.Refusal = &Refusal{Commit: r.commit, Chain: chain, Reason: r.reason, Detail: r.detail}
-	if chain.IsZero() {
-		v.Refusal.Chain = r.commit
-	}
-	v.Refusal.Advice = rv.adviceFor(v.Refusal)
-	if rv.awaits != nil {
-		v.Pending = append(v.Pending, *rv.awaits)
-		slices.SortFunc(v.Pending, func(a, b Pending) int { return cmp.Compare(a.Unit, b.Unit) })
-	}
+	rv.explain(v)
 	return v, nil
 }
 

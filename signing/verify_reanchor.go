@@ -86,7 +86,7 @@ func (rv *rangeVerifier) reanchor(tip Hash, refusal *refusalError) ([]Hash, erro
 		}
 	}
 	if best != nil {
-		rv.awaits = best.pending(rv)
+		rv.awaits = best
 	}
 	return nil, refusal
 }
@@ -192,25 +192,3 @@ func (rv *rangeVerifier) skipTo(to *reanchorTarget) error {
 
 // predatesReanchor reports whether a committer or tagger has signed before the last reanchor.
 func (rv *rangeVerifier) predatesReanchor(by Ident) bool { return by.Time.Unix() < rv.notBefore }
-
-// pending describes the signatures that the reanchor still needs.
-func (to *reanchorTarget) pending(rv *rangeVerifier) *Pending {
-	p := &Pending{
-		Unit: ReanchorUnit, Revision: to.commit, Have: slices.Sorted(maps.Keys(to.signers)), Need: rv.trust.RootThreshold,
-	}
-	for _, name := range rv.trust.forRootSigners().usableRoot(rv.opts.Now) {
-		if _, signed := to.signers[name]; !signed {
-			p.Eligible = append(p.Eligible, name)
-		}
-	}
-	p.Reason = fmt.Sprintf("the request to continue from commit %s (a reanchor) has %s from root signers; signed by: %s; can still sign: %s",
-		to.commit.Short(), countText(len(to.signers), p.Need), joinOrNone(p.Have), joinOrNone(p.Eligible))
-	p.Reason += "; " + rv.reanchorEffect(to.commit)
-	p.Command = reanchorCommand(rv.commit, to.commit, len(to.signers)+1)
-	return p
-}
-
-// reanchorCommand returns the shell command with which a root signer orders a reanchor.
-func reanchorCommand(from, to Hash, n int) string {
-	return tagCommand(ReanchorUnit, to, n, "Reanchor: "+from.String())
-}

@@ -2,6 +2,8 @@ package signing
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -110,3 +112,25 @@ func (rv *rangeVerifier) differingUnits(commit Hash) string {
 
 // maxNamedUnits limits the units that one piece of advice lists.
 const maxNamedUnits = 30
+
+// pending describes the signatures that the reanchor still needs.
+func (to *reanchorTarget) pending(rv *rangeVerifier) *Pending {
+	p := &Pending{
+		Unit: ReanchorUnit, Revision: to.commit, Have: slices.Sorted(maps.Keys(to.signers)), Need: rv.trust.RootThreshold,
+	}
+	for _, name := range rv.trust.forRootSigners().usableRoot(rv.opts.Now) {
+		if _, signed := to.signers[name]; !signed {
+			p.Eligible = append(p.Eligible, name)
+		}
+	}
+	p.Reason = fmt.Sprintf("the request to continue from commit %s (a reanchor) has %s from root signers; signed by: %s; can still sign: %s",
+		to.commit.Short(), countText(len(to.signers), p.Need), joinOrNone(p.Have), joinOrNone(p.Eligible))
+	p.Reason += "; " + rv.reanchorEffect(to.commit)
+	p.Command = reanchorCommand(rv.commit, to.commit, len(to.signers)+1)
+	return p
+}
+
+// reanchorCommand returns the shell command with which a root signer orders a reanchor.
+func reanchorCommand(from, to Hash, n int) string {
+	return tagCommand(ReanchorUnit, to, n, "Reanchor: "+from.String())
+}

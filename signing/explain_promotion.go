@@ -9,36 +9,6 @@ import (
 	"time"
 )
 
-// Rejection is the reason why the receipt or the override in a tag does not count. The values are
-// stored: never rename them.
-type Rejection string
-
-// The values of Rejection, with the meaning of RejectedTag.Detail.
-const (
-	RejectedMalformed   Rejection = "malformed"
-	RejectedSignature   Rejection = "bad-signature"
-	RejectedCA          Rejection = "unknown-ca"        // the CA's hash
-	RejectedFolder      Rejection = "other-folder"      // the receipt's folder
-	RejectedEnvironment Rejection = "other-environment" // the receipt's environment
-	RejectedFuture      Rejection = "future"            // the end of the receipt's period
-	RejectedFiles       Rejection = "other-files"       // the receipt's revision
-	RejectedImage       Rejection = "other-image"       // the service
-	RejectedNotRun      Rejection = "not-run"           // the service
-	RejectedShort       Rejection = "too-short"         // the length of the receipt's period
-	RejectedNotRoot     Rejection = "not-root"          // the tag's signer
-	RejectedNoReason    Rejection = "no-reason"
-)
-
-// RejectedTag is an approval tag whose receipt or override does not count. The tag still counts as
-// an approval.
-type RejectedTag struct {
-	ID     Hash      `json:"id"`
-	Name   string    `json:"name"`
-	Date   int64     `json:"date"` // the tagger's date in Unix seconds, which only orders the list
-	Cause  Rejection `json:"cause"`
-	Detail string    `json:"detail,omitempty"`
-}
-
 // String explains the rejection.
 func (r RejectedTag) String() string {
 	var why string
