@@ -86,7 +86,8 @@ func (changeProcedure) advance(rv *rangeVerifier, id Hash) error {
 		rv.vouchHold = previousHold
 		return blame(id, err)
 	}
-	if rv.unsigned = before; admitted || s.covered {
+	rv.unsigned = before
+	if admitted || s.covered {
 		rv.unsigned = nil
 	}
 	rv.confirmVoucher(id)
@@ -173,7 +174,10 @@ func (s *step) readEdit(id Hash) (*edit, int, error) {
 			e.ignored = IgnoredNoTarget
 		}
 	}
-	s.recordCommit(c, changes, who, by == nil && e.ignored == "" && !rv.trust.suspended[who.Key])
+	vouched := by != nil
+	suspended := rv.trust.suspended[who.Key]
+	ownSignatureCounts := !vouched && !suspended && e.ignored == ""
+	s.recordCommit(c, changes, who, ownSignatureCounts)
 	return e, len(changes), nil
 }
 
@@ -186,7 +190,8 @@ func (s *step) author(c *Commit) (Approval, *voucher, error) {
 	if rv.trust.suspended[who.Key] {
 		return who, nil, nil // the signature counts again if the suspension ends
 	}
-	if err == nil && rv.trust.isForge(who.Signer) && !rv.trust.proposes(who.Signer) {
+	mayOnlyMerge := rv.trust.isForge(who.Signer) && !rv.trust.proposes(who.Signer)
+	if err == nil && mayOnlyMerge {
 		err = rv.checkForge(c, who)
 	}
 	refusal, refused := asRefusal(blame(c.ID, err))

@@ -99,8 +99,10 @@ func (t *Trust) satisfied(path string, approvals []Approval) bool {
 // The function forgeOf returns the signature of the forge that alone changed a path, or zero.
 func (s *step) addImageTagApprovals(at site, trust *Trust, state unitState, differing []difference, forgeOf func(path string) Approval) error {
 	_, environment := at.origin()
-	if at.unit == ClusterUnit || state.blocked != nil || state.tree.IsZero() ||
-		environment != state.environment || len(differing) > maxImageFiles {
+	approvedDeployment := at.unit != ClusterUnit && !state.tree.IsZero()
+	switchesEnvironment := environment != state.environment
+	examinable := state.blocked == nil && len(differing) <= maxImageFiles
+	if !approvedDeployment || switchesEnvironment || !examinable {
 		return nil
 	}
 	signatures := make([]Approval, len(differing))
@@ -140,7 +142,9 @@ type approvedFiles struct {
 func (a approvedFiles) differsOnlyInImageTags(d difference) (bool, error) {
 	was, name := a.versions[d.path], settingsFileName(d.path)
 	isCompose := isYAMLFile(name) && (strings.HasPrefix(name, "compose.") || strings.HasPrefix(name, "docker-compose."))
-	if !isFile(was.mode) || was.mode != d.now.mode || !isCompose && name != imagesFile {
+	holdsImages := isCompose || name == imagesFile
+	keepsMode := isFile(was.mode) && was.mode == d.now.mode
+	if !holdsImages || !keepsMode {
 		return false, nil
 	}
 	var texts [2]string

@@ -42,7 +42,10 @@ func isTagChange(old, next string) bool {
 	if was[1] == "sha256" || strings.ContainsAny(name, "${}:@") {
 		return false
 	}
-	return now[3] != "" || now[2] != "" && was[3] == ""
+	hasTag := now[2] != ""
+	hasDigest := now[3] != ""
+	hadDigest := was[3] != ""
+	return hasDigest || hasTag && !hadDigest
 }
 
 // changedImageVariables returns the variables whose values differ between two versions of
@@ -58,7 +61,12 @@ func changedImageVariables(old, next string) []string {
 			continue
 		}
 		was, now := imageVariable.FindStringSubmatch(before[i]), imageVariable.FindStringSubmatch(after[i])
-		if was == nil || now == nil || was[1] != now[1] || was[3] != "" && now[3] == "" {
+		if was == nil || now == nil {
+			return nil
+		}
+		sameVariable := was[1] == now[1]
+		dropsDigest := was[3] != "" && now[3] == ""
+		if !sameVariable || dropsDigest {
 			return nil
 		}
 		names = append(names, was[1])

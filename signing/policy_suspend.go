@@ -45,10 +45,8 @@ func (s *step) suspendedKeys(waiting WaitingPolicy) ([]string, error) {
 		suspended[key] = true
 	}
 	for _, e := range s.edits {
-		if len(e.changes[trustFile]) == 0 || e.who.Commit != e.commit.ID || !rv.trust.forRootSigners().isRootKey(e.who) {
-			continue
-		}
-		if e.ignored == IgnoredOld || rv.isMeantForOtherBranch(e.commit) || !rv.isMeantForBranch(e.commit) && e != s.mainline() {
+		onMainline := e == s.mainline()
+		if len(e.changes[trustFile]) == 0 || !rv.maySuspend(e, onMainline) {
 			continue
 		}
 		dropped, restored, err := rv.keyChanges(waiting.InForce, e.commit)
@@ -58,17 +56,31 @@ func (s *step) suspendedKeys(waiting WaitingPolicy) ([]string, error) {
 		// A suspended key may be stolen. It can only suspend root keys, so that a thief who has
 		// suspended all other keys can be stopped too.
 		trusted := !suspended[e.who.Key]
-		if trusted && e.ignored == "" && e == s.mainline() && len(e.commit.Parents) == 1 {
+		directCommit := onMainline && len(e.commit.Parents) == 1
+		mayRestore := trusted && directCommit && e.ignored == ""
+		if mayRestore {
 			maps.DeleteFunc(suspended, func(key string, _ bool) bool { return slices.Contains(restored, key) })
 		}
 		for _, key := range dropped {
 			// Never suspend the commit's own key, or a mistake could lock out the only root signer.
-			if key != e.who.Key && (trusted || rv.trust.isRoot(rv.trust.Signers[rv.trust.owners[key]].Name)) {
+			ownKey := key == e.who.Key
+			rootKey := rv.trust.isRoot(rv.trust.Signers[rv.trust.owners[key]].Name)
+			if !ownKey && (trusted || rootKey) {
 				suspended[key] = true
 			}
 		}
 	}
 	return slices.Sorted(maps.Keys(suspended)), nil
+}
+
+// maySuspend reports whether a commit's change of the trust files can suspend keys. A commit on the
+// mainline can do so without a Deploy-Target trailer.
+func (rv *rangeVerifier) maySuspend(e *edit, onMainline bool) bool {
+	vouched := e.who.Commit != e.commit.ID
+	byRootSigner := !vouched && rv.trust.forRootSigners().isRootKey(e.who)
+	beforeReanchor := e.ignored == IgnoredOld
+	targeted := rv.isMeantForBranch(e.commit) || onMainline && !rv.isMeantForOtherBranch(e.commit)
+	return byRootSigner && !beforeReanchor && targeted
 }
 
 // keyChanges returns the keys of the policy in force that a commit's own change drops, and those that
@@ -116,7 +128,12 @@ func (rv *rangeVerifier) droppedKeys(inForce, commit Hash) ([]string, error) {
 	}
 	drops := func(s *Signer, key Key) bool {
 		at, listed := next.owners[key.Fingerprint]
-		return !listed || !next.usableKey(&next.Signers[at], key.Fingerprint, rv.opts.Now) || next.Signers[at].Class == Forge && s.Class != Forge
+		if !listed {
+			return true
+		}
+		usable := next.usableKey(&next.Signers[at], key.Fingerprint, rv.opts.Now)
+		becomesForge := next.Signers[at].Class == Forge && s.Class != Forge
+		return !usable || becomesForge
 	}
 	if err != nil {
 		if drops, err = rv.history.guessDropped(inForce, commit); err != nil {

@@ -45,7 +45,8 @@ func (s *step) checkPromotion(at site, trust *Trust, state *unitState, here vers
 		stored = nil
 	}
 	state.promoting = nil
-	if at.unit == ClusterUnit || here.mode != ModeTree || state.blocked != nil || !trust.hasVerifiedIn() {
+	deployable := at.unit != ClusterUnit && here.mode == ModeTree && state.blocked == nil
+	if !deployable || !trust.hasVerifiedIn() {
 		return nil, nil
 	}
 	c := &promotionCheck{step: s, trust: trust, differing: differing}
@@ -127,7 +128,10 @@ func (c *promotionCheck) keepValid(stored *PendingPromotion) {
 		return
 	}
 	for _, r := range stored.Receipts {
-		if need, needed := c.need(r.Environment); needed && c.isApprover(r.By) && c.trust.pinsCA(r) && r.Until.Sub(r.From) >= need.For {
+		need, needed := c.need(r.Environment)
+		longEnough := needed && r.Until.Sub(r.From) >= need.For
+		stillTrusted := c.isApprover(r.By) && c.trust.pinsCA(r)
+		if longEnough && stillTrusted {
 			c.state.Receipts = append(c.state.Receipts, r)
 		}
 	}
@@ -169,7 +173,8 @@ func (c *promotionCheck) readTags(tags []*tagOffer) {
 			break
 		}
 		who, valid := o.signer(c.step.verifier, c.trust)
-		if !valid || !c.isApprover(who) && !c.isRootSigner(who) {
+		mayPromote := c.isApprover(who) || c.isRootSigner(who)
+		if !valid || !mayPromote {
 			continue
 		}
 		who.Tree, offers[o.id] = c.now.tree, o
@@ -227,7 +232,8 @@ func printable(text string, limit int) string {
 // readReceipts adds the tag's receipts to the state. It returns the cause for the first receipt that
 // does not count.
 func (c *promotionCheck) readReceipts(tag *Tag, who Approval) (first RejectedTag) {
-	if !c.isApprover(who) || c.state.Unreadable || c.state.Unpinned != "" {
+	imagesKnown := !c.state.Unreadable && c.state.Unpinned == ""
+	if !c.isApprover(who) || !imagesKnown {
 		return RejectedTag{}
 	}
 	for _, text := range receiptsIn(tag.Message) {

@@ -196,12 +196,14 @@ func (r *Receipt) verify(caDER, certificateDER, signature []byte) (node string, 
 	issuer, _ := ca.PublicKey.(ed25519.PublicKey)
 	key, _ := certificate.PublicKey.(ed25519.PublicKey)
 	node = certificate.Subject.CommonName
+	isNode := !certificate.IsCA && isReceiptName(node)
+	inCluster := len(certificate.URIs) == 1 && certificate.URIs[0].String() == "jaco://"+r.Cluster+"/"+node
 	switch {
 	case issuer == nil || key == nil:
 		return "", errors.New("the certificates must have ed25519 keys")
 	case !ed25519.Verify(issuer, certificate.RawTBSCertificate, certificate.Signature):
 		return "", errors.New("the CA did not issue the node's certificate")
-	case certificate.IsCA || !isReceiptName(node) || len(certificate.URIs) != 1 || certificate.URIs[0].String() != "jaco://"+r.Cluster+"/"+node:
+	case !isNode || !inCluster:
 		return "", fmt.Errorf("the certificate does not belong to a node of cluster %s", r.Cluster)
 	case r.Until.Before(certificate.NotBefore) || r.Until.After(certificate.NotAfter):
 		return "", fmt.Errorf("the certificate of node %s was not valid at %s", node, r.Until.Format(time.RFC3339))

@@ -73,8 +73,10 @@ func suspectReason(a Approval, r *Revocation) string {
 func (t *Trust) compromised(key string, at time.Time) *Revocation {
 	for i := range t.Revoked {
 		r := &t.Revoked[i]
-		at0, listed := t.revoked[key]
-		if r.Compromised && (r.Key == key || listed && at0 == i) && (at.IsZero() || !at.Before(r.Since)) {
+		index, listed := t.revoked[key]
+		namesKey := r.Key == key || listed && index == i
+		afterCompromise := at.IsZero() || !at.Before(r.Since)
+		if r.Compromised && namesKey && afterCompromise {
 			return r
 		}
 	}

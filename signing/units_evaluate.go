@@ -41,12 +41,14 @@ func (s *step) conclude(at site, trust *Trust, state unitState, here version, si
 	if approved.promotion, err = s.checkPromotion(at, trust, &state, here, since, differing); err != nil {
 		return state, false, err
 	}
-	waiting := state.blocked != nil || !state.promoting.met(trust)
+	blocked := state.blocked != nil
+	lacksReceipt := !state.promoting.met(trust)
+	lacksApprovals := false
 	var grounded []difference
 	previous := state
 	for _, d := range differing {
 		good := trust.countingApprovals(d.path, d.signers)
-		waiting = waiting || !trust.satisfied(d.path, good)
+		lacksApprovals = lacksApprovals || !trust.satisfied(d.path, good)
 		approved.signers = append(approved.signers, good...)
 		if byForge(good) {
 			approved.addImageTagGround(&previous, d.path, good)
@@ -55,7 +57,7 @@ func (s *step) conclude(at site, trust *Trust, state unitState, here version, si
 			grounded = append(grounded, d)
 		}
 	}
-	if !waiting {
+	if !blocked && !lacksReceipt && !lacksApprovals {
 		approved.signers = distinct(approved.signers)
 		approved.keepGrounds(previous, grounded)
 		return approved, true, nil

@@ -180,7 +180,8 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	}
 	for _, o := range offers {
 		who, valid := o.signer(rv, trust)
-		if !valid || rv.rules.reapprovalNeedsWholeUnit && approvesOneChange(o, state) {
+		partial := rv.rules.reapprovalNeedsWholeUnit && approvesOneChange(o, state)
+		if !valid || partial {
 			continue
 		}
 		added, err := add(who, o.tag.Object)
@@ -212,10 +213,12 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 func approvesOneChange(o *tagOffer, state unitState) bool {
 	_, number, _ := strings.Cut(o.tag.Name, "/"+o.tag.Object.Short()+"-")
 	_, notPrinted := strconv.Atoi(number)
+	hasPrintedName := notPrinted == nil
+	hasBase := len(messageValues(o.tag, BaseTrailer)) > 0
 	from, to, reviewed := reviewedChange(o)
-	partial := reviewed && (from != Content{}.String() || to != Content{state.tree, state.environment}.String())
-	return notPrinted == nil || len(messageValues(o.tag, BaseTrailer)) > 0 || partial ||
-		slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
+	reviewedPart := reviewed && (from != Content{}.String() || to != Content{state.tree, state.environment}.String())
+	alreadyUsed := slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
+	return hasPrintedName || hasBase || reviewedPart || alreadyUsed
 }
 
 // reapprovalSite returns the site of a unit, given its state after the step.
@@ -273,7 +276,8 @@ func (s *step) namesCurrentContent(named Hash, unit site, state unitState, stand
 		return false, nil
 	}
 	at, err := h.surface(named)
-	if err != nil || !standing.Suspect || named == s.commit.ID {
+	needsPolicyInForce := standing.Suspect && named != s.commit.ID
+	if err != nil || !needsPolicyInForce {
 		return err == nil, err
 	}
 	inForce := s.surface

@@ -63,9 +63,12 @@ func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 			who, err = trust.KeySigner(key, rv.opts.Now)
 		}
 		who.Commit = o.id
-		o.trust, o.answer, o.refused = trust, who, err != nil || trust.isForge(who.Signer)
+		byForge := trust.isForge(who.Signer)
+		o.refused = err != nil || byForge
+		o.trust, o.answer = trust, who
 	}
-	return o.answer, !o.refused && !rv.predatesReanchor(o.tag.Tagger)
+	beforeReanchor := rv.predatesReanchor(o.tag.Tagger)
+	return o.answer, !o.refused && !beforeReanchor
 }
 
 // tagOffers holds the tags of Options.Tags. They are loaded on first use.

@@ -126,8 +126,9 @@ func (rv *rangeVerifier) collectReanchorOrders(id Hash, offers []*tagOffer) (*re
 		return true
 	}
 	c, err := rv.history.commit(id)
+	ordersReanchor := err == nil && slices.Contains(c.Trailers("Reanchor"), line)
 	switch {
-	case err == nil && rv.hasOwnMessage(c) && slices.Contains(c.Trailers("Reanchor"), line):
+	case ordersReanchor && rv.hasOwnMessage(c):
 		if who, err := trust.signature(c.Payload, c.Signature, rv.opts.Now); err == nil {
 			add(who, id, c.Committer)
 		}

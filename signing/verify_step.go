@@ -86,9 +86,9 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 	trust := s.verifier.trust
 	trailersCount := own && !trust.isForge(who.Signer)
 	// The diff of a merge shows no trailers, so a merge cannot make them meet require_target.
-	meant := own && (!s.verifier.rules.trailersNeedTarget || s.verifier.isMeantForBranch(c))
-	grants := meant && s.verifier.hasOwnMessage(c)
-	if trailersCount && grants {
+	targeted := !s.verifier.rules.trailersNeedTarget || s.verifier.isMeantForBranch(c)
+	trailersGrant := trailersCount && targeted && s.verifier.hasOwnMessage(c)
+	if trailersGrant {
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
 	}
 	proposal := trust.proposes(who.Signer) || who.Signer == ""
@@ -109,10 +109,10 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 			}
 		}
 	}
-	if trailersCount && grants && trust.isRoot(who.Signer) {
+	if trailersGrant && trust.isRoot(who.Signer) {
 		made.AllowPrune, made.AllowPruneOf = allowPrune(c)
 	}
-	if meant {
+	if own && targeted {
 		s.recordGiveUps(c, who)
 	}
 	s.commits = append(s.commits, made)

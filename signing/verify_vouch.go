@@ -51,10 +51,11 @@ func (s *step) voucherOf(id Hash) (*voucher, error) {
 		}
 	}
 	for _, c := range rv.vouched[id] {
-		if rv.trustHold != nil || c.ID == id || !slices.Contains(rv.ahead, c.ID) {
+		policyWaits := rv.trustHold != nil
+		if policyWaits || c.ID == id {
 			continue
 		}
-		if who, err := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now); err == nil && rv.trust.isRoot(who.Signer) {
+		if who, valid := rv.rootSignerAhead(c); valid {
 			who.Commit = c.ID
 			return &voucher{who, c}, nil
 		}
@@ -67,12 +68,21 @@ func (s *step) voucherOf(id Hash) (*voucher, error) {
 func (s *step) admitter() *voucher {
 	rv := s.verifier
 	for _, c := range rv.admitting {
-		who, err := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now)
-		if err == nil && rv.trust.isRoot(who.Signer) && slices.Contains(rv.ahead, c.ID) {
+		if _, valid := rv.rootSignerAhead(c); valid {
 			return &voucher{in: c}
 		}
 	}
 	return nil
+}
+
+// rootSignerAhead returns the signer of a commit. It reports whether that is a root signer, and the
+// commit is the current or a later mainline commit.
+func (rv *rangeVerifier) rootSignerAhead(c *Commit) (Approval, bool) {
+	if !slices.Contains(rv.ahead, c.ID) {
+		return Approval{}, false
+	}
+	who, err := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now)
+	return who, err == nil && rv.trust.isRoot(who.Signer)
 }
 
 // awaitVoucher records that a commit with the given refusal is valid only if the voucher's commit is
