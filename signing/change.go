@@ -26,6 +26,8 @@ type Change struct {
 	// Tree and Environment describe the resulting content, as in Unit.
 	Tree        Hash   `json:"tree"`
 	Environment string `json:"environment,omitempty"`
+	// RevertedBy is a later mainline commit that reverts this change exactly, while keeping the changes in between.
+	RevertedBy Hash `json:"reverted_by,omitzero"`
 	// Parts is never empty.
 	Parts []ChangePart `json:"parts"`
 }
@@ -47,47 +49,6 @@ type ChangePart struct {
 	Renames string `json:"renames,omitempty"`
 	// Ignored is set if the commit has no signature that counts for another reason.
 	Ignored Ignored `json:"ignored,omitempty"`
-}
-
-// Ignored is the reason why a commit's signature does not approve the commit's change. The values
-// are stored: never rename them.
-type Ignored string
-
-// The values of Ignored.
-const (
-	IgnoredUnsigned  Ignored = "unsigned"  // the commit has no valid signature of a listed signer
-	IgnoredNoTarget  Ignored = "no-target" // require_target is set, and the commit lacks the trailer
-	IgnoredMoved     Ignored = "moved"     // the commit may have moved unapproved files into the unit
-	IgnoredUnseen    Ignored = "unseen"    // the commit's diff does not show the whole change
-	IgnoredFork      Ignored = "fork"      // the commit may have been made on unapproved content
-	IgnoredMixed     Ignored = "mixed"     // the commit changes more than the trust policy, or is a merge
-	IgnoredOld       Ignored = "old"       // the commit was signed before the last reanchor
-	IgnoredElsewhere Ignored = "elsewhere" // the merge was not made on the branch; see step.mergesOwnWork
-	IgnoredUnknown   Ignored = "unknown"   // the change's commits were not verified under RulesChanges
-)
-
-// describe explains the reason, to follow a commit's id.
-func (i Ignored) describe() string {
-	switch i {
-	case IgnoredUnsigned:
-		return "not signed by a valid key of trust.yaml"
-	case IgnoredNoTarget:
-		return "no Deploy-Target trailer for this branch"
-	case IgnoredMoved:
-		return "may have moved files here that are unapproved, or approved under a weaker rule"
-	case IgnoredUnseen:
-		return "its diff does not show every file that changes here"
-	case IgnoredFork:
-		return "merges commits that may be based on unapproved content"
-	case IgnoredMixed:
-		return "is a merge, or changes other files too"
-	case IgnoredOld:
-		return "signed before the last reanchor"
-	case IgnoredElsewhere:
-		return "is a merge that was not made on this branch"
-	case IgnoredUnknown:
-	}
-	return "and possibly earlier commits, whose signatures do not count"
 }
 
 // Limits of the changes that a unit stores. Beyond them, the changes are summarized.
@@ -162,6 +123,7 @@ func (l *changeList) join(from, to int, parts []ChangePart) {
 	joined := l.changes[to-1]
 	if to-from > 1 {
 		joined.LastParent = cmp.Or(joined.lastParent(), joined.Commit)
+		joined.RevertedBy = Hash{}
 	}
 	joined.Parent, joined.After, joined.Parts = l.changes[from].Parent, l.changes[from].After, parts
 	l.changes = slices.Concat(l.changes[:from], []Change{joined}, l.changes[to:])
@@ -254,10 +216,10 @@ func allApproved(parts []ChangePart, t *Trust) bool {
 }
 
 // assignSigners sets the approvals of each path that differs from the approved content. If every
-// part is approved, a path has the signers of the last part that changed it. Otherwise it has only
+// needed part is approved, a path has the signers of the last part that changed it. Otherwise it has only
 // the signers of all parts. The result holds all approvals that the content then rests on.
 func (l *changeList) assignSigners(differing []difference, t *Trust) (used []Approval) {
-	parts, last := l.parts(), map[string][]Approval{}
+	parts, last := l.neededParts(t), map[string][]Approval{}
 	if allApproved(parts, t) {
 		for _, part := range parts {
 			for _, path := range part.Paths {

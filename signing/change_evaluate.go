@@ -51,10 +51,11 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		return state, false, nil
 	}
 	s.inheritKeys(at, &state)
-	list := state.changeList()
-	if err := s.matchTags(unit, at, list, since, differing, trust); err != nil {
+	tags := s.unitMatcher(at, state, since, differingPaths(differing), trust)
+	if err := tags.apply(); err != nil {
 		return state, false, err
 	}
+	list := tags.list
 	state.changes = list.changes
 	used := list.assignSigners(differing, scoped)
 	if forge := list.commonForge(); forge.Signer != "" {
@@ -67,7 +68,8 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		next.signers = distinct(slices.Concat(next.signers, used))
 		next.markUnconfirmed(scoped, state)
 		next.keepEarlierKeys(state)
-		next.clean, next.review = state.clean, list.review()
+		next.clean, next.history = state.clean, state.history
+		next.review = list.review()
 		if state.changed != next.revision {
 			next.changed = state.changed
 		}
@@ -75,20 +77,32 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	return next, approved, err
 }
 
-// matchTags adds the approvals of tags and trailers to a unit's changes.
-func (s *step) matchTags(unit unitReader, at site, list *changeList, since Hash, differing []difference, trust *Trust) error {
-	if len(list.changes) == 0 {
-		return nil
+func differingPaths(differing []difference) []string {
+	paths := make([]string, len(differing))
+	for i, d := range differing {
+		paths[i] = d.path
 	}
-	scoped, parts := trust.In(at.environment), list.parts()
-	m := tagMatcher{step: s, list: list, scope: at, since: since, contentAt: unit.contentAt, heads: &unit}
+	return paths
+}
+
+// unitMatcher returns the tagMatcher for a unit's waiting changes. The parameter "differing" lists the paths that differ
+// from the approved content.
+func (s *step) unitMatcher(at site, state unitState, since Hash, differing []string, trust *Trust) *tagMatcher {
+	unit, scoped, list := s.reader(at.unit), trust.In(at.environment), state.changeList()
+	parts := list.parts()
+	m := &tagMatcher{step: s, list: list, scope: at, since: since, contentAt: unit.contentAt, heads: &unit}
 	m.signer = func(o *tagOffer) (Approval, bool) { return o.signer(s.verifier, trust) }
 	m.eligible = func(who Approval) bool {
 		may := func(path string) bool { return scoped.mayApprove(path, who.Signer) }
-		return slices.ContainsFunc(differing, func(d difference) bool { return may(d.path) }) ||
-			slices.ContainsFunc(parts, func(p ChangePart) bool { return slices.ContainsFunc(p.Paths, may) })
+		return slices.ContainsFunc(differing, may) || slices.ContainsFunc(parts, func(p ChangePart) bool { return slices.ContainsFunc(p.Paths, may) })
 	}
-	return m.apply()
+	// Combining examines every recent tag. Skip that for a direct push that needs none, such as a bot's.
+	needsNoTag := !s.revisit && len(s.commit.Parents) == 1 && allApproved(parts, scoped)
+	if trust.CombineApprovals && !needsNoTag {
+		m.history = state.history
+		m.commitSigner = func(c *Commit) Approval { return s.verifier.approvingSigner(c, trust) }
+	}
+	return m
 }
 
 // trackChanges adds the step's change of a unit to state.changes. The parameter "now" is the unit's
@@ -99,29 +113,47 @@ func (s *step) trackChanges(unit unitReader, state *unitState, now unitContent, 
 	if err != nil {
 		return err
 	}
-	if before != list.newest() {
+	changedUnverified := before != list.newest()
+	if changedUnverified {
 		if err := s.addUnverifiedChange(unit, list, before); err != nil {
 			return err
 		}
-		state.changed, state.clean = rv.commit, rv.commit
+		state.changed = rv.commit
 	}
-	if rv.anchor { // the anchor's history was not verified
+	if changedUnverified || rv.anchor { // the anchor's history was not verified
 		state.clean = rv.commit
+		state.history = nil
 	}
 	parts, err := s.partsOf(unit, *state, before, now)
 	if err != nil {
 		return err
 	}
-	merged := len(s.commit.Parents) > 1 && !allApproved(parts, trust)
-	if merged || now != before && (len(list.changes) > 0 || state.cleanSince().IsZero()) {
+	changes := now != before
+	mergesUnapproved := len(s.commit.Parents) > 1 && !allApproved(parts, trust)
+	replacesWaiting := changes && len(list.changes) > 0
+	isNew := changes && state.cleanSince().IsZero()
+	if mergesUnapproved || replacesWaiting || isNew {
 		state.clean = s.commit.ID
 	}
-	if now != before {
-		list.add(Change{Commit: s.commit.ID, Parent: rv.commit, After: state.lastChanged(), Tree: now.tree, Environment: now.environment, Parts: parts})
+	if changes {
+		c := Change{Commit: s.commit.ID, Parent: rv.commit, After: state.lastChanged(), Tree: now.tree, Environment: now.environment, Parts: parts}
+		if trust.CombineApprovals {
+			state.history = state.history.with(c, list, trust)
+		} else {
+			state.history = nil
+		}
+		cancels := list.index(now) >= 0
+		list.add(c)
+		if !cancels && rv.rules.marksReverted {
+			if err := list.markReverted(unit, trust); err != nil {
+				return err
+			}
+		}
 		state.changed, state.clean = s.commit.ID, state.cleanSince()
 	}
 	// The first commit's signer has approved the anchor's files only together with that commit.
-	if rv.anchor && len(rv.units) == 0 && len(list.changes) == 2 && len(list.changes[0].Parts[0].Signers) > 0 {
+	isFirstCommit := rv.anchor && len(rv.units) == 0
+	if isFirstCommit && len(list.changes) == 2 && len(list.changes[0].Parts[0].Signers) > 0 {
 		list.join(0, 2, list.parts())
 	}
 	if state.changes, state.proposed = list.changes, nil; len(list.changes) == 0 {
@@ -176,10 +208,15 @@ func (s *step) partsOf(unit unitReader, state unitState, before, now unitContent
 	if complete {
 		changed = pathsOf(changes)
 	}
-	unseen := unexplained(changes, shares)
-	if !complete || slices.ContainsFunc(shares, func(made *share) bool { return len(made.part.Paths) == 0 }) {
-		unseen = nil // the part without paths stands for them
-		complete = !merge
+	hasUnknownPaths := !complete || slices.ContainsFunc(shares, func(made *share) bool { return len(made.part.Paths) == 0 })
+	if merge && !hasUnknownPaths && s.verifier.trust.CombineApprovals {
+		if parts, err := s.combinedParts(unit, state, shares, changed); parts != nil || err != nil {
+			return parts, err
+		}
+	}
+	var unseen []string
+	if !hasUnknownPaths { // otherwise the part without paths stands for them
+		unseen = unexplained(changes, shares)
 	}
 	parts := groupParts(shares)
 	if merge {
@@ -187,7 +224,8 @@ func (s *step) partsOf(unit unitReader, state unitState, before, now unitContent
 			return nil, err
 		}
 	}
-	if len(unseen) > 0 || len(parts) == 0 || !complete {
+	mayHideChanges := merge && hasUnknownPaths
+	if len(unseen) > 0 || len(parts) == 0 || mayHideChanges {
 		parts = append(parts, ChangePart{Commit: s.commit.ID, Paths: unseen, Ignored: IgnoredUnseen})
 	}
 	return parts, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// branch is a repository that one node follows under RulesChanges. The root signers are alice and
+// branch is a repository that one node follows under the newest rules. The root signers are alice and
 // bob, with a threshold of 2. The deployment shop needs two persons, vault needs alice, images.env
 // needs ci, and all other files need one person. The forge hub may propose changes.
 type branch struct {
@@ -23,6 +23,7 @@ type branch struct {
 	tags  []Hash
 	last  *Verdict
 	extra []string
+	rules Rules
 }
 
 const (
@@ -36,7 +37,7 @@ const (
 // trust.yaml.
 func newBranch(t *testing.T, extra ...string) *branch {
 	t.Helper()
-	b := &branch{testRepo: newTestRepo(t), t: t, extra: extra}
+	b := &branch{testRepo: newTestRepo(t), t: t, extra: extra, rules: RulesRelease5}
 	b.tip = b.commit("", "Anchor", edits{trustFile: b.policy(1)})
 	b.at = Position{Commit: b.tip, Anchor: true}
 	b.add("alice", edits{shopFile: "1", blogFile: "1", vaultFile: "1"}, "Deploy-Target: main")
@@ -69,7 +70,7 @@ func (b *branch) approve(by, scope string, commit Hash, paragraphs ...string) {
 }
 
 func changeOptions(tags []Hash) Options {
-	return Options{Now: testNow, MaxStep: 8, Tags: tags, Rules: RulesChanges, Sections: desired.ClusterSections}
+	return Options{Now: testNow, MaxStep: 8, Tags: tags, Rules: RulesRelease5, Sections: desired.ClusterSections}
 }
 
 // sync verifies the tip as the leader does. It checks that a follower reaches the same position from
@@ -78,7 +79,9 @@ func (b *branch) sync() *Verdict {
 	b.t.Helper()
 	verify := func(src Source, tip Hash, tags []Hash) *Verdict {
 		b.t.Helper()
-		v, err := Verify(src, b.at, tip, changeOptions(tags))
+		opts := changeOptions(tags)
+		opts.Rules = b.rules
+		v, err := Verify(src, b.at, tip, opts)
 		if err != nil {
 			b.t.Fatal(err)
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// A merged commit was signed on older content than the branch has now. Its signature carries over
-// to the branch unless one of two things has happened since the fork:
+// A merged commit was signed on older content than the branch has now. Unless the merge combines (see combine.go),
+// the signature carries over to the branch only if neither of these has happened since the fork:
 //   - The branch has changed one of the commit's files, even if that change was reverted. The file
 //     then belongs to the merge's own change. So a forge cannot merge an old pull request again.
 //   - Unapproved content has been replaced. The commit may be based on that content, which its
@@ -173,13 +173,16 @@ func (f *forks) contested(unit unitReader, state unitState, shares []*share) ([]
 // "before" is the unit's content on the branch before the merge, and "changed" lists the paths that
 // the merge changes on the branch, if they are known.
 func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, shares []*share, changed []string) ([]ChangePart, error) {
-	rv, merge := s.verifier, s.mainline()
 	unapproved, err := s.forkedFrom().forkedFromUnapproved(s.commit.ID, unit, state, before)
 	var contested []string
 	if err == nil && !unapproved {
 		contested, err = s.forkedFrom().contested(unit, state, shares)
 	}
-	if _, refused := asRefusal(err); refused || unapproved && err == nil {
+	_, tooOld := asRefusal(err)
+	if err != nil && !tooOld {
+		return nil, err
+	}
+	if tooOld || unapproved {
 		for _, made := range shares {
 			if made.part.Ignored == "" {
 				made.part.Signers = nil
@@ -187,25 +190,38 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 		}
 		return append(groupParts(shares), ChangePart{Commit: s.commit.ID, Paths: changed, Ignored: IgnoredFork}), nil
 	}
-	if len(contested) > 0 {
+	if merge := s.mainline(); len(contested) > 0 {
 		part := merge.part(contested)
-		if len(part.Signers) > 0 && !rv.isMeantForBranch(s.commit) {
+		lacksTarget := !s.verifier.isMeantForBranch(s.commit)
+		if len(part.Signers) > 0 && lacksTarget {
 			part.ignore(IgnoredNoTarget)
 		}
 		shares = append(shares, &share{edit: merge, part: part})
 	}
-	approves := err == nil && rv.trust.MergesApprove && !merge.forge && merge.ignored == "" && rv.isMeantForBranch(s.commit)
-	if approves {
-		approves, err = s.mergesOwnWork()
-	}
-	if approves {
+	return s.withMergerApproval(shares)
+}
+
+// withMergerApproval returns the parts of the merged shares. With merges_approve, it adds the approval of the merge's
+// signer to each signed share.
+func (s *step) withMergerApproval(shares []*share) ([]ChangePart, error) {
+	rv, merge := s.verifier, s.mainline()
+	switch {
+	case !rv.trust.MergesApprove:
+	case merge.forge:
+	case merge.ignored != "":
+	case !rv.isMeantForBranch(s.commit):
+	default:
+		own, err := s.mergesOwnWork()
+		if err != nil {
+			return nil, err
+		}
 		for _, made := range shares {
-			if p := &made.part; len(p.Signers) > 0 && !p.Signers[0].sameKey(merge.who) {
+			if p := &made.part; own && len(p.Signers) > 0 && !p.Signers[0].sameKey(merge.who) {
 				p.Signers = append(p.Signers, merge.who)
 			}
 		}
 	}
-	return groupParts(shares), err
+	return groupParts(shares), nil
 }
 
 // mergesOwnWork reports whether the mainline merge was made on the branch, or on top of its signer's

@@ -22,25 +22,34 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 	if err != nil || slices.ContainsFunc(sources.unapproved, func(folder string) bool { return folder != to.path() }) {
 		return true, err
 	}
-	if to.unit == ClusterUnit {
-		return len(sources.byContent) > 0, nil // no rule of a deployment covers the guarded sections
-	}
 	trust, implied := s.verifier.trust.In(to.environment), make(map[[2]*rule]bool)
-	for _, c := range added {
-		weaker := func(from string) bool {
-			rules := [2]*rule{trust.rule(from), trust.rule(c.path)}
-			if _, known := implied[rules]; !known {
-				implied[rules] = trust.Implies(from, c.path)
-			}
-			return !implied[rules]
+	suffices := func(from, path string) bool {
+		rules := [2]*rule{trust.rule(from), trust.rule(path)}
+		if _, known := implied[rules]; !known {
+			// No rule of a deployment covers the guarded sections of cluster.yaml.
+			implied[rules] = to.unit != ClusterUnit && trust.Implies(from, path)
 		}
+		return implied[rules]
+	}
+	weaker := sources.hasWeaker(added, suffices) || to.unit == ClusterUnit && len(sources.byContent) > 0
+	if !weaker || !s.verifier.rules.exemptsOwnLines {
+		return weaker, nil
+	}
+	return hidesOthersLines(newContentMerger(s.reader(to.unit)), added, sources.removed, suffices)
+}
+
+// hasWeaker reports whether an added file may come from a removed file whose approvals do not suffice for it.
+func (m *moveSources) hasWeaker(added []change, suffices func(from, to string) bool) bool {
+	for _, c := range added {
+		weaker := func(from string) bool { return !suffices(from, c.path) }
 		// A file that is moved unchanged has a known source. Any other file may come from any removed file.
-		if same := sources.byContent[c.now.id]; len(same) > 0 && !slices.ContainsFunc(same, func(from string) bool { return !weaker(from) }) ||
-			len(same) == 0 && slices.ContainsFunc(sources.unmatched, weaker) {
-			return true, nil
+		same := m.byContent[c.now.id]
+		allSourcesWeaker := len(same) > 0 && !slices.ContainsFunc(same, func(from string) bool { return !weaker(from) })
+		if allSourcesWeaker || len(same) == 0 && slices.ContainsFunc(m.unmatched, weaker) {
+			return true
 		}
 	}
-	return false, nil
+	return false
 }
 
 // movesFiles reports whether a commit that adds files to a unit also removes any files. If those are
@@ -115,7 +124,7 @@ func (s *step) addedFiles(e *edit, to site) ([]change, error) {
 	// A new clusters/ENVIRONMENT.yaml looks like an edit of cluster.yaml, which it replaces.
 	surfaces, _, err := s.verifier.history.comparedWith(s.endsOf(e))
 	if err == nil && surfaces[0].hasOwnClusterFile() && slices.ContainsFunc(surfaces, func(at surface) bool { return !at.hasOwnClusterFile() }) {
-		added = []change{{path: clusterFile}}
+		added = []change{{path: clusterFile, now: surfaces[0][surfaceCluster]}}
 	}
 	return added, err
 }
@@ -200,6 +209,7 @@ type moveSources struct {
 	unapproved []string
 	// folders lists all folders from which the edit removes files.
 	folders []string
+	removed []removedFile
 	// byContent lists the removed files by their content. It has one path for each rule that matches any.
 	byContent map[Hash][]string
 	// unmatched is like an element of byContent, for all files that the edit does not add again unchanged.
@@ -207,7 +217,7 @@ type moveSources struct {
 }
 
 // index sets byContent and unmatched.
-func (m *moveSources) index(t *Trust, e *edit, removed []change) {
+func (m *moveSources) index(t *Trust, e *edit) {
 	added := make(map[Hash]int)
 	for _, changes := range e.changes {
 		for _, c := range changes {
@@ -215,7 +225,7 @@ func (m *moveSources) index(t *Trust, e *edit, removed []change) {
 		}
 	}
 	m.byContent = make(map[Hash][]string)
-	for _, c := range removed {
+	for _, c := range m.removed {
 		m.byContent[c.was.id] = append(m.byContent[c.was.id], c.path)
 	}
 	for content, paths := range m.byContent {
@@ -247,19 +257,19 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 	if takes {
 		sources.unapproved = append(sources.unapproved, otherEnvironments)
 	}
-	var removed []change
 	for _, path := range slices.Sorted(maps.Keys(e.changes)) {
 		folder, deployed := strings.CutPrefix(path, deployDir+"/")
 		if !deployed {
 			continue
 		}
-		source, before := s.reader(s.layout.unitIn(unitOf(folder), environment)), len(removed)
+		source, before := s.reader(s.layout.unitIn(unitOf(folder), environment)), len(sources.removed)
+		own := s.verifier.units[source.site.unit].approvedOnlyBy(e.who.Signer)
 		for _, c := range e.changes[path] {
 			if c.now.id.IsZero() && c.was.id != emptyBlob && !source.site.inOtherEnvironment(c.path) {
-				removed = append(removed, c)
+				sources.removed = append(sources.removed, removedFile{c, own})
 			}
 		}
-		if len(removed) == before {
+		if len(sources.removed) == before {
 			continue
 		}
 		sources.folders = append(sources.folders, path)
@@ -271,7 +281,7 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 			sources.unapproved = append(sources.unapproved, path)
 		}
 	}
-	sources.index(s.verifier.trust.In(environment), e, removed)
+	sources.index(s.verifier.trust.In(environment), e)
 	if s.sources == nil {
 		s.sources = make(map[sourceKey]moveSources)
 	}

@@ -28,6 +28,18 @@ func (r unitReader) contentAt(commit Hash) (unitContent, error) {
 	return contentOf(at, here), err
 }
 
+// contentsAt returns the unit's content in each of the commits.
+func (r unitReader) contentsAt(commits ...Hash) ([]unitContent, error) {
+	contents := make([]unitContent, len(commits))
+	for i, id := range commits {
+		var err error
+		if contents[i], err = r.contentAt(id); err != nil {
+			return nil, err
+		}
+	}
+	return contents, nil
+}
+
 // contentsOf returns the unit's content in a commit, followed by its content in each parent. A root
 // commit has one parent without content.
 func (r unitReader) contentsOf(commit Hash) ([]unitContent, error) {
@@ -158,9 +170,23 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	if err != nil {
 		return nil, err
 	}
+	shown := changes
 	switched, err := unit.switchesFiles(commits, contents)
 	if err != nil || complete && len(changes) == 0 && !switched {
 		return nil, err
+	}
+	if switched && s.verifier.rules.exemptsOwnLines {
+		own, err := s.verifier.sharesOwnFiles(e, unit.site)
+		if err == nil && own {
+			switched = false
+			changes, complete, err = unit.compare(contents, same)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if own && !complete {
+			changes = nil
+		}
 	}
 	made := &share{edit: e, part: e.part(pathsOf(changes)), changes: changes}
 	if complete && len(changes) == 0 { // name the switched files, so that tags can approve the part
@@ -172,30 +198,40 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 			made.part.Paths = pathsOf(differing)
 		}
 	}
-	if slices.ContainsFunc(changes, func(c change) bool { return c.added }) {
+	if slices.ContainsFunc(shown, func(c change) bool { return c.added }) {
 		made.part.Moves, made.part.Renames, err = s.movesFiles(e, unit.site)
 	}
 	if err != nil || len(made.part.Signers) == 0 {
 		return made, err
 	}
-	scoped := s.verifier.trust.In(unit.site.environment)
-	if e.targetedBy != "" && e.targetedBy != e.who.Signer &&
-		(len(made.part.Paths) == 0 || slices.ContainsFunc(made.part.Paths, func(path string) bool { return !scoped.mayApprove(path, e.targetedBy) })) {
-		made.part.ignore(IgnoredNoTarget)
-		return made, nil
+	why, err := s.whyIgnored(made, unit, switched)
+	if why != "" {
+		made.part.ignore(why)
+	}
+	return made, err
+}
+
+// whyIgnored returns the reason why a valid signature does not approve its commit's share, or "". The parameter
+// "switched" is the result of switchesFiles.
+func (s *step) whyIgnored(made *share, unit unitReader, switched bool) (Ignored, error) {
+	e, scoped := made.edit, s.verifier.trust.In(unit.site.environment)
+	targetedByOther := e.targetedBy != "" && e.targetedBy != e.who.Signer
+	mergerMayApprove := len(made.part.Paths) > 0 &&
+		!slices.ContainsFunc(made.part.Paths, func(path string) bool { return !scoped.mayApprove(path, e.targetedBy) })
+	if targetedByOther && !mergerMayApprove {
+		return IgnoredNoTarget, nil
 	}
 	if switched {
-		made.part.ignore(IgnoredUnseen)
-		return made, nil
+		return IgnoredUnseen, nil
 	}
 	moved, err := unit.followsRename(e.commit)
 	if err == nil && !moved {
 		moved, err = s.movesUnapproved(e, unit.site)
 	}
 	if moved {
-		made.part.ignore(IgnoredMoved)
+		return IgnoredMoved, err
 	}
-	return made, err
+	return "", err
 }
 
 func (p *ChangePart) ignore(reason Ignored) { p.Signers, p.Forge, p.Ignored = nil, Approval{}, reason }

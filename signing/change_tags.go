@@ -12,18 +12,30 @@ import (
 // against. The tag then approves only the change from that commit's content.
 const BaseTrailer = "Base"
 
-// maxHeadTags limits the tags outside the waiting commits that are examined for one unit, newest
-// first. Most of them are old, and examining a tag reads the files of its commit.
-const maxHeadTags = 16
+// Limits of the tags outside the waiting commits that are examined for one unit, newest first. Most of them are old,
+// and examining a tag reads the files of its commit. A tag lasts longer if approvals combine.
+const (
+	maxHeadTags         = 16
+	maxCombinedHeadTags = 64
+)
 
 // statement is a signer's approval of the change between two contents.
 type statement struct {
 	who      Approval
 	tag      *tagOffer // nil for a trailer
+	byAuthor bool      // who has signed the tagged commits, and not the tag; see authorOf
 	from, to unitContent
 	// moves and renames describe the diff that the signer has compared; see ChangePart.
 	moves   bool
 	renames string
+}
+
+// terms returns the tag whose trailers limit the statement, or nil.
+func (s *statement) terms() *tagOffer {
+	if s.byAuthor {
+		return nil
+	}
+	return s.tag
 }
 
 // tagMatcher finds the changes that approval tags and Approves trailers cover, in one changeList.
@@ -41,6 +53,9 @@ type tagMatcher struct {
 	eligible func(Approval) bool
 	// heads reads the unit for tags on the heads of pull requests. It is nil if they do not count.
 	heads *unitReader
+	// history and commitSigner are set if approvals combine. commitSigner is like rangeVerifier.approvingSigner.
+	history      unitHistory
+	commitSigner func(*Commit) Approval
 
 	line   map[Hash]int  // the mainline commits since the first change, by position
 	merged map[Hash]bool // all commits since the first change; nil until needed
@@ -48,6 +63,9 @@ type tagMatcher struct {
 
 // apply adds the approvals of all matching tags and trailers to the list.
 func (m *tagMatcher) apply() error {
+	if len(m.list.changes) == 0 {
+		return nil
+	}
 	statements, err := m.statements()
 	if err != nil {
 		return err
@@ -63,7 +81,9 @@ func (m *tagMatcher) apply() error {
 		}
 		// A tag admits an unsigned commit even if its signer has already approved the change.
 		mainline := m.step.mainline()
-		admits := s.tag != nil && !s.tag.mergetag && mainline != nil && mainline.who.Signer == "" && m.list.changes[to-1].Commit == m.step.commit.ID
+		isUnsigned := mainline != nil && mainline.who.Signer == ""
+		isTag := s.tag != nil && !s.tag.mergetag
+		admits := isTag && isUnsigned && m.list.changes[to-1].Commit == m.step.commit.ID
 		if added := m.list.approve(from, to, s); admits || added && s.tag != nil {
 			m.step.countTag(s.tag)
 		}
@@ -90,12 +110,14 @@ func (m *tagMatcher) statements() ([]statement, error) {
 			return nil, err
 		}
 	}
-	slices.SortStableFunc(tags, func(a, b *tagOffer) int { return b.tag.Tagger.Time.Compare(a.tag.Tagger.Time) })
-	heads := 0
-	for _, o := range tags {
+	heads, limit := 0, maxHeadTags
+	if m.combines() {
+		limit = maxCombinedHeadTags
+	}
+	for _, o := range newestFirst(tags) {
 		_, onLine := m.line[o.tag.Object]
 		isHead := !onLine && !o.mergetag
-		if isHead && (m.heads == nil || heads == maxHeadTags) {
+		if isHead && (m.heads == nil || heads == limit) {
 			continue
 		}
 		who, valid := m.signer(o)
@@ -108,6 +130,12 @@ func (m *tagMatcher) statements() ([]statement, error) {
 		}
 	}
 	return found, nil
+}
+
+func (m *tagMatcher) combines() bool { return m.commitSigner != nil }
+
+func newestFirst(tags []*tagOffer) []*tagOffer {
+	return slices.SortedStableFunc(slices.Values(tags), func(a, b *tagOffer) int { return b.tag.Tagger.Time.Compare(a.tag.Tagger.Time) })
 }
 
 // loadLine sets m.line. The line passes through every commit that is known to be on the mainline,
@@ -146,12 +174,10 @@ func (m *tagMatcher) loadLine() error {
 // An approval of a malformed or oversized history covers none.
 func (m *tagMatcher) match(found []statement, s statement, named Hash) ([]statement, error) {
 	rv := m.step.verifier
-	counts, err := m.resolve(&s, named)
+	statements, err := m.resolveWithAuthor(s, named)
 	switch {
-	case err == nil && counts:
-		return append(found, s), nil
-	case errors.Is(err, errHeadTooLarge), !isSourceError(err):
-		return found, nil
+	case err == nil, errors.Is(err, errHeadTooLarge), !isSourceError(err):
+		return append(found, statements...), nil
 	case s.tag != nil && !s.tag.mergetag && rv.opts.SkipUnreadableTags:
 		rv.tags.unreadable[s.tag.id] = true
 		return found, nil
@@ -159,89 +185,118 @@ func (m *tagMatcher) match(found []statement, s statement, named Hash) ([]statem
 	return nil, err
 }
 
-// resolve sets s.from and s.to for an approval of a commit, and reports whether it counts.
-func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
-	position, onLine := m.line[named]
+// resolveWithAuthor returns a statement if it counts. For the tag of a pull request, it adds the statement of the author.
+func (m *tagMatcher) resolveWithAuthor(s statement, named Hash) ([]statement, error) {
+	if why, err := m.resolve(&s, named); why != "" || err != nil {
+		return nil, err
+	}
+	found := []statement{s}
+	if _, onLine := m.line[named]; onLine || !m.combines() || s.tag == nil {
+		return found, nil
+	}
+	who, head, err := m.authorOf(s, named)
+	if _, onLine := m.line[head]; err != nil || onLine || who.Signer == "" || !m.eligible(who) {
+		return found, err
+	}
+	author := statement{who: who, tag: s.tag, byAuthor: true}
+	why, err := m.resolve(&author, head)
+	if why == "" && err == nil {
+		found = append(found, author)
+	}
+	return found, err
+}
+
+// resolve sets s.from and s.to for an approval of a commit. It returns the reason why the approval does not count, or "".
+func (m *tagMatcher) resolve(s *statement, named Hash) (Ignored, error) {
+	_, onLine := m.line[named]
 	if !onLine && (s.tag == nil || s.tag.mergetag) { // a trailer can name a commit that does not exist
 		if merged, err := m.isMerged(named); err != nil || !merged {
-			return false, err
+			return IgnoredDiffers, err
 		}
 	}
-	var err error
+	why, err := m.resolveExact(s, named)
+	if why != "" && err == nil && !onLine && m.combines() {
+		return m.resolveCombined(s, named)
+	}
+	return why, err
+}
+
+// resolveExact is like resolve, if the branch must have exactly the content of the named commit.
+func (m *tagMatcher) resolveExact(s *statement, named Hash) (why Ignored, err error) {
+	position, onLine := m.line[named]
 	if s.to, err = m.contentAt(named); err != nil {
-		return false, err
+		return "", err
 	}
 	to := m.list.index(s.to)
 	if to <= 0 {
-		return false, nil
+		return IgnoredDiffers, nil
 	}
 	last := m.list.changes[to-1]
 	if onLine && position < m.line[last.Commit] {
-		return false, nil // an earlier commit with the same content belongs to changes that were reverted
+		return IgnoredDiffers, nil // an earlier commit with the same content belongs to changes that were reverted
 	}
 	var bases []Hash // the commits that the signer has compared with
 	if s.from = m.list.approved; !onLine {
 		if bases, err = m.resolveHead(s, named, last); err != nil || bases == nil {
-			return false, err
+			return IgnoredOutdated, err
 		}
 	}
-	if from, to, reviewed := reviewedChange(s.tag); reviewed {
+	if from, to, reviewed := reviewedChange(s.terms()); reviewed {
 		// A review from later content would also release the earlier changes that others have approved.
-		return from == s.from.String() && to == s.to.String(), nil
+		if from != s.from.String() || to != s.to.String() {
+			return IgnoredReviewed, nil
+		}
+		return "", nil
 	}
-	base, err := m.baseOf(s.tag)
+	base, err := m.baseOf(s.terms())
 	if err != nil {
-		return false, err
+		return "", err
 	}
 	if !base.IsZero() {
 		content, err := m.contentAt(base)
 		if err != nil || !onLine && content != s.from {
-			return false, err
+			return IgnoredReviewed, err
 		}
 		s.from, bases = content, []Hash{base}
 	}
-	hides, err := m.hidesLines(s, bases, named)
-	return !hides, err
+	return m.hidesLines(s, bases, named)
 }
 
-// hidesLines reports whether a diff from one of the bases to a tagged commit may lack lines that would
-// run. Such a diff moves unapproved files, or makes files start to apply. It also sets s.moves and s.renames.
-func (m *tagMatcher) hidesLines(s *statement, bases []Hash, tagged Hash) (bool, error) {
+// hidesLines returns the reason why a diff from one of the bases to a tagged commit may lack lines that would
+// run, or "". Such a diff moves unapproved files, or makes files start to apply. It also sets s.moves and s.renames.
+func (m *tagMatcher) hidesLines(s *statement, bases []Hash, tagged Hash) (Ignored, error) {
 	if m.heads == nil {
-		return false, nil
+		return "", nil
 	}
 	h := m.step.verifier.history
 	for _, base := range bases {
-		commits, contents := []Hash{tagged, base}, make([]unitContent, 2)
-		for i, id := range commits {
-			var err error
-			if contents[i], err = m.heads.contentAt(id); err != nil {
-				return false, err
-			}
+		contents, err := m.heads.contentsAt(tagged, base)
+		if err != nil {
+			return "", err
 		}
-		if switched, err := m.heads.switchesFiles(commits, contents); err != nil || switched && !contents[0].tree.IsZero() {
-			return switched, err
+		if switched, err := m.heads.switchesFiles([]Hash{tagged, base}, contents); err != nil || switched && !contents[0].tree.IsZero() {
+			return IgnoredUnseen, err
 		}
 		surfaces, settled, err := h.comparedWith(tagged, []Hash{base})
 		if err != nil {
-			return false, err
+			return "", err
 		}
 		changes, err := h.changes(surfaces, settled)
 		if err != nil {
-			return false, err
+			return "", err
 		}
 		e := &edit{who: s.who, base: base, tagged: tagged}
 		e.setChanges(changes)
 		if moves, err := m.step.movesUnapproved(e, m.heads.site); err != nil || moves {
-			return moves, err
+			return IgnoredMoved, err
 		}
 		if !s.moves && slices.ContainsFunc(e.changes[m.heads.site.path()], func(c change) bool { return c.added }) {
 			if s.moves, s.renames, err = m.step.movesFiles(e, m.heads.site); err != nil {
-				return false, err
+				return "", err
 			}
 		}
 	}
-	return false, nil
+	return "", nil
 }
 
 // isMerged reports whether a commit has entered the history with the waiting changes.

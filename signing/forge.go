@@ -26,8 +26,8 @@ func (v *Verdict) OnlyProposals() bool {
 }
 
 // checkForge validates a commit that a forge (a git hosting service) signed. The commit must be a
-// clean merge: it has two parents, one merge base and no changes of its own. For any other commit,
-// the error is a refusal.
+// clean merge: it has two parents, one merge base and no changes of its own, unless
+// Trust.CombineApprovals is set. For any other commit, the error is a refusal.
 func (rv *rangeVerifier) checkForge(c *Commit, who Approval) error {
 	switch len(c.Parents) {
 	case 2:
@@ -44,6 +44,9 @@ func (rv *rangeVerifier) checkForge(c *Commit, who Approval) error {
 	if len(bases) != 1 {
 		return refuse(ReasonMerge, "%s is a forge and may only sign merges with one merge base, but this merge has %d: merge and sign locally",
 			who.Signer, len(bases))
+	}
+	if rv.trust.CombineApprovals { // a change that does more than combine approved lines waits for approval
+		return nil
 	}
 	own, err := rv.history.ownChanges(c)
 	if err != nil {

@@ -45,6 +45,8 @@ type history struct {
 	// exactMerges makes the result of newCommits independent of commit dates. It depends on the
 	// rules for the same reason.
 	exactMerges bool
+	// checkPolicy is Rules.checkPolicy, or nil to accept every field.
+	checkPolicy func(*Trust) error
 }
 
 func newHistory(src Source) *history {

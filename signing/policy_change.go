@@ -2,6 +2,7 @@ package signing
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -142,8 +143,7 @@ func (s *step) approvedPolicy(waiting *WaitingPolicy, list *changeList) (*Trust,
 		return nil, err
 	}
 	current := rv.trust.forRootSigners()
-	m := tagMatcher{step: s, list: list, scope: site{unit: TrustUnit}, since: waiting.Since, contentAt: rv.history.policyAt, eligible: current.isRootKey}
-	m.signer = func(o *tagOffer) (Approval, bool) { return o.signer(rv, current) }
+	m := s.policyMatcher(list, waiting.Since)
 	if err := m.apply(); err != nil {
 		return nil, err
 	}
@@ -162,6 +162,14 @@ func (s *step) approvedPolicy(waiting *WaitingPolicy, list *changeList) (*Trust,
 		}
 	}
 	return next, nil
+}
+
+// policyMatcher returns the tagMatcher for the approvals of the current root signers.
+func (s *step) policyMatcher(list *changeList, since Hash) *tagMatcher {
+	rv, current := s.verifier, s.verifier.trust.forRootSigners()
+	m := &tagMatcher{step: s, list: list, scope: site{unit: TrustUnit}, since: since, contentAt: rv.history.policyAt, eligible: current.isRootKey}
+	m.signer = func(o *tagOffer) (Approval, bool) { return o.signer(rv, current) }
+	return m
 }
 
 // nextPolicy loads the policy of a commit. If that policy cannot replace the current policy, which
@@ -238,6 +246,11 @@ func (h *history) policyOf(commit Hash) (*Trust, error) {
 	if h.policy == nil || h.policy.files != s.trustFiles() {
 		h.policy = &parsedPolicy{files: s.trustFiles()}
 		h.policy.trust, h.policy.err = loadTrust(h.src, c.Tree)
+		if h.policy.err == nil && h.checkPolicy != nil {
+			if r, refused := asRefusal(h.checkPolicy(h.policy.trust)); refused {
+				h.policy.trust, h.policy.err = nil, errors.New(r.detail)
+			}
+		}
 	}
 	return h.policy.trust, h.policy.err
 }

@@ -19,6 +19,7 @@ const (
 	RulesChanges
 	// RulesRelease5 exempts from a rollback floor the content that each deployment had at the floor's
 	// commit. A revision also no longer ends a requested rollback unless it changes what would run.
+	// It adds Trust.CombineApprovals and Change.RevertedBy, and a signer no longer waits for their own moved files.
 	RulesRelease5
 )
 
@@ -50,6 +51,11 @@ type ruleSet struct {
 	reapprovalNeedsFirstParent bool
 	// promotionNeedsSigner checks receipts only after each changed file has an approval.
 	promotionNeedsSigner bool
+
+	// marksReverted sets Change.RevertedBy.
+	marksReverted bool
+	// exemptsOwnLines counts a signature whose diff hides only its signer's own lines; see change_own.go.
+	exemptsOwnLines bool
 }
 
 // ruleSet returns the behavior of a version. Each version includes the earlier versions.
@@ -73,6 +79,10 @@ func (r Rules) ruleSet() ruleSet {
 		set.reapprovalNeedsFirstParent = true
 		set.promotionNeedsSigner = true
 	}
+	if r >= RulesRelease5 {
+		set.marksReverted = true
+		set.exemptsOwnLines = true
+	}
 	return set
 }
 
@@ -93,8 +103,15 @@ type procedure interface {
 // checkPolicy returns an error if the policy has a field that releases with older rules refuse.
 // Accepting such a policy during an upgrade would make the nodes disagree.
 func (r Rules) checkPolicy(t *Trust) error {
-	if r >= RulesChanges || t.newField == "" {
-		return nil
+	switch {
+	case t.namesCombine && r < RulesRelease5:
+		return errNewField("combine_approvals")
+	case t.newField != "" && r < RulesChanges:
+		return errNewField(t.newField)
 	}
-	return refuse(ReasonTrust, "trust.yaml: the field %s needs a newer version of JACO on every node: finish the upgrade first", t.newField)
+	return nil
+}
+
+func errNewField(name string) error {
+	return refuse(ReasonTrust, "trust.yaml: the field %s needs a newer version of JACO on every node: finish the upgrade first", name)
 }

@@ -29,6 +29,8 @@ var trustSchema = yamlschema.Mapping(yamlschema.Fields{
 		About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
 	"rollback_approvals": numberSchema.
 		About("How many approvers of a deployment must sign a rollback tag. By default, a rollback needs the same approvals as a revert."),
+	"combine_approvals": flagSchema.
+		About("If true, an approved change still counts after other approved changes, if they merge cleanly. Changes that were reviewed apart then run together."),
 	"merges_approve":   flagSchema.About("If true, signing a merge on the branch approves all the merged changes."),
 	"require_target":   flagSchema.About("If true, changes must be signed for this branch."),
 	"images":           yamlschema.Words("any", "pinned").About("With pinned, every image reference needs a digest. The default is any."),

@@ -17,6 +17,7 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		name string
 		to   *bool
 	}{
+		{"combine_approvals", &r.trust.CombineApprovals},
 		{"merges_approve", &r.trust.MergesApprove},
 		{"require_target", &r.trust.RequireTarget},
 	}
@@ -36,6 +37,7 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		{"images", "pinned", &r.trust.ImagesPinned},
 		{"unsigned_commits", "wait", &r.trust.UnsignedWait},
 	}
+	r.trust.namesCombine = top["combine_approvals"] != nil
 	if top["unsigned_commits"] != nil {
 		r.trust.newField = "unsigned_commits"
 	}

@@ -151,7 +151,8 @@ type unitState struct {
 	proposed            []Proposal
 
 	changes        []Change
-	changed, clean Hash          // Unit.Changed and Unit.CleanSince
+	changed, clean Hash // Unit.Changed and Unit.CleanSince
+	history        unitHistory
 	review         *ChangeReview // for Verdict.Reviews; not stored
 
 	promotion *Promotion
@@ -171,7 +172,7 @@ func unitStates(p Position) map[string]unitState {
 		s := unitState{
 			revision: u.Revision, tree: u.Tree, folder: u.Folder, environment: u.Environment, at: u.At, signers: u.Signers, grounds: u.Grounds,
 			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals, proposed: u.Proposed,
-			promotion: u.Promotion, promoting: u.Promoting, changes: u.Changes, changed: u.Changed, clean: u.CleanSince,
+			promotion: u.Promotion, promoting: u.Promoting, changes: u.Changes, changed: u.Changed, clean: u.CleanSince, history: u.History,
 		}
 		if len(u.Vouched) > 0 {
 			s.vouched = make(map[string]vouch, len(u.Vouched))
@@ -194,7 +195,7 @@ func exportUnits(units map[string]unitState) map[string]Unit {
 		u := Unit{
 			Revision: s.revision, Tree: s.tree, Folder: s.folder, Environment: s.environment, At: s.at, Signers: s.signers, Grounds: s.grounds,
 			Since: s.since, Waits: s.waits, Blocked: s.blocked, Reapprovals: s.reapprovals, Proposed: s.proposed,
-			Promotion: s.promotion, Promoting: s.promoting, Changes: s.changes, Changed: s.changed, CleanSince: s.clean,
+			Promotion: s.promotion, Promoting: s.promoting, Changes: s.changes, Changed: s.changed, CleanSince: s.clean, History: s.history,
 		}
 		for _, path := range slices.Sorted(maps.Keys(s.vouched)) {
 			v := s.vouched[path]

@@ -197,6 +197,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	}
 	renewed := unitState{revision: state.revision, tree: state.tree, folder: state.folder, environment: state.environment, at: rv.opts.Now.UTC()}
 	renewed.promotion, renewed.changed, renewed.clean = state.promotion, state.changed, state.clean
+	renewed.history = state.history
 	for _, d := range paths {
 		good := trust.countingApprovals(d.path, d.signers)
 		renewed.signers = append(renewed.signers, good...)

@@ -98,6 +98,9 @@ type Unit struct {
 	// CleanSince is a mainline commit after which no unapproved content of the unit has been replaced
 	// or merged. Zero means Revision.
 	CleanSince Hash `json:"clean_since,omitzero"`
+	// History lists the last changes of the unit on the mainline, oldest first. It is kept only with
+	// Trust.CombineApprovals.
+	History []PastChange `json:"history,omitempty"`
 	// Proposed lists the paths that contain an unapproved change by a forge, sorted. Only the rules
 	// before RulesChanges set it.
 	Proposed []Proposal `json:"proposed,omitempty"`

@@ -150,6 +150,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 	h.environment = firstEnvironment(from.Environments)
 	h.stopAtAncestors = rules.stopAtAncestors
 	h.exactMerges = rules.exactMerges
+	h.checkPolicy = opts.Rules.checkPolicy
 	rv := &rangeVerifier{
 		history:      h,
 		opts:         opts,

@@ -195,7 +195,8 @@ func identicalUnits(a, b *signing.Unit) bool {
 		a.At.Equal(b.At) && a.Since == b.Since && a.Waits == b.Waits && a.Changed == b.Changed && a.CleanSince == b.CleanSince && a.Removed == b.Removed &&
 		a.Blocked == b.Blocked && a.Promotion == b.Promotion && a.Promoting == b.Promoting &&
 		identicalSlices(a.Signers, b.Signers) && identicalSlices(a.Grounds, b.Grounds) && identicalSlices(a.Vouched, b.Vouched) &&
-		identicalSlices(a.Changes, b.Changes) && identicalSlices(a.Proposed, b.Proposed) && identicalSlices(a.Reapprovals, b.Reapprovals)
+		identicalSlices(a.Changes, b.Changes) && identicalSlices(a.Proposed, b.Proposed) && identicalSlices(a.Reapprovals, b.Reapprovals) &&
+		identicalSlices(a.History, b.History)
 }
 
 func identicalRecords(a, b *UnitRecord) bool {

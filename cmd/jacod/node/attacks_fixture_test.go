@@ -61,7 +61,12 @@ func (c *attackClock) set(to time.Time) {
 // newAttackFixture unpacks a case's history into a bare repository that has no branch yet.
 func newAttackFixture(t *testing.T, name string) *attackFixture {
 	t.Helper()
-	bundle, err := filepath.Abs(filepath.Join(attacksDir, name, "history.bundle"))
+	return unpackAttack(t, filepath.Join(attacksDir, name, "history.bundle"))
+}
+
+func unpackAttack(t *testing.T, bundle string) *attackFixture {
+	t.Helper()
+	bundle, err := filepath.Abs(bundle)
 	check(t, err)
 	f := &attackFixture{
 		t: t, bare: filepath.Join(t.TempDir(), "fleet.git"), labels: make(map[string]signing.Hash),

@@ -41,6 +41,8 @@ type attackStep struct {
 	attackResult `yaml:",inline"`
 	// Legacy is the result under the rules before signing.RulesChanges, if it differs.
 	Legacy *attackResult `yaml:"legacy"`
+	// Combined is the result with combine_approvals, if it differs.
+	Combined *attackResult `yaml:"combined"`
 }
 
 // attackResult is the expected result of a step. Runs, Pending and Refused are exhaustive: for
@@ -108,22 +110,74 @@ func TestAttacks(t *testing.T) {
 	if len(names) < 60 {
 		t.Errorf("%d cases: want 60 at least", len(names))
 	}
+	formats := []uint32{cluster.FormatNewest, cluster.FormatRelease3}
+	if !testing.Short() {
+		formats = append(formats, cluster.FormatRelease4)
+	}
 	for _, name := range names {
-		for _, format := range []uint32{cluster.FormatNewest, cluster.FormatRelease3} {
+		for _, format := range formats {
 			t.Run(fmt.Sprintf("%s/format %d", name, format), func(t *testing.T) {
 				t.Parallel()
-				steps := readAttack(t, name).stepsUnder(cluster.RulesOf(format))
-				field := newAttackFixture(t, name)
-				field.begin(format)
-				for i, step := range steps {
-					field.play(fmt.Sprintf("step %d", i+1), step)
-				}
-				last := steps[len(steps)-1]
-				field.catchUpLateNodes(last)
-				field.forgeClaim(last)
+				playAttack(t, filepath.Join(attacksDir, name, "history.bundle"), format, readAttack(t, name).stepsUnder(cluster.RulesOf(format)))
 			})
 		}
 	}
+}
+
+func playAttack(t *testing.T, bundle string, format uint32, steps []attackStep) {
+	t.Helper()
+	field := unpackAttack(t, bundle)
+	field.begin(format)
+	for i, step := range steps {
+		field.play(fmt.Sprintf("step %d", i+1), step)
+	}
+	last := steps[len(steps)-1]
+	field.catchUpLateNodes(last)
+	field.forgeClaim(last)
+}
+
+// TestAttacksWithCombinedApprovals regenerates the cases with combine_approvals in their policy. With -short it
+// runs the cases that mention a merge.
+func TestAttacksWithCombinedApprovals(t *testing.T) {
+	needAttackTools(t)
+	for _, name := range attackCases(t) {
+		if testing.Short() && !strings.Contains(name, "merge") || isCostlyAttack(t, name) {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			generate := exec.CommandContext(t.Context(), filepath.Join(attacksDir, "make.sh"), "-o", dir, name)
+			generate.Env = append(generate.Environ(), "JACO_POLICY_LINE=combine_approvals: true")
+			if out, err := generate.CombinedOutput(); err != nil {
+				t.Fatalf("make.sh: %v\n%s", err, out)
+			}
+			steps := readAttack(t, name).Steps
+			for i, step := range steps {
+				if step.Combined != nil {
+					steps[i].attackResult = *step.Combined
+				}
+			}
+			playAttack(t, filepath.Join(dir, name+".bundle"), cluster.FormatNewest, steps)
+		})
+	}
+}
+
+func needAttackTools(t *testing.T) {
+	t.Helper()
+	for _, tool := range []string{"git", "ssh-keygen", "bash", "openssl"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("%s is not installed", tool)
+		}
+	}
+}
+
+// isCostlyAttack reports whether a case needs hundreds of signatures, or uses gpg, whose signatures depend on its version.
+func isCostlyAttack(t *testing.T, name string) bool {
+	t.Helper()
+	script, err := os.ReadFile(filepath.Join(attacksDir, name, "make.sh"))
+	check(t, err)
+	return bytes.Contains(script, []byte("$(seq 5")) || bytes.Contains(script, []byte("use_gpg"))
 }
 
 // stepsUnder returns the steps with the results that a version of the rules must give.
@@ -146,22 +200,11 @@ func (f *attackFixture) blocksSync(unit string) bool {
 // TestAttacksAreReproducible regenerates the cases and compares all IDs, to check that the
 // committed histories match their scripts. With -short it checks every tenth case.
 func TestAttacksAreReproducible(t *testing.T) {
-	for _, tool := range []string{"git", "ssh-keygen", "bash", "openssl"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed", tool)
-		}
-	}
+	needAttackTools(t)
 	dir := t.TempDir()
-	// Skip cases that need hundreds of signatures, and cases that use gpg, whose signatures depend
-	// on its version.
 	var cheap []string
 	for i, name := range attackCases(t) {
-		if testing.Short() && i%10 != 0 {
-			continue
-		}
-		script, err := os.ReadFile(filepath.Join(attacksDir, name, "make.sh"))
-		check(t, err)
-		if !bytes.Contains(script, []byte("$(seq 5")) && !bytes.Contains(script, []byte("use_gpg")) {
+		if (!testing.Short() || i%10 == 0) && !isCostlyAttack(t, name) {
 			cheap = append(cheap, name)
 		}
 	}

@@ -162,6 +162,9 @@ commit_index() {
 
 # --- the beginning of every case ---------------------------------------------
 
+# JACO_POLICY_LINE is a further line for the usual policy.
+newline=$'\n'
+
 # usual VERSION is the usual trust.yaml; a variable set before replaces a part of
 # it.
 usual() {
@@ -179,7 +182,7 @@ usual() {
 		  - {paths: ["deployments/**"], approvals: 1}
 		  - {paths: ["deployments/shop/**"], approvals: 2}
 		${rules:-}
-		${settings:-}
+		${settings:-}${JACO_POLICY_LINE:+$newline$JACO_POLICY_LINE}
 	END
 }
 

@@ -27,6 +27,7 @@ allow:
 unsigned_commits: wait
 rollback_approvals: 1
 history: every-commit
+combine_approvals: true
 merges_approve: false
 require_target: false
 images: any

@@ -1,0 +1,119 @@
+package signing
+
+import "slices"
+
+// resolveCombined is like resolveHead for a pull request that the branch has combined with other changes. It sets s.from
+// and s.to to the contents before and after the waiting changes that brought the pull request.
+func (m *tagMatcher) resolveCombined(s *statement, head Hash) (Ignored, error) {
+	base, err := m.baseOf(s.terms())
+	if err != nil {
+		return "", err
+	}
+	graph, namesBase := m.limitedHistory(), !base.IsZero()
+	sinceFork := func(h unitHistory) (unitHistory, error) {
+		missed, err := graph.commitsMissedBy(head, m.step.commit.ID, approvalReach)
+		return h.sinceFork(missed), err
+	}
+	if !namesBase {
+		since, err := sinceFork(m.history)
+		if err != nil || len(since) == 0 {
+			return IgnoredOldBase, err
+		}
+		base = since[0].Commit
+	}
+	contents, err := m.heads.contentsAt(base, head)
+	if err != nil {
+		return "", err
+	}
+	p := newProposal(*m.heads, contents[0], contents[1])
+	from, to, reviewed := reviewedChange(s.terms())
+	if reviewed && (from != p.from.String() || to != p.to.String()) {
+		return IgnoredReviewed, nil
+	}
+	first, why, err := m.findApplied(s, p)
+	if why != "" || err != nil {
+		return why, err
+	}
+	since, err := sinceFork(m.history.upTo(first.After))
+	if err != nil {
+		return "", err
+	}
+	if why, err := p.check(since); why != "" || err != nil || reviewed {
+		return why, err
+	}
+	bases := []Hash{base}
+	if !namesBase { // the signer has seen the diff from the merge base
+		if bases, err = graph.mergeBases([]Hash{first.Parent}, head); err != nil {
+			return "", err
+		}
+		seen, err := m.heads.contentsAt(bases...)
+		if err != nil || len(seen) == 0 || slices.ContainsFunc(seen, func(c unitContent) bool { return c != p.from }) {
+			return IgnoredBase, err
+		}
+	}
+	return m.hidesLines(s, bases, head)
+}
+
+// findApplied finds the waiting changes that together apply exactly a proposal. It sets s.from and s.to, and returns
+// the first of those changes.
+func (m *tagMatcher) findApplied(s *statement, p *proposal) (Change, Ignored, error) {
+	problem := IgnoredDiffers
+	for i, c := range m.list.changes {
+		if c.Parent.IsZero() {
+			continue
+		}
+		before, err := m.heads.contentAt(c.Parent)
+		if err != nil {
+			return Change{}, "", err
+		}
+		after, why, err := p.appliedTo(before)
+		switch {
+		case err != nil:
+			return Change{}, "", err
+		case why == "" && m.list.index(before) == i && m.list.index(after) > i:
+			s.from, s.to = before, after
+			return c, "", nil
+		case why != "" && i == 0:
+			problem = why
+		}
+	}
+	return Change{}, problem, nil
+}
+
+// authorOf returns the approval of the key that has signed every commit of a tagged pull request, and the last of those
+// commits. The tag keeps the commits available, so their signatures outlast a squash or a rebase. The approval is zero
+// if there is no such key.
+func (m *tagMatcher) authorOf(s statement, head Hash) (Approval, Hash, error) {
+	graph := m.limitedHistory()
+	c, err := graph.commit(head)
+	for err == nil && len(c.Parents) > 1 { // the branch was merged into the pull request
+		c, err = graph.commit(c.Parents[0])
+	}
+	if err != nil {
+		return Approval{}, Hash{}, err
+	}
+	before := m.list.changes[m.list.index(s.from)].Parent
+	commits, err := graph.commitsMissedBy(before, c.ID, m.step.verifier.opts.MaxStep)
+	if err != nil || len(commits) == 0 {
+		return Approval{}, Hash{}, err
+	}
+	author := m.commitSigner(c)
+	for _, id := range sortedHashes(commits) {
+		member, err := graph.commit(id)
+		if err != nil || len(member.Parents) != 1 || !m.commitSigner(member).sameKey(author) {
+			return Approval{}, Hash{}, err
+		}
+	}
+	return author, c.ID, nil
+}
+
+// approvingSigner returns the signer of a commit if the signature approves the commit's change, and zero otherwise.
+func (rv *rangeVerifier) approvingSigner(c *Commit, trust *Trust) Approval {
+	who, err := trust.signature(c.Payload, c.Signature, rv.opts.Now)
+	switch {
+	case err != nil, trust.isForge(who.Signer), rv.predatesReanchor(c.Committer), !rv.isMeantForBranch(c):
+		return Approval{}
+	}
+	who.Commit = c.ID
+	return who
+}
