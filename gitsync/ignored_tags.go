@@ -30,9 +30,8 @@ type InvalidTag struct {
 	Name    string
 	ID      signing.Hash
 	Problem string
-	// Commit and CreatedAt come from the tag object, and are not verified. They are zero if there is no
-	// usable object, as for a lightweight tag.
-	Commit    signing.Hash
+	// CreatedAt comes from the tag object, and is not verified. It is zero if there is no usable object, as
+	// for a lightweight tag.
 	CreatedAt time.Time
 }
 
@@ -78,8 +77,8 @@ func (t IgnoredTag) rank() int {
 
 // updateIgnoredTags sets Soft.IgnoredTags after the last evaluation of a head. A failure does not stop
 // the sync, because the list only explains the result.
-func (s *Syncer) updateIgnoredTags(src signing.Source, selected *tagSelection, head signing.Hash, e *Evaluation) {
-	waiting, err := s.judge.IgnoredTags(src, head, e, selected.approvals, selected.ignored)
+func (s *Syncer) updateIgnoredTags(src signing.Source, selected *tagSelection, e *Evaluation) {
+	waiting, err := s.judge.IgnoredTags(src, e, selected.approvals, selected.ignored)
 	if err != nil {
 		s.config.Logger.Warn("cannot list the ignored approval tags", "error", err)
 	}

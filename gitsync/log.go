@@ -19,7 +19,7 @@ type Judge interface {
 	Policies(src signing.Source, commits []signing.Hash) ([]TagPolicy, error)
 	// IgnoredTags returns the approval tags that concern a waiting change, but do not count. It is called
 	// after the last evaluation of a tip has been accepted. The tags in "signed" were passed to Evaluate.
-	IgnoredTags(src signing.Source, tip signing.Hash, e *Evaluation, signed []signing.Hash, invalid []InvalidTag) ([]IgnoredTag, error)
+	IgnoredTags(src signing.Source, e *Evaluation, signed []signing.Hash, invalid []InvalidTag) ([]IgnoredTag, error)
 }
 
 // TagPolicy identifies the signers of tags under one trust policy.

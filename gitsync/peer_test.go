@@ -245,7 +245,7 @@ func (j *fakeJudge) Policies(_ signing.Source, commits []signing.Hash) ([]TagPol
 }
 
 // IgnoredTags implements Judge. No change waits.
-func (j *fakeJudge) IgnoredTags(signing.Source, signing.Hash, *Evaluation, []signing.Hash, []InvalidTag) ([]IgnoredTag, error) {
+func (j *fakeJudge) IgnoredTags(signing.Source, *Evaluation, []signing.Hash, []InvalidTag) ([]IgnoredTag, error) {
 	return nil, nil
 }
 

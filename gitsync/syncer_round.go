@@ -134,7 +134,7 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 			}
 		}
 		if isLast := e.Refusal != nil || e.Unsigned != nil || e.To == head; isLast {
-			s.updateIgnoredTags(src, &state.selected, head, e)
+			s.updateIgnoredTags(src, &state.selected, e)
 		}
 		if e.Refusal != nil {
 			return s.refuse(ctx, state, Refusal{Head: head, Refusal: *e.Refusal}, e.WaitsFor)

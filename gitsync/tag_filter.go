@@ -24,10 +24,8 @@ type tagFilter struct {
 // signatureResult holds either the signer of a tag, or the reason why it has none.
 type signatureResult struct {
 	signer, problem string
-	early           bool // the key is not valid yet, so the result must not be reused
-	// commit and createdAt are the values for InvalidTag.
-	commit    signing.Hash
-	createdAt time.Time
+	early           bool      // the key is not valid yet, so the result must not be reused
+	createdAt       time.Time // see InvalidTag
 }
 
 type signatureKey struct {
@@ -71,7 +69,7 @@ func (f *tagFilter) apply(src signing.Source, tags []fetchedTag, policies []TagP
 			return result, fmt.Errorf("tag %s: %w", tag.name, err)
 		}
 		if found.problem != "" {
-			result.ignored = append(result.ignored, InvalidTag{Name: tag.name, ID: tag.id, Problem: found.problem, Commit: found.commit, CreatedAt: found.createdAt})
+			result.ignored = append(result.ignored, InvalidTag{Name: tag.name, ID: tag.id, Problem: found.problem, CreatedAt: found.createdAt})
 			continue
 		}
 		next := signedTag{tag.tagRef, found.signer}
@@ -109,7 +107,7 @@ func (f *tagFilter) verify(src signing.Source, tag fetchedTag, policies []TagPol
 				return result, err
 			}
 			signer, err := policy.Signer(decoded)
-			if result = (signatureResult{signer: signer, commit: decoded.Object, createdAt: decoded.Tagger.Time}); err != nil {
+			if result = (signatureResult{signer: signer, createdAt: decoded.Tagger.Time}); err != nil {
 				result.problem, result.early = err.Error(), errors.Is(err, signing.ErrKeyNotYetValid)
 			}
 		}

@@ -47,6 +47,7 @@ type Evaluation struct {
 	// Rules is the version of the approval rules that was requested.
 	Rules signing.Rules
 
+	options  signing.Options
 	guarded  bool // signing.RulesSections applies, because Rules or the trust policy enables it
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
@@ -128,7 +129,7 @@ func evaluate(
 		return nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
 	}
 	src = verdict.Computed.Over(src)
-	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, compiled: map[contentKey]*compiled{}}
+	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, options: options, compiled: map[contentKey]*compiled{}}
 	e.superseded = maps.Clone(verdict.Passed)
 	guard, err := claimcheck.PruneGuard(src, record.Position, verdict, options)
 	if err != nil {

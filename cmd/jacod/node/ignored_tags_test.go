@@ -69,3 +69,45 @@ func TestInvalidTagsAreAssignedToWaitingChanges(t *testing.T) {
 	wantIgnored(t, f.push().Sync.IgnoredTags,
 		"approve/all@prod/1 (shop--prod, , unsigned)", "approve/blog/1 (, , unsigned)", "approve/shop@staging/light (shop, , unsigned)")
 }
+
+// squashBehind tags a pull request that changes the image to web:pr. It then lets alice change the deployment, and
+// squashes the pull request with the given signer. The parameter "result" is the compose file after the squash.
+func (f *signedFleet) squashBehind(tagger, squasher string, meanwhile files, result string) *status.Status {
+	f.t.Helper()
+	base := f.git("rev-parse", "HEAD")
+	f.tag(tagger, "approve/all/pr", f.commit("", files{shopFile: webCompose("web:pr")}), "Approve")
+	f.git("reset", "-q", "--hard", base)
+	f.commit("alice", meanwhile)
+	wantIgnored(f.t, f.push().Deployments[0].IgnoredTags)
+	f.commit(squasher, files{shopFile: result}, "Squash")
+	return f.push()
+}
+
+func TestStatusNamesIgnoredApproval(t *testing.T) {
+	const combine = "combine_approvals: true\n"
+	notes, image := files{"deployments/shop/notes.md": "notes\n"}, files{shopFile: webCompose("web:other")}
+	for _, test := range []struct {
+		name, setting, tagger, squasher string
+		meanwhile                       files
+		result, want                    string
+	}{
+		{"without the setting", "", "alice", "hub", notes, webCompose("web:pr"), "alice, outdated"},
+		{"same line", combine, "alice", "hub", image, webCompose("web:pr"), "alice, overlap"},
+		{"extra line", combine, "alice", "hub", notes, webCompose("web:pr", "user: root"), "alice, differs"},
+		{"signer without the right", combine, "bob", "hub", notes, webCompose("web:pr"), "bob, signer"},
+		{"unknown key", combine, "stranger", "hub", notes, webCompose("web:pr"), ", unsigned"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := newSignedFleet(t, onlyAlice+"unsigned_commits: wait\n"+test.setting)
+			f.keys["stranger"] = rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "stranger", "ed25519"))
+			f.commit("alice", files{shopFile: webCompose("web:1")})
+			f.push()
+			st := f.squashBehind(test.tagger, test.squasher, test.meanwhile, test.result)
+			wantIgnored(t, st.Deployments[0].IgnoredTags, "approve/all/pr (shop, "+test.want+")")
+
+			f.tag("alice", "approve/shop/again", f.git("rev-parse", "HEAD"), "Approve")
+			f.commit("hub", files{shopFile: webCompose("web:next")})
+			wantIgnored(t, f.push().Deployments[0].IgnoredTags)
+		})
+	}
+}
