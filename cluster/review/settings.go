@@ -81,6 +81,7 @@ var policyDangers = map[string]string{
 	"allow":              "the privileges of deployments change",
 	"cluster_sections":   "the signers of guarded sections of cluster.yaml change",
 	"rollback_approvals": "the number of approvals for a rollback changes",
+	"combine_approvals":  "combine_approvals changes, which lets separately reviewed changes run together without a new approval",
 	"history":            "the commits that need a signature change",
 	"merges_approve":     "the effect of a signed merge changes",
 }

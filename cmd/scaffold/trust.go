@@ -52,6 +52,8 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	fmt.Fprintf(&b, "# An unsigned commit delays only the deployments that it changes (docs/approve/git-hosts.md#squash-merges-and-unsigned-commits).\n"+
 		"unsigned_commits: wait\n")
 	fmt.Fprintf(&b, "# One approver can return a deployment to its previous revision (docs/operate/on-call.md).\nrollback_approvals: 1\n")
+	fmt.Fprintf(&b, "# Two changes that were reviewed separately run together if they merge cleanly (docs/approve/approvals.md#combine-approved-changes).\n"+
+		"combine_approvals: true\n")
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}

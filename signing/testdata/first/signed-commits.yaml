@@ -10,3 +10,5 @@ rules:
 unsigned_commits: wait
 # One approver can return a deployment to its previous revision (docs/operate/on-call.md).
 rollback_approvals: 1
+# Two changes that were reviewed separately run together if they merge cleanly (docs/approve/approvals.md#combine-approved-changes).
+combine_approvals: true
