@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/armor"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -36,6 +37,9 @@ var remedies = []remedy{
 	{regexp.MustCompile(`list the backups with jaco status backups`), eventRemedyOther, func(d *dataRun, c *composeFile, _ []string) string {
 		for _, b := range d.status().Backups {
 			good := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.Cluster == "" && e.Verification.Passed() })
+			if good < 0 { // the result of a verification may have been lost with its node
+				good = slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.Cluster == "" && e.Verification != cluster.VerificationFailed })
+			}
 			if b.Deployment == c.name() && good >= 0 {
 				c.restore = fmt.Sprintf("{backup: %q, exact: true}", b.Entries[good].At.UTC().Format(minuteFormat+":05"))
 			}
