@@ -305,6 +305,7 @@ type Agent struct {
 	local    atomic.Pointer[[]cluster.ReplicaReport] // the result of LocalReports
 	volumes  volumeLocks
 	foreign  foreignWriters
+	reporter atomic.Pointer[reporter] // nil until Run starts
 	commands commandHistory
 	lister   *backupLister // nil if backups cannot be read
 	checker  *copyChecker  // nil if backups cannot be read
@@ -338,6 +339,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	in := newInbox()
 	rep := newReporter(a.Reporter, a.cfg, a.Log)
+	a.reporter.Store(rep)
 	rep.backoff.Random = a.Jitter
 	insp := newInspector(a.Engine, in, a.checkEngine)
 	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg, check: a.checkEngine, foreign: &a.foreign}

@@ -98,6 +98,36 @@ func (r *reporter) setPending(now time.Time, reports []cluster.ReplicaReport, vo
 	}
 }
 
+// A report is overdue if the cluster has not accepted it for reportOverdue. Unreported lists at most maxUnreported.
+const (
+	reportOverdue = 10 * time.Second
+	maxUnreported = 50
+)
+
+// Unreported returns the IDs of the replicas whose reports are overdue, sorted. The cluster's records of them are out of date.
+func (a *Agent) Unreported() []string {
+	if r := a.reporter.Load(); r != nil {
+		return r.overdue(time.Now())
+	}
+	return nil
+}
+
+func (r *reporter) overdue(now time.Time) (ids []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, w := range r.pending {
+		acked, wasAccepted := r.acked[id]
+		if wasAccepted && sameReport(acked.report, w.report) {
+			continue
+		}
+		if now.Sub(w.since) >= reportOverdue && now.Sub(acked.at) >= reportOverdue {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids[:min(len(ids), maxUnreported)]
+}
+
 // nodeState sets the node status to report, and queues the related audit events.
 func (r *reporter) nodeState(s NodeStatus, events ...cluster.Event) {
 	r.mu.Lock()

@@ -87,3 +87,13 @@ func TestReportRetriesHaveJitter(t *testing.T) {
 		}
 	})
 }
+
+func TestOverdueReports(t *testing.T) {
+	r, start := newReporter(nil, Config{}, slog.New(slog.DiscardHandler)), time.Now()
+	reports := []cluster.ReplicaReport{{ID: "a", Phase: cluster.Healthy}, {ID: "b", Phase: cluster.Healthy}}
+	r.setPending(start, reports, nil, map[string]bool{"a": true, "b": true}, nil)
+	r.acked["b"] = ack{reports[1], start}
+	if early, late := r.overdue(start.Add(time.Second)), r.overdue(start.Add(reportOverdue)); len(early) > 0 || !slices.Equal(late, []string{"a"}) {
+		t.Errorf("overdue at first: %v, and later: %v", early, late)
+	}
+}

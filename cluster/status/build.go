@@ -129,6 +129,7 @@ func Build(in Input) *Status {
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)
 	addIngressFailures(in, status)
+	addUnreported(in, status)
 	if meta := in.Snapshot.Meta(); meta != nil {
 		status.Cluster.ID, status.Cluster.Name, status.Cluster.Environments = meta.ID, meta.Name, meta.Environments
 	}

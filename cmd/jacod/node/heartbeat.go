@@ -255,6 +255,7 @@ func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
 		hb.CPU, hb.Memory, hb.DiskFull = status.Info.CPU, status.Info.Memory, status.DiskFull
 		hb.ForeignWriter = m.agent.ForeignWriter()
+		hb.Unreported = m.agent.Unreported()
 	}
 	if m.reserve.Check() && !hb.DiskFull {
 		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,

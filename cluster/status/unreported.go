@@ -1,0 +1,28 @@
+package status
+
+import (
+	"fmt"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// addUnreported marks a healthy deployment as degraded if a node cannot report a change of one of its serving
+// replicas, for example because the node's disk is full. The log then says that the replica is healthy, whatever it does.
+func addUnreported(in Input, status *Status) {
+	reasons := map[string]string{} // by deployment
+	for i := range status.Nodes {
+		node := status.Nodes[i].Name
+		last, _ := lastHeartbeat(in, node)
+		for _, id := range last.Unreported {
+			r, known := in.Snapshot.Replica(id)
+			if serves := known && r.Node == node && r.Phase.Live() && !r.Stop; serves {
+				reasons[r.Deployment] = fmt.Sprintf("%s: slot %d has changed, but node %s cannot report how; see `jaco status nodes`", r.Service, r.Slot, node)
+			}
+		}
+	}
+	for i := range status.Deployments {
+		if d := &status.Deployments[i]; d.Health == HealthHealthy && reasons[d.Name] != "" {
+			d.Health, d.Reason = HealthDegraded, cluster.JoinReasons(d.Reason, reasons[d.Name])
+		}
+	}
+}
