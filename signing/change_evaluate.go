@@ -137,10 +137,10 @@ func (s *step) trackChanges(unit unitReader, state *unitState, now unitContent, 
 	}
 	if changes {
 		c := Change{Commit: s.commit.ID, Parent: rv.commit, After: state.lastChanged(), Tree: now.tree, Environment: now.environment, Parts: parts}
-		if trust.CombineApprovals {
-			state.history = state.history.with(c, list, trust)
-		} else {
+		if !trust.CombineApprovals {
 			state.history = nil
+		} else if state.history, err = state.history.with(c, list, unit, trust); err != nil {
+			return err
 		}
 		cancels := list.index(now) >= 0
 		list.add(c)

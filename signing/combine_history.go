@@ -50,15 +50,33 @@ func (h unitHistory) endingAt(last Hash) unitHistory {
 }
 
 // with returns the history after a change. The list holds the changes that waited before it.
-func (h unitHistory) with(c Change, waiting *changeList, t *Trust) unitHistory {
+func (h unitHistory) with(c Change, waiting *changeList, unit unitReader, t *Trust) (unitHistory, error) {
 	h = h.endingAt(c.After)
 	h = slices.Clone(h[max(0, len(h)+1-maxUnitHistory):])
 	if at := waiting.firstReplacedBy(c, t); at >= 0 {
-		for i := h.index(waiting.changes[at].After) + 1; i < len(h); i++ {
+		kept, err := waiting.keptBy(c, unit)
+		if err != nil {
+			return nil, err
+		}
+		for i := h.index(waiting.changes[at].After) + 1; i < len(h) && !kept; i++ {
 			h[i].Abandoned = true
 		}
 	}
-	return append(h, PastChange{Commit: c.Commit})
+	return append(h, PastChange{Commit: c.Commit}), nil
+}
+
+// keptBy reports whether c overlaps none of the lines that the waiting changes have edited.
+func (l *changeList) keptBy(c Change, unit unitReader) (bool, error) {
+	start := l.changes[0].Parent
+	if cancels := l.index(c.content()) >= 0; cancels || start.IsZero() {
+		return false, nil
+	}
+	contents, err := unit.contentsAt(c.Parent, c.Commit, start)
+	if err != nil {
+		return false, sourceErrorOf(err)
+	}
+	_, why, err := newContentMerger(unit).merge(contents[0], contents[1], contents[2])
+	return why == "" && err == nil, err
 }
 
 // firstReplacedBy returns the index of the first waiting change that c cancels or may replace, or -1. One change may

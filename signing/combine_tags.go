@@ -38,14 +38,22 @@ func (m *tagMatcher) resolveCombined(s *statement, head Hash) (Ignored, error) {
 	if err != nil {
 		return "", err
 	}
-	if why, err := p.check(since); why != "" || err != nil || reviewed {
+	if why, err := p.check(since); why != "" || err != nil {
 		return why, err
+	}
+	mergeBases, err := graph.mergeBases([]Hash{first.Parent}, head)
+	if err != nil {
+		return "", err
+	}
+	if mergedEarlier := slices.Contains(mergeBases, head); mergedEarlier {
+		return IgnoredDiffers, nil // that merge has dropped or changed the tagged edits
+	}
+	if reviewed {
+		return "", nil
 	}
 	bases := []Hash{base}
 	if !namesBase { // the signer has seen the diff from the merge base
-		if bases, err = graph.mergeBases([]Hash{first.Parent}, head); err != nil {
-			return "", err
-		}
+		bases = mergeBases
 		seen, err := m.heads.contentsAt(bases...)
 		if err != nil || len(seen) == 0 || slices.ContainsFunc(seen, func(c unitContent) bool { return c != p.from }) {
 			return IgnoredBase, err

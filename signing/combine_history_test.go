@@ -1,0 +1,30 @@
+package signing
+
+import "testing"
+
+// A merge that drops a pull request's edits cancels its tags.
+func TestTagOfMergedPullRequestDoesNotCombineLater(t *testing.T) {
+	b := newCombining(t)
+	base := b.tip
+	head := b.commit("hub", "Head", edits{blogFile: lines("Abcdefg")}, base)
+	b.review("alice", "blog", base, head)
+	b.mergeIn("bob", base, head, edits{blogFile: lines("abcdefG")})
+	b.approve("bob", "blog", b.tip)
+	b.wantLines("blog", "abcdefG", false)
+	b.add("hub", edits{blogFile: lines("AbcdefG")})
+	b.wantLines("blog", "abcdefG", true)
+}
+
+// A pull request that forks from waiting content combines, if other lines of the file change before that content runs.
+func TestForkFromWaitingContentCombinesAfterOtherEdits(t *testing.T) {
+	b := newCombining(t)
+	base := b.add("hub", edits{blogFile: lines("Abcdefg")})
+	head := b.commit("hub", "Head", edits{blogFile: lines("AbcDefg")}, base)
+	b.review("alice", "blog", base, head)
+	b.add("bob", edits{blogFile: lines("AbcdefG")})
+	b.wantLines("blog", "abcdefg", true)
+	b.approve("alice", "blog", base)
+	b.wantLines("blog", "AbcdefG", false)
+	b.add("hub", edits{blogFile: lines("AbcDefG")})
+	b.wantLines("blog", "AbcDefG", false)
+}
