@@ -74,7 +74,7 @@ func wordLines(text []byte) map[string]bool {
 	return lines
 }
 
-// sharesOwnFiles reports whether a commit's signer alone has approved the shared files of a unit's folder, for another
+// sharesOwnFiles reports whether a commit's signer alone has approved the shared files of a unit's folder, for any
 // environment of the cluster.
 func (rv *rangeVerifier) sharesOwnFiles(e *edit, at site) (bool, error) {
 	if len(e.commit.Parents) != 1 || at.unit == ClusterUnit {
@@ -83,7 +83,7 @@ func (rv *rangeVerifier) sharesOwnFiles(e *edit, at site) (bool, error) {
 	for _, environment := range rv.environments {
 		name := UnitName(rv.environments, at.folder, environment)
 		other := rv.units[name]
-		if name == at.unit || !other.approvedOnlyBy(e.who.Signer) {
+		if !other.approvedOnlyBy(e.who.Signer) {
 			continue
 		}
 		content, err := unitReader{history: rv.history, site: rv.layout().site(name)}.contentAt(e.commit.Parents[0])

@@ -46,3 +46,14 @@ func TestSignerDoesNotWaitForOwnSharedFiles(t *testing.T) {
 		b.want(want)
 	}
 }
+
+func TestSignerDoesNotWaitToRemoveOwnEnvironment(t *testing.T) {
+	for author, want := range map[string]string{"alice": "", "bob": "news?"} {
+		b := newBranch(t, "environments: [prod, staging]")
+		b.at.Environments = []string{"prod"}
+		b.add(author, edits{"deployments/news/compose.yaml": "shared", "deployments/news/env/prod/.env": "1", "deployments/news/env/staging/.env": "1"})
+		b.want("")
+		b.add("alice", edits{"deployments/news/env/prod/.env": gone})
+		b.want(want)
+	}
+}
