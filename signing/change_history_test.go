@@ -382,3 +382,16 @@ func TestTagOfPullRequestDoesNotSwitchFilesOn(t *testing.T) {
 		b.want("tool= tool?")
 	}
 }
+
+func TestMergeDoesNotUncoverUnapprovedClusterFile(t *testing.T) {
+	const own = "clusters/prod.yaml"
+	b := newBranch(t, `  - {paths: [cluster.yaml], signers: [alice]}`, "environments: [prod]")
+	b.at.Environments = []string{"prod"}
+	base := b.add("alice", edits{clusterFile: "sync: 1\n", own: "sync: 1\n"})
+	side := b.commit("carol", "Side", edits{clusterFile: "sync: 1\nprune: evil\n"}, base)
+	b.approve("alice", "cluster@prod", b.add("alice", edits{own: gone}))
+	b.want("")
+	side = b.merge("carol", "Update", nil, base, side, b.tip)
+	b.mergeIn("hub", b.tip, b.commit("alice", "Edit", edits{clusterFile: "sync: 2\nprune: evil\n"}, side), nil)
+	b.want("cluster?")
+}

@@ -149,7 +149,7 @@ type share struct {
 // shareOf returns a commit's share in the step's change of a unit, or nil if it has none.
 func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	if len(e.changes[unit.site.path()]) == 0 {
-		return nil, nil
+		return s.hiddenShareOf(e, unit)
 	}
 	commits := append([]Hash{e.commit.ID}, s.parentsOf(e.commit)...)
 	contents := make([]unitContent, max(2, len(commits)))
@@ -209,6 +209,20 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 		made.part.ignore(why)
 	}
 	return made, err
+}
+
+// hiddenShareOf is shareOf for a commit without changes of its own. A merged merge can still change the cluster's
+// settings: one side edits cluster.yaml while clusters/ENVIRONMENT.yaml hides it, and the other side deletes that file.
+func (s *step) hiddenShareOf(e *edit, unit unitReader) (*share, error) {
+	isMergedMerge := len(e.commit.Parents) > 1 && e != s.mainline()
+	if !s.verifier.rules.findsHiddenClusterEdits || !isMergedMerge || unit.site.unit != ClusterUnit {
+		return nil, nil
+	}
+	contents, err := unit.contentsOf(e.commit.ID)
+	if err != nil || slices.Contains(contents[1:], contents[0]) {
+		return nil, err
+	}
+	return &share{edit: e, part: ChangePart{Commit: e.commit.ID, Ignored: IgnoredUnseen}}, nil
 }
 
 // whyIgnored returns the reason why a valid signature does not approve its commit's share, or "". The parameter

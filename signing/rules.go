@@ -56,6 +56,8 @@ type ruleSet struct {
 	marksReverted bool
 	// exemptsOwnLines counts a signature whose diff hides only its signer's own lines; see change_own.go.
 	exemptsOwnLines bool
+	// findsHiddenClusterEdits enables step.hiddenShareOf.
+	findsHiddenClusterEdits bool
 }
 
 // ruleSet returns the behavior of a version. Each version includes the earlier versions.
@@ -82,6 +84,7 @@ func (r Rules) ruleSet() ruleSet {
 	if r >= RulesRelease5 {
 		set.marksReverted = true
 		set.exemptsOwnLines = true
+		set.findsHiddenClusterEdits = true
 	}
 	return set
 }
