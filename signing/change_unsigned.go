@@ -37,7 +37,7 @@ func (rv *rangeVerifier) dropUnsigned() *Unsigned {
 	for _, c := range rv.commits[len(before.commits):] {
 		dropped[c.Commit] = true
 	}
-	u := &Unsigned{Commits: len(dropped)}
+	u := &Unsigned{Commits: len(dropped), Position: rv.position()}
 	u.Pending = slices.DeleteFunc(rv.pending(), func(p Pending) bool { return !dropped[p.Revision] })
 	names := make(map[string]unitState)
 	maps.Copy(names, before.units)

@@ -45,7 +45,11 @@ func (b *branch) wantLines(unit, letters string, waits bool) {
 
 func (b *branch) ignored() []IgnoredTag {
 	b.t.Helper()
-	tags, err := IgnoredTags(b, b.at, changeOptions(b.tags))
+	at := b.at
+	if b.last.Unsigned != nil {
+		at = b.last.Unsigned.Position
+	}
+	tags, err := IgnoredTags(b, at, changeOptions(b.tags))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -338,4 +342,13 @@ func TestIgnoredTagsConcernTheWaitingChange(t *testing.T) {
 	b.add("hub", policy)
 	b.want("shop? trust?")
 	b.wantIgnored("bob:not-on-branch")
+}
+
+func TestIgnoredTagOfUnsignedTip(t *testing.T) {
+	b := newCombining(t, waitLine)
+	b.review("bob", "blog", b.tip, b.commit("alice", "Head", edits{blogFile: lines("Abcdefg")}, b.tip))
+	b.add("alice", edits{blogFile: lines("aBcdefg")})
+	b.add("", edits{blogFile: lines("ABcdefg")})
+	b.wantLines("blog", "aBcdefg", true)
+	b.wantIgnored("bob:overlap")
 }

@@ -33,7 +33,7 @@ func (t IgnoredTag) String() string {
 
 // IgnoredTags returns the tags of opts.Tags that concern the waiting changes of a position, but do not count. They are
 // sorted by unit, and then newest first. The tags of earlier changes and of open pull requests are not listed. The
-// position must be a result of Verify with the same tags.
+// position must come from Verify with the same tags. If the verdict has Verdict.Unsigned, use the position of that field.
 func IgnoredTags(src Source, at Position, opts Options) ([]IgnoredTag, error) {
 	rv, err := newRangeVerifier(src, at, opts)
 	if err != nil {

@@ -235,6 +235,8 @@ type Unsigned struct {
 	Commits int
 	// Pending lists the units that the commits change, as Verdict.Pending would.
 	Pending []Pending
+	// Position is the state if the commits were accepted. It serves only to explain the wait; see IgnoredTags.
+	Position Position `json:"-"`
 }
 
 // Passed is a revision of a unit that was superseded within the same range. Its fields have the same
