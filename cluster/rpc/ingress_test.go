@@ -105,7 +105,7 @@ func TestIngressServesOnlyReads(t *testing.T) {
 		conn, _ := client.closer.(*grpc.ClientConn)
 		return grpcstatus.Code(conn.Invoke(t.Context(), "/jaco.v1.Control/"+method, &emptypb.Empty{}, &emptypb.Empty{}))
 	}
-	reads := []string{"Status", "Refresh", "Commits", "Audit", "Trace", "Export", "Logs", "Usage", "Recipient", "Plan", "Receipt"}
+	reads := []string{"Status", "Refresh", "Commits", "Audit", "Trace", "Export", "Logs", "Usage", "Recipient", "Plan", "Receipt", "Position"}
 	reader, stranger := p.dial(t, p.token), p.dial(t, wrong)
 	methods := jacov1.File_jaco_v1_rpc_proto.Services().ByName("Control").Methods()
 	for i := range methods.Len() {

@@ -14,7 +14,7 @@ import (
 var scopedMethods = []string{
 	jacov1.Control_Status_FullMethodName, jacov1.Control_Refresh_FullMethodName, jacov1.Control_Commits_FullMethodName,
 	jacov1.Control_Audit_FullMethodName, jacov1.Control_Logs_FullMethodName, jacov1.Control_Usage_FullMethodName,
-	jacov1.Control_Recipient_FullMethodName, jacov1.Control_Receipt_FullMethodName,
+	jacov1.Control_Recipient_FullMethodName, jacov1.Control_Receipt_FullMethodName, jacov1.Control_Position_FullMethodName,
 }
 
 type scopeKey struct{}

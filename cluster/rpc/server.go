@@ -73,6 +73,8 @@ type Member interface {
 	// Receipt returns this node's signed statement that a deployment is healthy, and since when. The
 	// name may have an environment, as in "shop@staging".
 	Receipt(ctx context.Context, deployment string) (string, error)
+	// Position returns this node's verification state. The caller must not modify its maps and slices.
+	Position() Position
 	// Export writes an audit bundle.
 	Export(ctx context.Context, w io.Writer) error
 	// Plan previews the changes that the cluster would make if the files of a working tree were

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // reviewFlags holds the flags of "jaco audit review".
@@ -33,10 +34,16 @@ commits and their signers, the old and new values, and the diff. Run the command
 in your clone of the fleet repository. The cluster only names the two commits,
 and everything else is computed from the clone.
 
-With --sign, ask for confirmation, then sign a tag and push it with git. The tag
-approves only the change that was shown.
+The review then verifies the history with your tag, and shows what would start
+and what would still wait. For trust.yaml, it also shows the changes that the
+new policy releases.
 
-With --head, review a pull request instead. That needs no cluster.`,
+With --sign, ask for confirmation, then sign a tag and push it with git. The tag
+approves only the change that was shown. A tag that cannot count is not signed.
+
+With --head, review a pull request instead, and verify its merge with the
+current branch. Each environment has its own question. That needs no cluster,
+but uses the selected cluster's state if a node answers.`,
 		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
 			"  jaco audit review --head origin/new-login --sign",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
@@ -55,11 +62,7 @@ With --head, review a pull request instead. That needs no cluster.`,
 			if flags.head == "" {
 				return withClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, &flags) })
 			}
-			groups, err := pullRequestReviews(cmd.Context(), repo, name, flags.base, flags.head)
-			if err == nil {
-				_, err = s.present(cmd.Context(), groups)
-			}
-			return err
+			return s.reviewPullRequest(cmd.Context(), global, name, &flags)
 		},
 	}
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
@@ -92,6 +95,36 @@ type reviewSession struct {
 	out    io.Writer
 	output string
 	sign   bool
+	branch *branchForecaster
+	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
+}
+
+// reviewPullRequest reviews the commit that --head names. An empty name selects all changes.
+func (s *reviewSession) reviewPullRequest(ctx context.Context, global *globalFlags, name string, flags *reviewFlags) error {
+	base, err := s.repo.branch(ctx, flags.base)
+	if err != nil {
+		return err
+	}
+	if base.revision == "origin/"+base.name {
+		s.repo.fetchApprovals(ctx, base.name)
+	} else {
+		s.repo.fetchApprovals(ctx, "")
+	}
+	if base, err = s.repo.branch(ctx, flags.base); err != nil { // the fetch may have moved the branch
+		return err
+	}
+	fork, head, err := s.repo.fork(ctx, base, flags.head)
+	if err != nil {
+		return err
+	}
+	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, nodePosition(ctx, global)); err != nil {
+		return err
+	}
+	groups, err := pullRequestReviews(s.branch, fork, name)
+	if err == nil {
+		_, err = s.present(ctx, groups)
+	}
+	return err
 }
 
 // reviewCluster reviews the waiting changes of a cluster, or a rollback. An empty name selects all changes.
@@ -103,10 +136,15 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	if err != nil {
 		return err
 	}
-	r, err := newClusterReviewer(ctx, s.repo, st, name)
+	node, _ := client.Position(ctx) // nil from a node of an earlier release
+	if needsTags := node == nil || !flags.rollback && len(st.Sync.Pending)+len(st.Sync.Outdated) > 0; needsTags {
+		s.repo.fetchApprovals(ctx, "")
+	}
+	r, err := newClusterReviewer(ctx, s.repo, st, node, name)
 	if err != nil {
 		return err
 	}
+	s.branch = r.branch
 	var groups []reviewGroup
 	if flags.rollback {
 		groups, err = r.rollback(ctx, flags.to)
@@ -142,19 +180,14 @@ func awaitHead(ctx context.Context, client *rpc.Client) {
 	}
 }
 
-// errNotSigned means that the reviewer has declined.
+// errNotSigned means that the reviewer has declined, or that no tag could count.
 var errNotSigned = errors.New("nothing was signed")
 
 // present prints each group and, with --sign, asks whether to sign it. It returns the tags that it has pushed.
 func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (pushed []reviewTag, err error) {
-	all := []*review.Review{}
-	for _, g := range groups {
-		for _, section := range g.sections {
-			all = append(all, section.Review)
-		}
-	}
-	if encoded, err := encodeOutput(s.out, s.output, all); encoded {
-		return nil, err
+	s.key = s.repo.configuredKey(ctx)
+	if s.output == "json" || s.output == "yaml" {
+		return nil, s.encode(groups)
 	}
 	if len(groups) == 0 {
 		_, err := fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
@@ -164,6 +197,11 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		for _, section := range g.sections {
 			renderReview(s.out, section)
 		}
+		if len(g.tags) > 0 && g.tags[0].scope != "" {
+			if g.tags = s.showOutcomes(g.tags); len(g.tags) == 0 {
+				continue
+			}
+		}
 		if !s.sign || len(g.tags) == 0 {
 			fmt.Fprintf(s.out, "%s\n\n", g.next)
 			continue
@@ -171,9 +209,11 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		if !s.confirm(g) {
 			continue
 		}
-		if err := s.repo.push(ctx, g.tags); err != nil {
+		ids, err := s.repo.push(ctx, g.tags, func(ids []signing.Hash) error { return checkSigned(s.out, s.branch, g.tags, ids, s.key) })
+		if err != nil {
 			return pushed, err
 		}
+		s.branch.addTags(ids)
 		for _, tag := range g.tags {
 			fmt.Fprintf(s.out, "Pushed the tag %s\n", tag.name)
 		}
@@ -183,6 +223,40 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		return nil, errNotSigned
 	}
 	return pushed, nil
+}
+
+// showOutcomes predicts and prints the effect of approval tags. It returns the tags that may count.
+func (s *reviewSession) showOutcomes(tags []reviewTag) []reviewTag {
+	for i := range tags {
+		tags[i].outcome = predictTag(s.branch, tags[i], s.key)
+		renderReleases(s.out, tags[i])
+	}
+	renderOutcomes(s.out, s.branch, tags, s.key)
+	return slices.DeleteFunc(tags, func(tag reviewTag) bool { return tag.outcome.cannotCount() })
+}
+
+// encodedReview is one item of `jaco audit review -o json`.
+type encodedReview struct {
+	*review.Review
+	Outcomes []review.Outcome `json:"outcomes,omitempty"`
+	Releases []review.Release `json:"releases,omitempty"`
+}
+
+// encode prints the groups as JSON or YAML. The first section of each tag has that tag's outcome.
+func (s *reviewSession) encode(groups []reviewGroup) error {
+	all := []encodedReview{}
+	for _, g := range groups {
+		for i, section := range g.sections {
+			item := encodedReview{Review: section.Review}
+			if i < len(g.tags) && g.tags[i].scope != "" {
+				predicted := predictTag(s.branch, g.tags[i], s.key)
+				item.Outcomes, item.Releases = predicted.outcomes, predicted.releases
+			}
+			all = append(all, item)
+		}
+	}
+	_, err := encodeOutput(s.out, s.output, all)
+	return err
 }
 
 // confirm asks whether to sign a group. It repeats the dangerous changes, which a long diff has moved off the screen.
@@ -195,7 +269,16 @@ func (s *reviewSession) confirm(g reviewGroup) bool {
 			fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(section.Name), review.Printable(danger))
 		}
 	}
-	fmt.Fprintf(s.out, "%s [y/N] ", g.question)
+	var scopes []string
+	for _, tag := range g.tags {
+		scopes = append(scopes, tag.scope)
+		for _, r := range tag.outcome.releases {
+			for _, danger := range append([]string{"this also releases the change at " + r.Head.Short()}, r.Dangers...) {
+				fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(r.Name), review.Printable(danger))
+			}
+		}
+	}
+	fmt.Fprintf(s.out, "%s [y/N] ", strings.Replace(g.question, "%s", strings.Join(scopes, ", "), 1))
 	answer, _ := s.in.ReadString('\n') // the end of the input means no
 	fmt.Fprintln(s.out)
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))

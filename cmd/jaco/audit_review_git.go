@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -17,6 +19,28 @@ type reviewClone struct {
 	dir     string
 	stderr  io.Writer // receives git's messages
 	fetched bool
+	// tagsFetched is set once fetchApprovals has succeeded, and fetchProblem if it has failed.
+	tagsFetched  bool
+	fetchProblem string
+	objects      map[signing.Hash]signing.Object // cache for Object
+}
+
+// maxCachedObject is the size up to which a clone keeps an object in memory.
+const maxCachedObject = 16 << 10
+
+// Object implements signing.Source. It caches small objects, because every prediction reads all tags again.
+func (c *reviewClone) Object(id signing.Hash) (signing.Object, error) {
+	if object, found := c.objects[id]; found {
+		return object, nil
+	}
+	object, err := c.gitHead.Object(id)
+	if err == nil && len(object.Data) <= maxCachedObject {
+		if c.objects == nil {
+			c.objects = make(map[signing.Hash]signing.Object)
+		}
+		c.objects[id] = object
+	}
+	return object, err
 }
 
 func openReviewClone(ctx context.Context, dir string, stderr io.Writer) (*reviewClone, error) {
@@ -56,39 +80,72 @@ func (c *reviewClone) commit(ctx context.Context, hash string) (signing.Hash, er
 	return id, err
 }
 
-// fork resolves a branch and a revision, and returns them with their merge base. An empty branch means origin's default branch.
-func (c *reviewClone) fork(ctx context.Context, branch, revision string) (tip, base, head signing.Hash, err error) {
-	if head, err = resolveCommit(ctx, c.dir, revision); err != nil {
-		return tip, base, head, withHint(fmt.Errorf("--head: the clone has no commit %s", revision), "Fetch the pull request's branch first.")
-	}
-	branches := []string{branch}
-	if branch == "" {
-		branches = []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main"}
-	}
-	if !slices.ContainsFunc(branches, func(name string) bool { tip, err = resolveCommit(ctx, c.dir, name); return err == nil }) {
-		return tip, base, head, withHint(fmt.Errorf("the clone has no branch %s", branches[0]),
-			"Pass the deployed branch with --base, such as --base refs/remotes/origin/master.")
-	}
-	if base, err = gitHash(ctx, c.dir, "merge-base", tip.String(), head.String()); err != nil {
-		return tip, base, head, withHint(fmt.Errorf("%s and %s have no common history in this clone", branches[0], revision), "Run `git fetch --unshallow`.")
-	}
-	return tip, base, head, nil
+// output runs a git command that does not talk to the user, and returns its output without surrounding space.
+func (c *reviewClone) output(ctx context.Context, arguments ...string) (string, error) {
+	out, err := (&clone{dir: c.dir}).git(ctx, arguments...)
+	return strings.TrimSpace(out), err
 }
 
-// push signs the tags and pushes all of them or none. After a failure it deletes them, so that no later
-// `git push --tags` publishes them.
-func (c *reviewClone) push(ctx context.Context, tags []reviewTag) (err error) {
-	var refs []string
-	defer func() {
-		for i := 0; err != nil && i < len(refs); i++ {
-			err = errors.Join(err, c.git(context.WithoutCancel(ctx), "update-ref", "-d", refs[i]))
-		}
-	}()
-	for _, tag := range tags {
-		if err := c.git(ctx, "tag", "--sign", "--message", tag.message, tag.name, tag.commit.String()); err != nil {
-			return withHint(err, "Set gpg.format to ssh and user.signingkey to your key, with `git config`.")
-		}
-		refs = append(refs, "refs/tags/"+tag.name)
+// contains reports whether a commit is, or descends from, another commit.
+func (c *reviewClone) contains(ctx context.Context, commit, ancestor signing.Hash) bool {
+	_, err := c.output(ctx, "merge-base", "--is-ancestor", ancestor.String(), commit.String())
+	return err == nil
+}
+
+// branchTip is the branch that a pull request is for.
+type branchTip struct {
+	commit   signing.Hash
+	revision string // how a git command names the tip, such as "origin/main"
+	name     string // the name on the git host, such as "main"; "" if the user has named a commit
+}
+
+// branch resolves a branch or commit. An empty argument means origin's default branch.
+func (c *reviewClone) branch(ctx context.Context, argument string) (tip branchTip, err error) {
+	candidates := []string{argument}
+	if argument == "" {
+		candidates = []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main"}
 	}
-	return c.git(ctx, append([]string{"push", "--quiet", "--atomic", "--no-follow-tags", "origin"}, refs...)...)
+	at := slices.IndexFunc(candidates, func(name string) bool { tip.commit, err = resolveCommit(ctx, c.dir, name); return err == nil })
+	if at < 0 {
+		return tip, withHint(fmt.Errorf("the clone has no branch %s", candidates[0]),
+			"Pass the deployed branch with --base, such as --base refs/remotes/origin/master.")
+	}
+	tip.revision = tip.commit.Short()
+	for _, prefix := range []string{"refs/remotes/", "refs/heads/", ""} {
+		ref, _ := c.output(ctx, "rev-parse", "--verify", "--quiet", "--symbolic-full-name", prefix+candidates[at]) // empty unless it is a ref
+		if remote, found := strings.CutPrefix(ref, "refs/remotes/"); found {
+			_, name, _ := strings.Cut(remote, "/")
+			return branchTip{tip.commit, remote, name}, nil
+		}
+		if name, found := strings.CutPrefix(ref, "refs/heads/"); found {
+			return branchTip{tip.commit, name, name}, nil
+		}
+	}
+	return tip, nil
+}
+
+// fork resolves a revision, and returns it with its merge base with a branch.
+func (c *reviewClone) fork(ctx context.Context, tip branchTip, revision string) (base, head signing.Hash, err error) {
+	if head, err = resolveCommit(ctx, c.dir, revision); err != nil {
+		return base, head, withHint(fmt.Errorf("--head: the clone has no commit %s", revision), "Fetch the pull request's branch first.")
+	}
+	if base, err = gitHash(ctx, c.dir, "merge-base", tip.commit.String(), head.String()); err != nil {
+		return base, head, withHint(fmt.Errorf("%s and %s have no common history in this clone", tip.revision, revision), "Run `git fetch --unshallow`.")
+	}
+	return base, head, nil
+}
+
+// mergedTree returns the tree that a forge would get by merging head into tip, and whether it has conflicts.
+func (c *reviewClone) mergedTree(ctx context.Context, tip, head signing.Hash, upToDate bool) (tree signing.Hash, conflicts bool, err error) {
+	if upToDate {
+		tree, err = gitHash(ctx, c.dir, "rev-parse", head.String()+"^{tree}")
+		return tree, false, err
+	}
+	out, err := exec.CommandContext(ctx, "git", "-C", c.dir, "merge-tree", "--write-tree", "--no-messages", tip.String(), head.String()).Output()
+	first, _, _ := strings.Cut(string(out), "\n")
+	tree, errParse := signing.ParseHash(first)
+	if errParse != nil {
+		return tree, false, fmt.Errorf("git merge-tree: %w", cmp.Or(err, errParse))
+	}
+	return tree, err != nil, nil // git exits with 1 after a conflict
 }

@@ -23,7 +23,7 @@ func blogReviewer(t *testing.T, services ...string) (_ *clusterReviewer, commits
 	clone := rig.Must[*reviewClone](t)(openReviewClone(context.WithoutCancel(t.Context()), p.Dir, os.Stderr))
 	t.Cleanup(func() { check(t, clone.Close()) })
 	st := &status.Status{Sync: status.Sync{Accepted: p.anchor.String()}, Deployments: []status.Deployment{{Name: "blog"}}}
-	return rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), clone, st, "blog")), commits
+	return rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), clone, st, nil, "blog")), commits
 }
 
 func TestRollbackChoosesARelease(t *testing.T) {

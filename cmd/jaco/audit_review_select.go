@@ -22,8 +22,8 @@ import (
 type reviewGroup struct {
 	sections []reviewSection
 	tags     []reviewTag // empty if a tag would not help
-	question string
-	next     string // what to do if the group is not signed now
+	question string      // %s stands for the scopes of the approval tags
+	next     string      // what to do if the group is not signed now
 }
 
 // reviewSection is one review with its heading.
@@ -37,13 +37,22 @@ type reviewSection struct {
 type reviewTag struct {
 	name, message string
 	commit        signing.Hash
+	// scope is the unit that an approval tag names. It is "" for a rollback tag, which has no outcome.
+	scope           string
+	staysRolledBack bool // a requested rollback holds the approved change back
+	outcome         tagOutcome
+}
+
+// planned returns the tag as the key with the given fingerprint would sign it.
+func (t reviewTag) planned(key string) signing.PlannedTag {
+	return signing.PlannedTag{Name: t.name, Message: t.message, Commit: t.commit, Key: key}
 }
 
 // approvalTag returns the tag that approves a comparison. The name ends with a random number, because several
 // signers may approve at the same time.
 func approvalTag(c *signing.Comparison, scope, infix string) reviewTag {
 	name := fmt.Sprintf("approve/%s/%s-%s%d", scope, c.Head.Short(), infix, tagNumber())
-	return reviewTag{name: name, message: c.TagMessage("Approve " + scope), commit: c.Head}
+	return reviewTag{name: name, message: c.TagMessage("Approve " + scope), commit: c.Head, scope: scope}
 }
 
 func tagNumber() int { return 100_000 + rand.IntN(900_000) } //nolint:gosec // it only avoids collisions
@@ -65,9 +74,11 @@ type clusterReviewer struct {
 	status *status.Status
 	trust  *signing.Trust
 	unit   string // "" selects all
+	branch *branchForecaster
 }
 
-func newClusterReviewer(ctx context.Context, repo *reviewClone, st *status.Status, name string) (r *clusterReviewer, err error) {
+// newClusterReviewer returns the reviewer for a status. The node's state is nil if the node does not provide it.
+func newClusterReviewer(ctx context.Context, repo *reviewClone, st *status.Status, node *rpc.Position, name string) (r *clusterReviewer, err error) {
 	r = &clusterReviewer{repo: repo, status: st}
 	for _, environment := range st.Cluster.Environments {
 		if err := signing.CheckEnvironmentName(environment); err != nil {
@@ -79,20 +90,54 @@ func newClusterReviewer(ctx context.Context, repo *reviewClone, st *status.Statu
 			return nil, err
 		}
 	}
-	policy := st.Sync.Accepted
-	for _, p := range st.Sync.Pending {
-		if p.Deployment == signing.TrustUnit {
-			policy = cmp.Or(p.Base, policy)
-		}
-	}
-	commit, err := repo.commit(ctx, policy)
-	if err != nil {
+	if r.branch, err = newClusterForecaster(ctx, repo, st, node); err != nil {
 		return nil, err
 	}
-	if r.trust, err = signing.LoadTrust(repo, commit); err != nil {
-		return nil, fmt.Errorf("read trust.yaml in commit %s: %w", commit.Short(), err)
-	}
+	r.trust = r.branch.trust
 	return r, nil
+}
+
+// newClusterForecaster returns the forecaster for the changes that wait in a cluster.
+func newClusterForecaster(ctx context.Context, repo *reviewClone, st *status.Status, node *rpc.Position) (b *branchForecaster, err error) {
+	b = &branchForecaster{repo: repo, branch: st.Sync.Branch, node: node, environments: st.Cluster.Environments, selected: true, refused: refusedRevisions(st)}
+	accepted := st.Sync.Accepted
+	if node != nil {
+		accepted = node.Commit.String()
+	}
+	if b.tip, err = repo.commit(ctx, accepted); err != nil {
+		return nil, err
+	}
+	// A node does not accept unsigned commits at the tip until a tag covers them.
+	if head, err := repo.commit(ctx, st.Sync.Head); err == nil && repo.contains(ctx, head, b.tip) {
+		b.tip = head
+	}
+	if b.tags, b.doubt, err = repo.approvalTags(ctx); err != nil {
+		return nil, err
+	}
+	// A node of an earlier release shows its policy only in the full status. A limited token sees no signers.
+	if node == nil && len(st.Sync.Signers) > 0 {
+		for _, p := range st.Sync.Pending {
+			if p.Deployment == signing.TrustUnit {
+				accepted = cmp.Or(p.Base, accepted)
+			}
+		}
+		if b.policy, err = repo.commit(ctx, accepted); err != nil {
+			return nil, err
+		}
+	}
+	return b, b.loadPolicy()
+}
+
+// refusedRevisions returns the deployments whose approved revision is invalid.
+func refusedRevisions(st *status.Status) map[string]review.RefusedRevision {
+	refused := make(map[string]review.RefusedRevision)
+	for i := range st.Deployments {
+		if d := &st.Deployments[i]; d.Sync == status.AxisInvalid {
+			running, _ := signing.ParseHash(d.Revision) // zero if no revision has run
+			refused[d.Name] = review.RefusedRevision{Running: running, Reason: d.Reason}
+		}
+	}
+	return refused
 }
 
 // deploymentName returns the name of the selected deployment, or "".
@@ -136,7 +181,6 @@ func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, er
 		groups = append(groups, g)
 	}
 	var again reviewGroup
-	var names []string
 	for _, o := range r.status.Sync.Outdated {
 		if r.unit != "" && o.Deployment != r.unit || o.Command == "" {
 			continue
@@ -146,10 +190,10 @@ func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, er
 			return nil, err
 		}
 		again.sections = append(again.sections, reviewSection{all, "All files of " + c.Scope + " at " + c.Head.Short(), []string{string(o.Sync) + ": " + o.Reason}})
-		again.tags, names = append(again.tags, approvalTag(c, c.Scope, "again-")), append(names, c.Scope)
+		again.tags = append(again.tags, approvalTag(c, c.Scope, "again-"))
 	}
-	if len(names) > 0 {
-		again.question, again.next = "Approve "+strings.Join(names, ", ")+" again?", "To approve all of this again, add --sign."
+	if len(again.tags) > 0 {
+		again.question, again.next = "Approve %s again?", "To approve all of this again, add --sign."
 		groups = append(groups, again)
 	}
 	if _, err := selectTarget(r.status, target{deployment: r.unit}); len(groups) == 0 && r.deploymentName() != "" {
@@ -166,9 +210,10 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 	}
 	change.Dangers = append(change.Dangers, rollbacksElsewhere(r.status, p)...)
 	g := reviewGroup{sections: []reviewSection{{change, "Change of " + c.Scope + commitRange(c), []string{p.Reason}}}}
+	tag := approvalTag(c, c.Scope, "")
 	if d, err := selectTarget(r.status, target{deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {
-		net, err := r.netChange(ctx, d, p, change)
-		if err != nil {
+		var net reviewSection
+		if net, tag.staysRolledBack, err = r.netChange(ctx, d, p, change); err != nil {
 			return g, err
 		}
 		g.sections = append(g.sections, net)
@@ -177,7 +222,7 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 		g.next = "An approval tag does not help here. `jaco status sync` shows the next step."
 		return g, nil
 	}
-	g.tags, g.question = []reviewTag{approvalTag(c, c.Scope, "")}, "Approve this change of "+c.Scope+"?"
+	g.tags, g.question = []reviewTag{tag}, "Approve this change of %s?"
 	g.next = "To approve it, run: " + verified.ApproveCommand(c.Scope)
 	return g, nil
 }
@@ -193,20 +238,21 @@ func rollbacksElsewhere(st *status.Status, p *status.Pending) (warnings []string
 	return warnings
 }
 
-// netChange returns what a waiting change does to a deployment that does not run its approved revision.
-func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, p *status.Pending, change *review.Review) (reviewSection, error) {
+// netChange returns what a waiting change does to a deployment that does not run its approved revision. It also
+// reports whether a requested rollback holds the change back.
+func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, p *status.Pending, change *review.Review) (_ reviewSection, held bool, err error) {
 	c, net, errNet := r.compare(ctx, d.Name, d.Revision, d.Environment, p.Revision)
 	_, undone, errUndone := r.compare(ctx, d.Name, d.Revision, d.Environment, p.Base)
 	if err := cmp.Or(errNet, errUndone); err != nil {
-		return reviewSection{}, err
+		return reviewSection{}, false, err
 	}
-	switch held, err := r.staysRolledBack(ctx, d, c); {
+	switch held, err = r.staysRolledBack(ctx, d, c); {
 	case err != nil:
-		return reviewSection{}, err
+		return reviewSection{}, false, err
 	case held:
 		net.Changes, net.Dangers, net.Files = []review.Change{}, []string{}, []review.File{}
 		note := fmt.Sprintf("The deployment stays rolled back to %s. This change is deployed once another change ends the rollback.", shortID(d.Revision))
-		return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, nil
+		return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, held, nil
 	}
 	omitServices(net, d.KeptServices)
 	for _, c := range net.Changes {
@@ -220,7 +266,7 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, p
 		}
 	}
 	note := fmt.Sprintf("The approved revision %s was rolled back or has not finished rolling out. This is what changes on the cluster.", shortID(p.Base))
-	return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, nil
+	return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, held, nil
 }
 
 // omitServices removes the effects and dangers of the services that a rollback leaves on the newer revision.
@@ -238,42 +284,67 @@ func commitRange(c *signing.Comparison) string {
 	return " from " + c.Base.Short() + " to " + c.Head.Short()
 }
 
-// pullRequestReviews returns one group with the changes between a commit and its merge base with a branch, in every
-// declared environment. An empty name selects all changes.
-func pullRequestReviews(ctx context.Context, repo *reviewClone, name, branch, revision string) ([]reviewGroup, error) {
-	tip, fork, head, err := repo.fork(ctx, branch, revision)
+// pullRequestReviews returns the changes between a commit and its merge base with a branch. It returns one group for
+// each environment, one for the units that all environments share, and one for the trust policy. An empty name
+// selects all changes.
+func pullRequestReviews(b *branchForecaster, fork signing.Hash, name string) (groups []reviewGroup, err error) {
+	changes, err := pullRequestChanges(b.repo, b.trust, fork, b.pullRequest.Head)
 	if err != nil {
 		return nil, err
 	}
-	trust, err := signing.LoadTrust(repo, tip)
-	if err != nil {
-		return nil, fmt.Errorf("read trust.yaml in commit %s: %w", tip.Short(), err)
-	}
-	requests, err := pullRequestUnits(repo, trust, fork, head)
-	if err != nil {
-		return nil, err
-	}
-	var g reviewGroup
-	var scopes []string
-	for _, request := range requests {
-		c, change, err := compare(repo, trust, request)
+	var keys []string // for each group
+	for _, c := range changes {
+		if selected := name == "" || name == c.Unit || name == c.scope || slices.Contains(c.aliases, name); !selected {
+			continue
+		}
+		change, err := review.Of(c.Comparison, b.trust, time.Now())
 		if err != nil {
 			return nil, err
 		}
+		change.Name = c.scope
+		_, key := signing.SplitQualifiedName(c.scope)
+		if c.Unit == signing.TrustUnit {
+			key = "/" // not the name of an environment
+		}
+		if !slices.Contains(keys, key) {
+			keys, groups = append(keys, key), append(groups, reviewGroup{question: "Approve these changes of %s?", next: "To approve them before the merge, add --sign."})
+		}
+		g := &groups[slices.Index(keys, key)]
+		g.sections = append(g.sections, reviewSection{Review: change, title: "Change of " + c.scope + commitRange(c.Comparison)})
+		g.tags = append(g.tags, approvalTag(c.Comparison, c.scope, ""))
+	}
+	return groups, nil
+}
+
+// pullRequestChange is the part of a pull request that one tag approves.
+type pullRequestChange struct {
+	*signing.Comparison
+	scope   string   // the unit's name in the tag
+	aliases []string // the names of a shared unit in each environment
+}
+
+// pullRequestChanges returns the changes between two commits, in every declared environment.
+func pullRequestChanges(src signing.Source, trust *signing.Trust, fork, head signing.Hash) (changes []pullRequestChange, err error) {
+	requests, err := pullRequestUnits(src, trust, fork, head)
+	if err != nil {
+		return nil, err
+	}
+	for _, request := range requests {
+		c, err := trust.Compare(src, request)
+		if err != nil {
+			return nil, err
+		}
+		scope := c.Scope
 		if c.Shared && c.From.Environment == "" { // one tag serves all environments
-			change.Name = request.Unit
+			scope = request.Unit
 		}
-		if selected := name == "" || name == request.Unit || name == c.Scope; !selected || len(c.Files) == 0 || slices.Contains(scopes, change.Name) {
-			continue
+		if at := slices.IndexFunc(changes, func(other pullRequestChange) bool { return other.scope == scope }); at >= 0 {
+			changes[at].aliases = append(changes[at].aliases, c.Scope)
+		} else if len(c.Files) > 0 {
+			changes = append(changes, pullRequestChange{c, scope, []string{c.Scope}})
 		}
-		g.sections = append(g.sections, reviewSection{Review: change, title: "Change of " + change.Name + commitRange(c)})
-		g.tags, scopes = append(g.tags, approvalTag(c, change.Name, "")), append(scopes, change.Name)
 	}
-	if len(scopes) == 0 {
-		return nil, nil
-	}
-	g.question, g.next = "Approve these changes of "+strings.Join(scopes, ", ")+"?", "To approve them before the merge, add --sign."
-	return []reviewGroup{g}, nil
+	return changes, nil
 }
 
 // pullRequestUnits lists the trust policy, and the units that differ between two commits in any environment.

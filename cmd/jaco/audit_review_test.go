@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ type pullRequest struct {
 	*rig.Repo
 	git    *rig.Git
 	anchor signing.Hash
+	socket string // nothing listens there unless a test starts a node
 }
 
 func newPullRequest(t *testing.T, files map[string]string) *pullRequest {
@@ -27,7 +29,7 @@ func newPullRequest(t *testing.T, files map[string]string) *pullRequest {
 	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
 	bare := t.TempDir()
 	check(t, git.InitBare(t.Context(), bare))
-	p := &pullRequest{Repo: rig.Must[*rig.Repo](t)(git.Clone(t.Context(), bare, "")), git: git}
+	p := &pullRequest{Repo: rig.Must[*rig.Repo](t)(git.Clone(t.Context(), bare, "")), git: git, socket: filepath.Join(git.Dir, "jaco.sock")}
 	check(t, p.SignWith(t.Context(), alice))
 	policy := strings.Replace(trustText, "\nsigners:\n", "\nenvironments: [prod, staging]\nunsigned_commits: wait\nsigners:\n", 1)
 	p.anchor = p.commit(t, alice, map[string]string{"trust.yaml": policy, "keys/alice.pub": alice.Public})
@@ -56,6 +58,9 @@ func (p *pullRequest) jaco(t *testing.T, input, line string) string {
 	t.Chdir(p.Dir)
 	var out strings.Builder
 	root := newRoot()
+	if !strings.Contains(line, "--server") { // never the machine's own daemon
+		line = "--socket " + p.socket + " " + line
+	}
 	root.SetArgs(strings.Fields(line))
 	root.SetIn(strings.NewReader(input))
 	root.SetOut(&out)

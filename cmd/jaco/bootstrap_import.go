@@ -140,16 +140,16 @@ func (f *importFlags) finish(ctx context.Context, out io.Writer, global *globalF
 	if err != nil {
 		return fmt.Errorf("the files are written, but the plan failed: %w", err)
 	}
-	trimImportPlan(plan)
+	trimImportPlan(plan.Plan)
 	fmt.Fprintln(out)
-	if err := renderPlan(out, plan, false); err != nil {
+	if err := renderPlan(out, plan.Plan, false); err != nil {
 		return err
 	}
 	if f.offline && slices.ContainsFunc(changes, func(c fileChange) bool { return strings.Contains(c.path, ".sops.") }) {
 		result.Todo = append(result.Todo, "the cluster cannot decrypt the secrets yet; jaco status plan prints the commands that add its recipients")
 	}
 	printNextSteps(out, dir, result)
-	return refusedError(plan)
+	return refusedError(plan.Plan)
 }
 
 // trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also removes the

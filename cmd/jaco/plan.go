@@ -43,6 +43,10 @@ trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 With --base, they are compared with that commit instead, and the signatures of
 the commits since then are verified.
 
+With a cluster or --base, the plan also verifies the merge of HEAD into the
+branch. It shows the approvals that count, the tags that do not, and who must
+still sign. Missing approvals do not change the exit code.
+
 The plan covers the cluster's environments. With --offline, it covers all
 environments that trust.yaml declares, unless you pass --environment.`,
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
@@ -69,14 +73,16 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			if err != nil {
 				return err
 			}
-			outcome := refusedError(plan)
+			outcome := refusedError(plan.Plan)
 			if outcome == nil && exitCode && len(plan.Units)+len(plan.Deployments) > 0 {
 				outcome = &exitCodeError{exitNotConverged, errors.New("the cluster has not accepted these changes")}
 			}
 			if encoded, err := encodeOutput(cmd.OutOrStdout(), flags.output, plan); encoded || err != nil {
 				return errors.Join(err, outcome)
 			}
-			return errors.Join(renderPlan(cmd.OutOrStdout(), plan, flags.output == "wide"), outcome)
+			err = renderPlan(cmd.OutOrStdout(), plan.Plan, flags.output == "wide")
+			plan.renderApprovals(cmd.OutOrStdout())
+			return errors.Join(err, outcome)
 		},
 	}
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 3 if there are changes")
@@ -88,7 +94,8 @@ environments that trust.yaml declares, unless you pass --environment.`,
 }
 
 // computePlan returns the plan for the files of the clone in dir.
-func computePlan(ctx context.Context, global *globalFlags, dir string, files []preview.File, how planFlags) (plan *preview.Plan, err error) {
+func computePlan(ctx context.Context, global *globalFlags, dir string, files []preview.File, how planFlags) (_ *clonePlan, err error) {
+	var plan *preview.Plan
 	if how.offline {
 		plan, err = planOffline(ctx, dir, files, how.environments, how.base)
 	} else {
@@ -98,7 +105,8 @@ func computePlan(ctx context.Context, global *globalFlags, dir string, files []p
 		return nil, err
 	}
 	plan.Warnings = append(plan.Warnings, unreadFiles(ctx, dir, files, plan)...)
-	return plan, addCloneDetails(ctx, dir, plan, how.base != "")
+	detailed := &clonePlan{Plan: plan}
+	return detailed, detailed.addCloneDetails(ctx, global, dir, how)
 }
 
 // refusedError returns an error with the exit code exitVerification if the cluster would refuse any
@@ -163,12 +171,20 @@ func planOffline(ctx context.Context, dir string, files []preview.File, environm
 
 // planSince computes an offline plan of the changes since HEAD forked from a commit, under that commit's trust policy.
 func planSince(ctx context.Context, repo *reviewClone, in preview.Input, base string) (*preview.Plan, error) {
-	tip, fork, _, err := repo.fork(ctx, base, "HEAD")
+	tip, err := repo.branch(ctx, base)
 	if err != nil {
 		return nil, err
 	}
-	if in.Trust, err = signing.LoadTrust(repo, tip); err != nil {
-		return nil, fmt.Errorf("--base: read trust.yaml in commit %s: %w", tip.Short(), err)
+	fork, _, err := repo.fork(ctx, tip, "HEAD")
+	if err != nil {
+		return nil, err
+	}
+	policy, err := usablePolicy(ctx, repo, tip.commit)
+	if err == nil {
+		in.Trust, err = policy.Trust(repo)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--base: read trust.yaml in commit %s: %w", tip.commit.Short(), err)
 	}
 	commit, err := signing.ReadCommit(repo, fork)
 	if err != nil {

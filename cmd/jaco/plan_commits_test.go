@@ -15,12 +15,14 @@ func TestCommitsOfAnOlderPolicy(t *testing.T) {
 	s := newSignedCluster(t)
 	accepted := rig.Must[signing.Hash](t)(gitHash(t.Context(), s.repo.Dir, "rev-parse", "HEAD"))
 	rig.Must[string](t)(s.repo.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
+	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), s.repo.Dir, nil))
+	defer repo.Close()
 	for version, want := range map[int]struct {
 		refused int
 		warning string
 	}{1: {1, ""}, 2: {0, "older version 1 of trust.yaml"}} {
 		plan := &preview.Plan{Against: accepted, TrustVersion: version}
-		check(t, addCloneDetails(t.Context(), s.repo.Dir, plan, false))
+		verifyCommits(t.Context(), repo, plan, false)
 		if warnings := strings.Join(plan.Warnings, "\n"); len(plan.Refused) != want.refused || !strings.Contains(warnings, want.warning) || want.warning == "" && warnings != "" {
 			t.Errorf("under version %d: refused %+v, warnings %q", version, plan.Refused, warnings)
 		}

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -68,9 +66,9 @@ func showConfig(out io.Writer, files []preview.File, name string) error {
 	return err
 }
 
-// addCloneDetails adds to a plan what only the clone knows: withheld values, the commits' signatures, and whether a
-// pull request is being planned. If strict is set, a signature that cannot be verified is an error.
-func addCloneDetails(ctx context.Context, dir string, plan *preview.Plan, strict bool) (err error) {
+// addCloneDetails adds the details that only the clone has: withheld values, the commits' signatures, and the approvals
+// after a merge. With --base, a signature that cannot be verified is an error.
+func (p *clonePlan) addCloneDetails(ctx context.Context, global *globalFlags, dir string, how planFlags) (err error) {
 	head, err := openHead(ctx, dir)
 	if errors.Is(err, errNoHead) {
 		return nil
@@ -79,14 +77,24 @@ func addCloneDetails(ctx context.Context, dir string, plan *preview.Plan, strict
 		return err
 	}
 	defer func() { err = errors.Join(err, head.Close()) }()
-	addOldValues(head, plan)
-	if !plan.Offline || strict {
-		err = verifyCommits(ctx, dir, head, plan, strict)
+	addOldValues(head, p.Plan)
+	repo, strict := &reviewClone{gitHead: head, dir: dir}, how.base != ""
+	if !p.Offline || strict {
+		top, err := gitHash(ctx, dir, "rev-parse", "HEAD^{tree}")
+		if err != nil {
+			return err
+		}
+		if isRepositoryRoot := top == head.tree; isRepositoryRoot && !p.Against.IsZero() {
+			verifyCommits(ctx, repo, p.Plan, strict)
+			if err := p.addApprovals(ctx, global, repo, how); err != nil {
+				p.Warnings = append(p.Warnings, "the approvals after a merge are unknown: "+err.Error())
+			}
+		}
 	}
-	branch, _ := exec.CommandContext(ctx, "git", "-C", dir, "branch", "--show-current").Output() // empty for a detached HEAD
-	if len(plan.Proposers) > 0 && !slices.Contains(strings.Fields(string(branch)), cmp.Or(plan.Branch, "main")) {
-		plan.Warnings = append(plan.Warnings, "a squash merge by "+strings.Join(plan.Proposers, " or ")+" does not approve these changes\n"+
+	branch, _ := repo.output(ctx, "branch", "--show-current") // empty for a detached HEAD
+	if len(p.Proposers) > 0 && len(p.Approvals) == 0 && branch != cmp.Or(p.Branch, "main") {
+		p.Warnings = append(p.Warnings, "a squash merge by "+strings.Join(p.Proposers, " or ")+" does not approve these changes\n"+
 			"To approve them before the merge, run this on the pull request's head: jaco audit review --head HEAD --sign")
 	}
-	return err
+	return nil
 }

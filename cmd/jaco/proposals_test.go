@@ -19,7 +19,9 @@ func TestUnsignedCommitsCanBeSquashed(t *testing.T) {
 	rig.Must[string](t)(s.repo.CommitFiles(t.Context(), map[string]string{"trust.yaml": policy, "keys/hub.pub": hub.Public}, rig.CommitOptions{Message: "trust"}))
 	plan := &preview.Plan{Against: rig.Must[signing.Hash](t)(gitHash(t.Context(), s.repo.Dir, "rev-parse", "HEAD")), TrustVersion: 1}
 	rig.Must[string](t)(s.repo.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
-	check(t, addCloneDetails(t.Context(), s.repo.Dir, plan, false))
+	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), s.repo.Dir, nil))
+	defer repo.Close()
+	verifyCommits(t.Context(), repo, plan, false)
 	if len(plan.Refused) != 0 || len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], "squash merge by hub") {
 		t.Errorf("refused %+v, warnings %q", plan.Refused, plan.Warnings)
 	}

@@ -1,5 +1,5 @@
 # .github/workflows/plan.yaml in the fleet repository.
-# Shows what a pull request would change, and fails if the cluster would refuse it.
+# Shows what a pull request would change and who must still approve it, and fails if the cluster would refuse it.
 name: plan
 on: [pull_request, merge_group] # a merge queue waits for this check too
 permissions: {contents: read}
@@ -12,13 +12,13 @@ jobs:
         with:
           # GitHub's test merge is not one of the commits that will reach the branch.
           ref: ${{ github.event.pull_request.head.sha || github.event.merge_group.head_sha }}
-          fetch-depth: 0
+          fetch-depth: 0 # also fetches the current branch and the approval tags
           persist-credentials: false
       - name: Plan
         env:
           JACO_SERVER: https://status.staging.example.com
           JACO_TOKEN: ${{ secrets.STAGING_READ_TOKEN }}
-          BASE: ${{ github.event.pull_request.base.sha || github.event.merge_group.base_sha }}
+          BASE: ${{ github.event.merge_group.base_sha || format('refs/remotes/origin/{0}', github.base_ref) }}
         run: |
           git config --global --add safe.directory "$PWD"
           if [ -n "$JACO_TOKEN" ]; then

@@ -2329,6 +2329,87 @@ func (x *ReceiptResponse) GetReceipt() string {
 	return ""
 }
 
+type PositionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PositionRequest) Reset() {
+	*x = PositionRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PositionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PositionRequest) ProtoMessage() {}
+
+func (x *PositionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PositionRequest.ProtoReflect.Descriptor instead.
+func (*PositionRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+}
+
+type PositionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An rpc.Position as JSON.
+	PositionJson  []byte `protobuf:"bytes,1,opt,name=position_json,json=positionJson,proto3" json:"position_json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PositionResponse) Reset() {
+	*x = PositionResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PositionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PositionResponse) ProtoMessage() {}
+
+func (x *PositionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PositionResponse.ProtoReflect.Descriptor instead.
+func (*PositionResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *PositionResponse) GetPositionJson() []byte {
+	if x != nil {
+		return x.PositionJson
+	}
+	return nil
+}
+
 type RecipientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A deployment's name, or "cluster".
@@ -2339,7 +2420,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2432,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2445,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -2384,7 +2465,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2477,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2490,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -2429,7 +2510,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2522,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2535,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -2476,7 +2557,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2569,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2582,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -2528,7 +2609,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2621,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2634,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -2572,7 +2653,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2665,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2678,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -2617,7 +2698,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2710,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2723,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2669,7 +2750,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2762,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2775,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2723,7 +2804,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2816,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2829,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2819,7 +2900,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +2912,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +2925,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2871,7 +2952,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +2964,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +2977,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -2919,7 +3000,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3012,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3025,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -2978,7 +3059,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2990,7 +3071,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3003,7 +3084,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -3023,7 +3104,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3116,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3129,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -3073,7 +3154,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3166,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3179,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SoftRequest) GetBrief() bool {
@@ -3132,7 +3213,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3225,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3238,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -3181,7 +3262,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3274,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3287,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -3238,7 +3319,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3250,7 +3331,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3263,7 +3344,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 type PokeRequest struct {
@@ -3274,7 +3355,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3367,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3380,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 type PokeResponse struct {
@@ -3310,7 +3391,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3403,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3416,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 type ProbeRequest struct {
@@ -3347,7 +3428,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3440,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3453,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -3391,7 +3472,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3484,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3497,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -3442,7 +3523,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +3535,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +3548,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -3514,7 +3595,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3607,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3620,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -3561,7 +3642,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3654,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3667,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -3613,7 +3694,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3625,7 +3706,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3638,7 +3719,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CheckpointRequest) GetTokenId() string {
@@ -3658,7 +3739,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3751,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3764,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CheckpointResponse) GetChunk() []byte {
@@ -3701,7 +3782,7 @@ type CopyCheckpointResponse struct {
 
 func (x *CopyCheckpointResponse) Reset() {
 	*x = CopyCheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3794,7 @@ func (x *CopyCheckpointResponse) String() string {
 func (*CopyCheckpointResponse) ProtoMessage() {}
 
 func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3807,7 @@ func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CopyCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 type HelloResponse struct {
@@ -3746,7 +3827,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3758,7 +3839,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3771,7 +3852,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -3837,7 +3918,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3930,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +3943,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -3934,7 +4015,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4027,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4040,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -3989,7 +4070,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4082,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4095,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *MemberKey) GetName() string {
@@ -4049,7 +4130,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4142,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4155,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -4093,7 +4174,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4186,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4199,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -4138,7 +4219,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4231,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4244,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -4183,7 +4264,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4195,7 +4276,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4208,7 +4289,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -4239,7 +4320,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4332,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4345,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -4341,7 +4422,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4353,7 +4434,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4366,7 +4447,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -4452,7 +4533,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4545,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4558,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -4518,7 +4599,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4611,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4624,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -4568,7 +4649,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4661,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4674,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 type ReadIndexResponse struct {
@@ -4605,7 +4686,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4698,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4711,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -4653,7 +4734,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4665,7 +4746,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4678,7 +4759,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -4719,7 +4800,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4731,7 +4812,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4744,7 +4825,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -4763,7 +4844,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4856,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4869,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -4810,7 +4891,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4822,7 +4903,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4835,7 +4916,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4872,7 +4953,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4884,7 +4965,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4897,7 +4978,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -4933,7 +5014,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5026,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5039,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -4993,7 +5074,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5086,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5099,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -5066,7 +5147,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5078,7 +5159,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5091,7 +5172,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -5116,7 +5197,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5128,7 +5209,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5141,7 +5222,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
 }
 
 type BackupKeysResponse struct {
@@ -5155,7 +5236,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5167,7 +5248,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5180,7 +5261,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -5208,7 +5289,7 @@ type BackupKeyFailure struct {
 
 func (x *BackupKeyFailure) Reset() {
 	*x = BackupKeyFailure{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5220,7 +5301,7 @@ func (x *BackupKeyFailure) String() string {
 func (*BackupKeyFailure) ProtoMessage() {}
 
 func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5233,7 +5314,7 @@ func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeyFailure.ProtoReflect.Descriptor instead.
 func (*BackupKeyFailure) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *BackupKeyFailure) GetTarget() string {
@@ -5262,7 +5343,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5274,7 +5355,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5287,7 +5368,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -5319,7 +5400,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5331,7 +5412,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5344,7 +5425,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{95}
 }
 
 type LogEndResponse struct {
@@ -5364,7 +5445,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5376,7 +5457,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5389,7 +5470,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{94}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -5444,7 +5525,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5456,7 +5537,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5469,7 +5550,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{95}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -5494,7 +5575,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +5587,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5519,7 +5600,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{96}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{98}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -5705,7 +5786,10 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\"+\n" +
 	"\x0fReceiptResponse\x12\x18\n" +
-	"\areceipt\x18\x01 \x01(\tR\areceipt\"&\n" +
+	"\areceipt\x18\x01 \x01(\tR\areceipt\"\x11\n" +
+	"\x0fPositionRequest\"7\n" +
+	"\x10PositionResponse\x12#\n" +
+	"\rposition_json\x18\x01 \x01(\fR\fpositionJson\"&\n" +
 	"\x10RecipientRequest\x12\x12\n" +
 	"\x04unit\x18\x01 \x01(\tR\x04unit\"1\n" +
 	"\x11RecipientResponse\x12\x1c\n" +
@@ -5906,7 +5990,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\rCutOffRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x10\n" +
-	"\x0eCutOffResponse2\x80\n" +
+	"\x0eCutOffResponse2\xc1\n" +
 	"\n" +
 	"\aControl\x123\n" +
 	"\x04Init\x12\x14.jaco.v1.InitRequest\x1a\x15.jaco.v1.InitResponse\x12;\n" +
@@ -5915,7 +5999,8 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aCommits\x12\x17.jaco.v1.CommitsRequest\x1a\x18.jaco.v1.CommitsResponse\x128\n" +
 	"\x05Audit\x12\x15.jaco.v1.AuditRequest\x1a\x16.jaco.v1.AuditResponse0\x01\x126\n" +
 	"\x05Trace\x12\x15.jaco.v1.TraceRequest\x1a\x16.jaco.v1.TraceResponse\x12<\n" +
-	"\aReceipt\x12\x17.jaco.v1.ReceiptRequest\x1a\x18.jaco.v1.ReceiptResponse\x12;\n" +
+	"\aReceipt\x12\x17.jaco.v1.ReceiptRequest\x1a\x18.jaco.v1.ReceiptResponse\x12?\n" +
+	"\bPosition\x12\x18.jaco.v1.PositionRequest\x1a\x19.jaco.v1.PositionResponse\x12;\n" +
 	"\x06Export\x12\x16.jaco.v1.ExportRequest\x1a\x17.jaco.v1.ExportResponse0\x01\x125\n" +
 	"\x04Logs\x12\x14.jaco.v1.LogsRequest\x1a\x15.jaco.v1.LogsResponse0\x01\x126\n" +
 	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12E\n" +
@@ -5984,7 +6069,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -6025,90 +6110,92 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*JoinClusterResponse)(nil),         // 36: jaco.v1.JoinClusterResponse
 	(*ReceiptRequest)(nil),              // 37: jaco.v1.ReceiptRequest
 	(*ReceiptResponse)(nil),             // 38: jaco.v1.ReceiptResponse
-	(*RecipientRequest)(nil),            // 39: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 40: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 41: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 42: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 43: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 44: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 45: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 46: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 47: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 48: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 49: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 50: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 51: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 52: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 53: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 54: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 55: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 56: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 57: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 58: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 59: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 60: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 61: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 62: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 63: jaco.v1.HelloRequest
-	(*CheckpointRequest)(nil),           // 64: jaco.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),          // 65: jaco.v1.CheckpointResponse
-	(*CopyCheckpointResponse)(nil),      // 66: jaco.v1.CopyCheckpointResponse
-	(*HelloResponse)(nil),               // 67: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 68: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 69: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 70: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 71: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 72: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 73: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 74: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 75: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 76: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 77: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 78: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 79: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 80: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 81: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 82: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 83: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 84: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 85: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 86: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 87: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 88: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 89: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 90: jaco.v1.BackupKeysResponse
-	(*BackupKeyFailure)(nil),            // 91: jaco.v1.BackupKeyFailure
-	(*BackupKey)(nil),                   // 92: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 93: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 94: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 95: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 96: jaco.v1.CutOffResponse
-	nil,                                 // 97: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 98: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 99: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 100: jaco.v1.CopyResponse
+	(*PositionRequest)(nil),             // 39: jaco.v1.PositionRequest
+	(*PositionResponse)(nil),            // 40: jaco.v1.PositionResponse
+	(*RecipientRequest)(nil),            // 41: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 42: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 43: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 44: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 45: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 46: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 47: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 48: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 49: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 50: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 51: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 52: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 53: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 54: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 55: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 56: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 57: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 58: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 59: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 60: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 61: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 62: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 63: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 64: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 65: jaco.v1.HelloRequest
+	(*CheckpointRequest)(nil),           // 66: jaco.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),          // 67: jaco.v1.CheckpointResponse
+	(*CopyCheckpointResponse)(nil),      // 68: jaco.v1.CopyCheckpointResponse
+	(*HelloResponse)(nil),               // 69: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 70: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 71: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 72: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 73: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 74: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 75: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 76: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 77: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 78: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 79: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 80: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 81: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 82: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 83: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 84: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 85: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 86: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 87: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 88: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 89: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 90: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 91: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 92: jaco.v1.BackupKeysResponse
+	(*BackupKeyFailure)(nil),            // 93: jaco.v1.BackupKeyFailure
+	(*BackupKey)(nil),                   // 94: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 95: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 96: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 97: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 98: jaco.v1.CutOffResponse
+	nil,                                 // 99: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 100: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 101: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 102: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,   // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
 	11,  // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	98,  // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	98,  // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	97,  // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	98,  // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	100, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	100, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	99,  // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	100, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
 	28,  // 6: jaco.v1.CheckRequirementsRequest.requirements:type_name -> jaco.v1.Requirement
-	98,  // 7: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	98,  // 8: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	70,  // 9: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	77,  // 10: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	78,  // 11: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	78,  // 12: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	98,  // 13: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	98,  // 14: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	92,  // 15: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	91,  // 16: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
-	98,  // 17: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	98,  // 18: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	98,  // 19: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	100, // 7: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	100, // 8: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	72,  // 9: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	79,  // 10: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	80,  // 11: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	80,  // 12: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	100, // 13: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	100, // 14: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	94,  // 15: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	93,  // 16: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
+	100, // 17: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	100, // 18: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	100, // 19: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
 	2,   // 20: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
 	5,   // 21: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
 	7,   // 22: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
@@ -6116,109 +6203,111 @@ var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	14,  // 24: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
 	16,  // 25: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
 	37,  // 26: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
-	18,  // 27: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	22,  // 28: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	24,  // 29: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	31,  // 30: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	33,  // 31: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	35,  // 32: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	39,  // 33: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	20,  // 34: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	83,  // 35: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	81,  // 36: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	85,  // 37: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	89,  // 38: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	87,  // 39: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	49,  // 40: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	51,  // 41: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	53,  // 42: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	57,  // 43: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,   // 44: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	12,  // 45: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
-	59,  // 46: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	22,  // 47: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	61,  // 48: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	99,  // 49: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	31,  // 50: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	64,  // 51: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	64,  // 52: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	33,  // 53: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	68,  // 54: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	39,  // 55: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	41,  // 56: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	43,  // 57: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	45,  // 58: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	47,  // 59: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	79,  // 60: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	55,  // 61: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	93,  // 62: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	95,  // 63: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	24,  // 64: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	26,  // 65: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
-	29,  // 66: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
-	63,  // 67: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	64,  // 68: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	68,  // 69: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	71,  // 70: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	73,  // 71: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	75,  // 72: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,   // 73: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,   // 74: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,   // 75: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,   // 76: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10,  // 77: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	15,  // 78: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	17,  // 79: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	38,  // 80: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	19,  // 81: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	23,  // 82: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	25,  // 83: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	32,  // 84: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	34,  // 85: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	36,  // 86: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	40,  // 87: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	21,  // 88: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	84,  // 89: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	82,  // 90: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	86,  // 91: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	90,  // 92: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	88,  // 93: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	50,  // 94: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	52,  // 95: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	54,  // 96: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	58,  // 97: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,   // 98: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	13,  // 99: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
-	60,  // 100: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	23,  // 101: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	62,  // 102: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	100, // 103: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	32,  // 104: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	65,  // 105: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	66,  // 106: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	34,  // 107: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	69,  // 108: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	40,  // 109: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	42,  // 110: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	44,  // 111: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	46,  // 112: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	48,  // 113: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	80,  // 114: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	56,  // 115: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	94,  // 116: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	96,  // 117: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	25,  // 118: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	27,  // 119: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
-	30,  // 120: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
-	67,  // 121: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	65,  // 122: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	69,  // 123: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	72,  // 124: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	74,  // 125: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	76,  // 126: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,   // 127: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	74,  // [74:128] is the sub-list for method output_type
-	20,  // [20:74] is the sub-list for method input_type
+	39,  // 27: jaco.v1.Control.Position:input_type -> jaco.v1.PositionRequest
+	18,  // 28: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	22,  // 29: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	24,  // 30: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	31,  // 31: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	33,  // 32: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	35,  // 33: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	41,  // 34: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	20,  // 35: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	85,  // 36: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	83,  // 37: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	87,  // 38: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	91,  // 39: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	89,  // 40: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	51,  // 41: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	53,  // 42: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	55,  // 43: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	59,  // 44: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,   // 45: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	12,  // 46: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
+	61,  // 47: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	22,  // 48: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	63,  // 49: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	101, // 50: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	31,  // 51: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	66,  // 52: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	66,  // 53: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	33,  // 54: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	70,  // 55: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	41,  // 56: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	43,  // 57: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	45,  // 58: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	47,  // 59: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	49,  // 60: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	81,  // 61: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	57,  // 62: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	95,  // 63: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	97,  // 64: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	24,  // 65: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	26,  // 66: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
+	29,  // 67: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
+	65,  // 68: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	66,  // 69: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	70,  // 70: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	73,  // 71: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	75,  // 72: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	77,  // 73: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,   // 74: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,   // 75: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,   // 76: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,   // 77: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10,  // 78: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	15,  // 79: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	17,  // 80: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	38,  // 81: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	40,  // 82: jaco.v1.Control.Position:output_type -> jaco.v1.PositionResponse
+	19,  // 83: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	23,  // 84: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	25,  // 85: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	32,  // 86: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	34,  // 87: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	36,  // 88: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	42,  // 89: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	21,  // 90: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	86,  // 91: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	84,  // 92: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	88,  // 93: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	92,  // 94: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	90,  // 95: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	52,  // 96: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	54,  // 97: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	56,  // 98: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	60,  // 99: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,   // 100: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	13,  // 101: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
+	62,  // 102: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	23,  // 103: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	64,  // 104: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	102, // 105: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	32,  // 106: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	67,  // 107: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	68,  // 108: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	34,  // 109: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	71,  // 110: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	42,  // 111: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	44,  // 112: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	46,  // 113: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	48,  // 114: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	50,  // 115: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	82,  // 116: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	58,  // 117: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	96,  // 118: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	98,  // 119: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	25,  // 120: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	27,  // 121: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
+	30,  // 122: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
+	69,  // 123: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	67,  // 124: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	71,  // 125: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	74,  // 126: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	76,  // 127: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	78,  // 128: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,   // 129: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	75,  // [75:130] is the sub-list for method output_type
+	20,  // [20:75] is the sub-list for method input_type
 	20,  // [20:20] is the sub-list for extension type_name
 	20,  // [20:20] is the sub-list for extension extendee
 	0,   // [0:20] is the sub-list for field type_name
@@ -6236,7 +6325,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   98,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -26,6 +26,7 @@ const (
 	Control_Audit_FullMethodName          = "/jaco.v1.Control/Audit"
 	Control_Trace_FullMethodName          = "/jaco.v1.Control/Trace"
 	Control_Receipt_FullMethodName        = "/jaco.v1.Control/Receipt"
+	Control_Position_FullMethodName       = "/jaco.v1.Control/Position"
 	Control_Export_FullMethodName         = "/jaco.v1.Control/Export"
 	Control_Logs_FullMethodName           = "/jaco.v1.Control/Logs"
 	Control_Usage_FullMethodName          = "/jaco.v1.Control/Usage"
@@ -65,6 +66,8 @@ type ControlClient interface {
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
 	// Receipt returns the node's signed statement that a deployment is healthy, and since when.
 	Receipt(ctx context.Context, in *ReceiptRequest, opts ...grpc.CallOption) (*ReceiptResponse, error)
+	// Position returns the node's verification state, from which a client predicts the effect of an approval.
+	Position(ctx context.Context, in *PositionRequest, opts ...grpc.CallOption) (*PositionResponse, error)
 	// Export streams an audit bundle.
 	Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportResponse], error)
 	// Logs streams the log lines of a deployment's replicas from all nodes, including replicas that
@@ -190,6 +193,16 @@ func (c *controlClient) Receipt(ctx context.Context, in *ReceiptRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReceiptResponse)
 	err := c.cc.Invoke(ctx, Control_Receipt_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *controlClient) Position(ctx context.Context, in *PositionRequest, opts ...grpc.CallOption) (*PositionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PositionResponse)
+	err := c.cc.Invoke(ctx, Control_Position_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -371,6 +384,8 @@ type ControlServer interface {
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
 	// Receipt returns the node's signed statement that a deployment is healthy, and since when.
 	Receipt(context.Context, *ReceiptRequest) (*ReceiptResponse, error)
+	// Position returns the node's verification state, from which a client predicts the effect of an approval.
+	Position(context.Context, *PositionRequest) (*PositionResponse, error)
 	// Export streams an audit bundle.
 	Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error
 	// Logs streams the log lines of a deployment's replicas from all nodes, including replicas that
@@ -434,6 +449,9 @@ func (UnimplementedControlServer) Trace(context.Context, *TraceRequest) (*TraceR
 }
 func (UnimplementedControlServer) Receipt(context.Context, *ReceiptRequest) (*ReceiptResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Receipt not implemented")
+}
+func (UnimplementedControlServer) Position(context.Context, *PositionRequest) (*PositionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Position not implemented")
 }
 func (UnimplementedControlServer) Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error {
 	return status.Error(codes.Unimplemented, "method Export not implemented")
@@ -603,6 +621,24 @@ func _Control_Receipt_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ControlServer).Receipt(ctx, req.(*ReceiptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Control_Position_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PositionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControlServer).Position(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Control_Position_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControlServer).Position(ctx, req.(*PositionRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -842,6 +878,10 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Receipt",
 			Handler:    _Control_Receipt_Handler,
+		},
+		{
+			MethodName: "Position",
+			Handler:    _Control_Position_Handler,
 		},
 		{
 			MethodName: "Usage",

@@ -1,0 +1,290 @@
+package review
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Forecast predicts the decisions of one cluster, by running the verifier on a history with planned
+// merges and tags. Set the exported fields before the first call.
+type Forecast struct {
+	Source signing.Source
+	// From is the cluster's verification state, and Tip is the newest commit of the branch.
+	From    signing.Position
+	Tip     signing.Hash
+	Options signing.Options
+	// PullRequest is nil for changes that are already on the branch.
+	PullRequest *PullRequest
+	// Estimated is set if From comes from a signing.Replay. Assumed is then signing.Estimate.Assumed.
+	Estimated bool
+	Assumed   []string
+	// Doubt explains why every prediction is uncertain, or is "".
+	Doubt string
+	// Refused holds the deployments whose approved revision the cluster refuses, if they are known.
+	Refused map[string]RefusedRevision
+
+	branch *signing.Prediction // the branch without a merge or a planned tag; nil until needed
+	merges []merge             // the ways in which the change can reach the branch
+	before []*signing.Prediction
+}
+
+// State is the predicted state of a change.
+type State string
+
+// The states. The values appear in JSON.
+const (
+	Approved  State = "approved"
+	Waits     State = "waits"
+	Refused   State = "refused"   // no signature would help
+	Unchanged State = "unchanged" // the branch already has the approved content
+	Unknown   State = "unknown"   // see Outcome.Doubt
+)
+
+// Outcome is the predicted result for one deployment, for cluster.yaml or for the trust policy.
+type Outcome struct {
+	Name string `json:"name"`
+	// Cluster names the cluster by its environments. It is set only if clusters have different outcomes for one name.
+	Cluster string     `json:"cluster,omitempty"`
+	Merge   MergeStyle `json:"merge,omitempty"`
+	State   State      `json:"state"`
+	// Have lists the signers so far. Need and Eligible are set while the change waits.
+	Have     []string `json:"have"`
+	Need     int      `json:"need,omitempty"`
+	Eligible []string `json:"eligible,omitempty"`
+	// Reason explains the states Waits and Refused.
+	Reason  string       `json:"reason,omitempty"`
+	Ignored []IgnoredTag `json:"ignored_tags,omitempty"`
+	Notes   []string     `json:"notes,omitempty"`
+	// TagProblem explains why a new tag would not count, and what to do instead. It is "" if the tag counts.
+	TagProblem string `json:"tag_problem,omitempty"`
+	// Doubt explains why the prediction may be wrong, or is "".
+	Doubt string `json:"doubt,omitempty"`
+
+	// Effect is set if an approved deployment does something other than start, as in "is removed".
+	Effect string `json:"-"`
+}
+
+// IgnoredTag is an existing approval tag that does not count.
+type IgnoredTag struct {
+	Tag    string          `json:"tag"`
+	Signer string          `json:"signer"`
+	Reason signing.Ignored `json:"reason"`
+	Text   string          `json:"text"` // a sentence for people
+}
+
+// AddTags adds real tags, which have been pushed since the last prediction.
+func (f *Forecast) AddTags(ids ...signing.Hash) {
+	f.Options.Tags, f.branch = slices.Concat(f.Options.Tags, ids), nil
+}
+
+// prepare verifies the branch and each kind of merge without a planned tag.
+func (f *Forecast) prepare() error {
+	if f.branch != nil {
+		return nil
+	}
+	branch, err := f.predict(merge{}, signing.Scenario{})
+	if err != nil {
+		return err
+	}
+	f.merges, f.before = []merge{{}}, []*signing.Prediction{branch}
+	if f.PullRequest != nil {
+		f.merges, f.before = f.PullRequest.merges(f.Source, branch.Trust, f.Options.Now), nil
+		for _, m := range f.merges {
+			p, err := f.predict(m, signing.Scenario{})
+			if err != nil {
+				return err
+			}
+			f.before = append(f.before, p)
+		}
+	}
+	f.branch = branch
+	return nil
+}
+
+// predict verifies the branch after a merge, with the tags of a scenario. The zero merge adds no commit.
+func (f *Forecast) predict(m merge, s signing.Scenario) (*signing.Prediction, error) {
+	s.From, s.Tip, s.Merge = f.From, f.Tip, m.planned
+	if m.style == FastForward {
+		s.Tip = f.PullRequest.Head
+	}
+	return signing.Predict(f.Source, s, f.Options)
+}
+
+// Outcome returns the result for a unit with the approvals that exist. The name is the unit's scope in tags.
+func (f *Forecast) Outcome(unit, name string) Outcome {
+	if err := f.prepare(); err != nil {
+		return UnknownOutcome(name, err)
+	}
+	return f.summarize(unit, name, f.before)
+}
+
+// UnknownOutcome returns the outcome of a prediction that has failed.
+func UnknownOutcome(name string, err error) Outcome {
+	return Outcome{Name: name, State: Unknown, Have: []string{}, Doubt: "the history cannot be verified in this clone: " + err.Error()}
+}
+
+// summarize returns the outcome of the strictest merge, with a note if another merge does better.
+// The predictions belong to f.merges.
+func (f *Forecast) summarize(unit, name string, predictions []*signing.Prediction) Outcome {
+	o := f.outcomeOf(unit, f.merges[0], predictions[0])
+	o.Name, o.Merge, o.Doubt = name, f.merges[0].style, f.doubt(unit)
+	if o.State == Waits {
+		o.Ignored = ignoredTags(predictions[0], unit)
+	}
+	if f.PullRequest == nil || o.State == Approved {
+		return o
+	}
+	if earlier := f.branch.Pending(unit); earlier != nil && len(earlier.Paths) > 0 {
+		o.Notes = append(o.Notes, fmt.Sprintf("An earlier change on the branch, in commit %s, also waits. To approve it, run: %s",
+			earlier.Revision.Short(), approveCommand(name)))
+	}
+	for i, m := range f.merges[1:] {
+		other := f.outcomeOf(unit, m, predictions[i+1])
+		kept := slices.DeleteFunc(slices.Clone(other.Have), func(signer string) bool { return !slices.Contains(o.Eligible, signer) })
+		isBetter := other.State == Approved || other.State == Waits && (o.State == Refused || len(kept) > 0)
+		if !isBetter {
+			continue
+		}
+		note := "With " + m.style.String()
+		if len(kept) > 0 && o.Merge == Squash {
+			note += ", which keeps the signature of " + strings.Join(kept, " and ")
+		}
+		other.Name = name
+		o.Notes = append(o.Notes, note+", "+other.Summary()+".")
+		break
+	}
+	return o
+}
+
+// approveCommand returns the command that approves a change on the branch.
+func approveCommand(name string) string { return "jaco audit review " + name + " --sign" }
+
+// doubt returns the reason why a prediction for a unit may be wrong, or "".
+func (f *Forecast) doubt(unit string) string {
+	switch stopped := f.branch.Verdict.Refusal; {
+	case f.Doubt != "":
+		return f.Doubt
+	case stopped != nil && f.PullRequest != nil:
+		return fmt.Sprintf("the cluster refuses commit %s of the branch; see `jaco status sync`", stopped.Commit.Short())
+	case slices.Contains(f.Assumed, unit):
+		return "this clone lacks approvals for earlier changes on the branch; if `jaco status sync` shows that they wait, this change waits too"
+	case f.Estimated && f.branch.Pending(unit) != nil:
+		return "the cluster may have counted approvals of earlier changes that this clone lacks"
+	}
+	return ""
+}
+
+// outcomeOf returns a unit's state in one prediction.
+func (f *Forecast) outcomeOf(unit string, m merge, p *signing.Prediction) Outcome {
+	v, o := p.Verdict, Outcome{Have: []string{}}
+	state, pending := v.Position.Units[unit], p.Pending(unit)
+	approved := slices.Contains(v.Approved, unit) || slices.Contains(v.Reapproved, unit) || unit == signing.TrustUnit && len(v.Policies) > 0
+	if pending == nil && !approved && f.PullRequest == nil {
+		pending = f.reapproval(unit, p)
+	}
+	switch {
+	case v.Refusal != nil && f.PullRequest != nil:
+		o.State, o.Reason = Refused, fmt.Sprintf("the cluster would refuse commit %s: %s", v.Refusal.Commit.Short(), v.Refusal.Detail)
+	case pending != nil && pending.Invalid:
+		o.State, o.Reason = Refused, cmp.Or(cmp.Or(v.Position.Policy, &signing.WaitingPolicy{}).Problem, pending.Reason)
+	case pending != nil:
+		o.State, o.Reason, o.Need, o.Eligible = Waits, pending.Reason, pending.Need, pending.Eligible
+		o.Have = append(o.Have, pending.Have...)
+	case state.Blocked != nil:
+		o.State, o.Reason = Refused, state.Blocked.Message(unit)
+	case !approved:
+		o.State = Unchanged
+	default:
+		o.State, o.Have, o.Effect = Approved, append(o.Have, signerNames(state.Signers)...), effectOf(unit, v)
+		if err := checkDeployment(p, p.Trust, unit); err != nil && slices.Contains(v.Approved, unit) {
+			o.State, o.Reason = Refused, oneLine(problemsOf(err)[:1].Error())
+		}
+	}
+	if m.planned != nil { // the planned commit's id would mean nothing to the reader
+		if pending != nil {
+			o.Reason = strings.TrimPrefix(o.Reason, fmt.Sprintf("proposed by %s in commit %s: ", pending.ProposedBy, p.Tip.Short()))
+		}
+		o.Reason = strings.ReplaceAll(o.Reason, p.Tip.Short(), "MERGE")
+	}
+	return o
+}
+
+// reapproval returns the approvals that an outdated or suspect unit lacks, or nil.
+func (f *Forecast) reapproval(unit string, p *signing.Prediction) *signing.Pending {
+	all, _ := p.Trust.Reapprovals(p.Source, p.Verdict.Position, f.Options) // Verify has read the same objects
+	for i := range all {
+		if all[i].Unit == unit {
+			return &all[i].Pending
+		}
+	}
+	return nil
+}
+
+// ignoredTags returns the tags that do not count for a unit.
+func ignoredTags(p *signing.Prediction, unit string) (tags []IgnoredTag) {
+	all, _ := p.IgnoredTags() // the outcome is correct without this explanation
+	for _, tag := range all {
+		if tag.Unit == unit {
+			tags = append(tags, IgnoredTag{tag.Name, tag.Signer, tag.Reason, tag.String()})
+		}
+	}
+	return tags
+}
+
+func signerNames(approvals []signing.Approval) (names []string) {
+	for _, a := range approvals {
+		names = append(names, a.Signer)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// Summary returns the outcome as one sentence without a final period.
+func (o Outcome) Summary() string {
+	name := o.Name
+	if o.Cluster != "" {
+		name += " in " + o.Cluster
+	}
+	switch o.State {
+	case Waits:
+		return name + " waits: " + o.Reason
+	case Refused:
+		return name + " is refused: " + o.Reason
+	case Unchanged:
+		return name + " does not change"
+	case Unknown:
+		return "the result for " + name + " is unknown"
+	case Approved:
+	}
+	return name + " " + cmp.Or(o.Effect, "starts") + o.approvals()
+}
+
+// effectOf returns Outcome.Effect for an approved unit.
+func effectOf(unit string, v *signing.Verdict) string {
+	switch {
+	case unit == signing.TrustUnit || unit == signing.ClusterUnit:
+		return "takes effect"
+	case !slices.Contains(v.Approved, unit):
+		return "is approved again"
+	case v.Position.Units[unit].Tree.IsZero():
+		return "is removed"
+	}
+	return ""
+}
+
+// approvals returns the clause about the approvals of an approved change.
+func (o Outcome) approvals() string {
+	switch len(o.Have) {
+	case 0:
+		return ""
+	case 1:
+		return " with 1 approval (" + o.Have[0] + ")"
+	}
+	return fmt.Sprintf(" with %d approvals (%s)", len(o.Have), strings.Join(o.Have, ", "))
+}
