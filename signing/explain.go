@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// The files named explain*.go describe a finished verdict for people: what waits, who can sign, and
-// which command helps. They never change a Position, so an audit of what may run can skip them.
+// The files named explain*.go describe a finished verdict for people: the waiting units, the eligible
+// signers and the commands. They never change a Position, so an audit of the decisions can skip them.
 
 // rootRequest is a reanchor, or a trust change before RulesChanges, that has too few root signatures.
 type rootRequest interface {

@@ -1,5 +1,5 @@
 // Package gitobject reads git objects from an untrusted source. It does not use the clock, the disk or
-// the network, and knows nothing about signers or policies.
+// the network, and does not depend on the trust policy.
 //
 //   - [ReadObject] checks the type and id of every object, and detects SHA-1 collision attacks.
 //   - [DecodeCommit], [DecodeTag] and [DecodeTree] accept only what git itself writes, so that two

@@ -34,8 +34,8 @@ type Forge struct {
 func All(t testing.TB, now time.Time) map[string]Forge {
 	t.Helper()
 	return map[string]Forge{
-		"github": github(t, now),
-		"gitlab": gitlabSSH(t),
+		"github":                     github(t, now),
+		"gitlab":                     gitlabSSH(t),
 		"gitlab with an OpenPGP key": gitlabOpenPGP(t, now),
 	}
 }
