@@ -30,6 +30,7 @@ func TestHostPath(t *testing.T) {
 		c.Check(os.Chmod(folder, mode))
 	}
 	allowPaths(t, c, dir, first, second)
+	replicas := 1
 	deploy := func(mount, rest string) {
 		t.Helper()
 		c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(`services:
@@ -37,8 +38,8 @@ func TestHostPath(t *testing.T) {
     image: jaco-stage/web:1
     pull_policy: never
     volumes: [{%s, target: /files}]
-    deploy: {update_config: {monitor: 1s}}
-%s`, mount, rest)})
+    deploy: {replicas: %d, update_config: {monitor: 1s}}
+%s`, mount, replicas, rest)})
 		c.Settle(settleTime)
 	}
 	want := func(directory, text string) {
@@ -71,10 +72,14 @@ func TestHostPath(t *testing.T) {
 	if !strings.Contains(printed, "source: "+name) {
 		t.Errorf("status does not print the mount")
 	}
-	deploy("type: volume, source: "+name+backup, fmt.Sprintf("volumes: {%s: {x-jaco-restore: {%s}}}\n", name, line))
+	restored := fmt.Sprintf("volumes: {%s: {x-jaco-restore: {%s}}}\n", name, line)
+	deploy("type: volume, source: "+name+backup, restored)
 	want(b.path(t), "saved")
 	want(first, "written later")
 
+	replicas = 0 // a service leaves its volume for a path only after it was stopped
+	deploy("type: volume, source: "+name+backup, restored)
+	replicas = 1
 	deploy("type: bind, source: "+second, "")
 	b.put(t, "copied")
 	deploy("type: volume, source: data", fmt.Sprintf("volumes: {data: {x-jaco-from: %s}}\n", second))
@@ -111,7 +116,7 @@ func TestDatabaseInHostPath(t *testing.T) {
     pull_policy: never
     environment: {RELEASE: "%d"}
     volumes: [{%s, target: /data}]
-    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres], interval: 1s}
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres], interval: 1s, start_period: 2m}
     deploy: {update_config: {monitor: 1s}}
 %s`, release, mount, rest)})
 		c.Settle(settleTime)
