@@ -96,6 +96,29 @@ func TestGiveUpDoesNotRepeatRestore(t *testing.T) {
 	c.wantRestore(c.newestBackup())
 }
 
+func TestRevertToUsedRestoreLineKeepsLiveData(t *testing.T) {
+	c := newWitnessCluster(t)
+	c.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+	var lines []string
+	for range 2 {
+		c.loseDisk()
+		lines = append(lines, c.printed("x-jaco-restore"))
+		c.wantRestore(c.newestBackup())
+		c.backUp()
+		c.apply(&cluster.ReportBackup{Node: "n1", DockerName: c.running(), Backup: withoutListing(c)})
+	}
+	live := c.running()
+	plan := c.push(backedUpDatabase(lines[0]))
+	c.wantRunning(live)
+	warnings := strings.Join(plan.Warnings, "\n")
+	wantText(t, warnings, "to continue with the data in "+live)
+	c.push(backedUpDatabase(regexp.MustCompile("x-jaco-from: [^`]+").FindString(warnings)))
+	c.wantRunning(live)
+	if status := c.state.Read().DeploymentStatuses()[0]; len(status.Awaits) > 0 {
+		t.Errorf("the deployment is still held: %s", status.Failure)
+	}
+}
+
 func TestGiveUpDoesNotStartEmpty(t *testing.T) {
 	c := newWitnessCluster(t)
 	c.loseDisk()
