@@ -7,23 +7,31 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/jaco-sh/jaco/signing"
 )
 
+const defaultHistories = 300
+
 // TestHistories runs random histories and checks the properties in the package comment.
 func TestHistories(t *testing.T) {
-	first, count := setting(t, "JACO_HISTORY", 1), setting(t, "JACO_HISTORIES", 300)
+	first, count := setting(t, "JACO_HISTORY", 1), setting(t, "JACO_HISTORIES", defaultHistories)
 	debug.SetGCPercent(800) // garbage collection would otherwise take a fifth of the time
 	const maxFailures = 5
 	var started, failed atomic.Int64
+	var exercised tally
+	// Other short ranges may lack a rare workflow.
+	hasAllWorkflows := first == 1 && count >= defaultHistories || count >= 10*defaultHistories
+	t.Cleanup(func() { exercised.check(t, hasAllWorkflows) }) // after the parallel subtests
 	for range min(runtime.GOMAXPROCS(0), count) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
 			for i := int(started.Add(1)) - 1; i < count && failed.Load() < maxFailures; i = int(started.Add(1)) - 1 {
-				h := runHistory(first+i, signing.RulesChanges)
+				h := runHistory(first+i, rulesOf(first+i))
+				exercised.add(h.exercised)
 				if len(h.node.violations) > 0 {
 					failed.Add(1)
 					t.Errorf("history %d: %s\n%s", first+i, h.node.violations[0].kind, strings.Join(h.log, "\n"))
@@ -32,6 +40,32 @@ func TestHistories(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// tally counts the histories that have exercised each workflow.
+type tally struct {
+	mutex  sync.Mutex
+	counts [workflowCount]int
+}
+
+func (c *tally) add(exercised []workflow) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	for w := range workflowCount {
+		if slices.Contains(exercised, w) {
+			c.counts[w]++
+		}
+	}
+}
+
+// check logs the counts. If wantAll is set, it fails for a workflow that no history has exercised.
+func (c *tally) check(t *testing.T, wantAll bool) {
+	for w := range workflowCount {
+		t.Logf("%s: %d", w, c.counts[w])
+		if c.counts[w] == 0 && wantAll && !t.Failed() {
+			t.Errorf("no history has exercised this workflow: %s", w)
+		}
 	}
 }
 
@@ -55,10 +89,10 @@ func TestOracleFindsFaultsOfOlderRules(t *testing.T) {
 		first   int // the search starts at a history that is known to have the fault
 		matches func(*history, violation) bool
 	}{
-		"a forge redeploys a squashed pull request":          {55, isReplayedTag},
-		"a pull request's tag approves an earlier proposal":  {55, isHiddenProposal},
-		"a forge deploys a part of a signed commit":          {533, isPartialMerge},
-		"a production edit promotes a staging signer's edit": {175, isSilentPromotion},
+		"a forge redeploys a squashed pull request":          {241, isReplayedTag},
+		"a pull request's tag approves an earlier proposal":  {67, isHiddenProposal},
+		"a forge deploys a part of a signed commit":          {1182, isPartialMerge},
+		"a production edit promotes a staging signer's edit": {345, isSilentPromotion},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for number := fault.first; number < fault.first+5000; number++ {

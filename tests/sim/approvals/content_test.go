@@ -12,17 +12,36 @@ import (
 
 const clusterFile = "cluster.yaml"
 
-// line is one line of a file. Its number is unique, and stays the same when the file is moved.
+// sections names the sections of every file. Each starts with a heading that never changes, like a
+// service in a compose file.
+const sections = "abc"
+
+// slots is the number of positions in a section at which a new line can be inserted.
+const slots = 10
+
+// line is one line at its place in a file. The number is the line's text. It is unique, and stays the
+// same when the line or its file is moved. The same text in another section is a different line.
 type line struct {
-	path   string
-	number int
+	path    string
+	section int
+	number  int
+}
+
+// slot orders the lines of a section.
+func (l line) slot() int { return l.number % slots }
+
+func (l line) String() string {
+	return fmt.Sprintf("%s:%c%d", strings.TrimPrefix(l.path, "deployments/"), sections[l.section], l.number)
 }
 
 // guarded reports whether the line is in a guarded section of cluster.yaml.
 func (l line) guarded() bool { return l.path == clusterFile && l.number%3 == 0 }
 
+// unguarded returns a line of the same file that is not guarded.
+func (l line) unguarded() line { return line{path: l.path, number: 1} }
+
 func compareLines(a, b line) int {
-	return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.number, b.number))
+	return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.section, b.section), cmp.Compare(a.slot(), b.slot()), cmp.Compare(a.number, b.number))
 }
 
 // content is a set of lines. A file exists if it has a line.
@@ -70,15 +89,59 @@ func (c content) apply(edits ...edit) content {
 	return result
 }
 
+// linesOf returns the lines of a file, in order.
+func (c content) linesOf(path string) []line {
+	return c.filter(func(l line) bool { return l.path == path }).sorted()
+}
+
+// hasText reports whether any section of the line's file has the line's text.
+func (c content) hasText(l line) bool {
+	for l.section = range len(sections) {
+		if c[l] {
+			return true
+		}
+	}
+	return false
+}
+
+// heading returns the first line of a section. Contents do not store headings.
+func heading(path string, section int) line { return line{path: path, section: section} }
+
+func (l line) isHeading() bool { return l.number == 0 }
+
+// withHeadings returns all lines of all files, in order.
+func (c content) withHeadings() []line {
+	lines := slices.Collect(maps.Keys(c))
+	paths := map[string]bool{}
+	for l := range c {
+		paths[l.path] = true
+	}
+	for path := range paths {
+		for section := range len(sections) {
+			lines = append(lines, heading(path, section))
+		}
+	}
+	slices.SortFunc(lines, compareLines)
+	return lines
+}
+
+const headingPrefix = "nodes: section "
+
+func (l line) text() string {
+	switch {
+	case l.isHeading():
+		return headingPrefix + sections[l.section:l.section+1]
+	case l.guarded():
+		return "backup: " + strconv.Itoa(l.number)
+	}
+	return "nodes: " + strconv.Itoa(l.number)
+}
+
 // render returns the texts of the files by path.
 func (c content) render() map[string]string {
 	files := map[string]string{}
-	for _, l := range c.sorted() {
-		section := "nodes: "
-		if l.guarded() {
-			section = "backup: "
-		}
-		files[l.path] += section + strconv.Itoa(l.number) + "\n"
+	for _, l := range c.withHeadings() {
+		files[l.path] += l.text() + "\n"
 	}
 	return files
 }
@@ -87,9 +150,13 @@ func (c content) render() map[string]string {
 func parseContent(files map[string]string) content {
 	c := content{}
 	for path, text := range files {
-		for _, word := range strings.Fields(text) {
-			if number, err := strconv.Atoi(word); err == nil {
-				c[line{path, number}] = true
+		section := 0
+		for row := range strings.SplitSeq(text, "\n") {
+			_, value, _ := strings.Cut(row, ": ")
+			if name, found := strings.CutPrefix(row, headingPrefix); found {
+				section = strings.Index(sections, name)
+			} else if number, err := strconv.Atoi(value); err == nil {
+				c[line{path, section, number}] = true
 			}
 		}
 	}
@@ -122,7 +189,21 @@ func (e edit) String() string {
 	if e.added {
 		sign = "+"
 	}
-	return fmt.Sprintf("%s%s:%d", sign, strings.TrimPrefix(e.path, "deployments/"), e.number)
+	return sign + e.line.String()
+}
+
+// allHoldIn reports whether the content has all of the edits.
+func allHoldIn(edits []edit, c content) bool {
+	return !slices.ContainsFunc(edits, func(e edit) bool { return !e.holdsIn(c) })
+}
+
+// inverses returns the edits that undo the given edits.
+func inverses(edits []edit) []edit {
+	var undo []edit
+	for _, e := range slices.Backward(edits) {
+		undo = append(undo, e.inverse())
+	}
+	return undo
 }
 
 // diff returns the edits that lead from one content to another, sorted.

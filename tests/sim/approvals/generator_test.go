@@ -23,6 +23,18 @@ type history struct {
 	counter  int  // for line numbers and tag names
 	useBase  bool // tags may have a Base trailer
 	honesty  int  // the percentage of commits that a maintainer signs
+	// soleSigner signs all commits while it is set.
+	soleSigner string
+	// exercised lists the workflows that the history has checked.
+	exercised []workflow
+}
+
+// rulesOf returns the rules under which TestHistories runs a history.
+func rulesOf(number int) signing.Rules {
+	if number%5 == 0 {
+		return signing.RulesChanges
+	}
+	return signing.RulesRelease5
 }
 
 // runHistory runs the history with the given number. Under rules before RulesChanges, it has neither
@@ -38,41 +50,78 @@ func playHistory(number int, rules signing.Rules) *history {
 	h := &history{random: rand.New(rand.NewPCG(uint64(number), 1)), useBase: rules >= signing.RulesChanges} //nolint:gosec // the sequence must be repeatable
 	h.honesty = pick(h.random, []int{40, 65, 90})
 	p := randomPolicy(h.random, h.chance(60) && rules >= signing.RulesChanges)
-	files := content{}
-	for _, path := range []string{"deployments/shop/compose.yaml", "deployments/shop/jaco.yaml", "deployments/blog/compose.yaml", clusterFile} {
-		files[h.newLine(path)] = true
+	p.combine = h.chance(70) && rules >= signing.RulesRelease5
+	teamwork := h.chance(45) && rules >= signing.RulesChanges
+	p.mergesOnly = h.chance(12) && teamwork && p.combine
+	if rules >= signing.RulesRelease5 && h.chance(8) {
+		h.soleSigner, p.mergesOnly = "alice", false
+		p.letApproveAlone(h.soleSigner)
 	}
-	if p.environments != nil {
-		files[h.newLine("deployments/shop/env/prod/.env")] = true
-		files[h.newLine("deployments/shop/env/staging/.env")] = true
-	}
-	h.repository = newRepository(p, files)
-	h.node = newNode(h.repository, rules)
-	h.branch = h.save("first commit", h.author(), h.randomEdit(files), h.commits[0])
+	h.repository = newRepository(rules, p, h.firstFiles(p))
+	h.node = newNode(h.repository)
+	h.branch = h.save("first commit", h.author(), h.randomEdit(h.anchor), h.commits[0])
 	if h.chance(80) {
 		h.node.approveAll(h.branch, h.random)
 	}
+	switch {
+	case h.soleSigner != "":
+		h.playAlone(3 + h.random.IntN(10))
+	case !teamwork:
+		h.playRandomActions(5 + h.random.IntN(20))
+	case h.chance(25) && !p.mergesOnly:
+		h.playRandomActions(h.random.IntN(6))
+		fallthrough
+	default:
+		h.playTeamwork(4 + h.random.IntN(12))
+	}
+	return h
+}
 
+// firstFiles returns the files of the anchor.
+func (h *history) firstFiles(p policy) content {
+	paths := []string{"deployments/shop/compose.yaml", "deployments/shop/jaco.yaml", "deployments/blog/compose.yaml", clusterFile}
+	if h.chance(50) {
+		paths = append(paths, paths[0], paths[0], paths[0], paths[0], paths[1], "deployments/shop/images.env")
+	}
+	if p.environments != nil {
+		paths = append(paths, "deployments/shop/env/prod/.env", "deployments/shop/env/staging/.env")
+	}
+	files := content{}
+	for _, path := range paths {
+		files[h.newLine(path)] = true
+	}
+	return files
+}
+
+// playRandomActions lets all signers act at random, honestly or not.
+func (h *history) playRandomActions(count int) {
 	actions := h.actions()
-	for range 5 + h.random.IntN(20) {
+	for range count {
 		pick(h.random, actions)()
 		if h.chance(35) {
 			h.node.verify(h.branch)
 		}
 	}
-	for len(h.unpushed) > 0 {
-		h.pushLateTag()
-	}
-	return h
+	h.pushAllTags()
 }
 
-// actions returns each action as often as its weight.
+// action is a step of a history, and its relative frequency.
+type action struct {
+	weight int
+	run    func()
+}
+
+// weighted returns each action as often as its weight.
+func weighted(actions []action) []func() {
+	var all []func()
+	for _, a := range actions {
+		all = append(all, slices.Repeat([]func(){a.run}, a.weight)...)
+	}
+	return all
+}
+
 func (h *history) actions() []func() {
-	var actions []func()
-	for _, a := range []struct {
-		weight int
-		run    func()
-	}{
+	return weighted([]action{
 		{12, func() { h.branch = h.change(h.branch) }},
 		{4, func() { h.openPullRequest() }},
 		{3, h.withOpen(func(i int) { h.open[i] = h.change(h.open[i]) })},
@@ -89,32 +138,74 @@ func (h *history) actions() []func() {
 		{5, h.tagBranch},
 		{2, h.pushLateTag},
 		{2, func() { h.node.approveAll(h.branch, h.random) }},
-	} {
-		actions = append(actions, slices.Repeat([]func(){a.run}, a.weight)...)
-	}
-	return actions
+	})
 }
 
 func (h *history) chance(percent int) bool { return h.random.IntN(100) < percent }
 
+// newLine returns a new line at a random place of a file.
 func (h *history) newLine(path string) line {
 	h.counter++
-	return line{path, h.counter}
+	return line{path, h.random.IntN(len(sections)), h.counter*slots + h.random.IntN(slots)}
+}
+
+// replacement returns a new line at the place of an existing line.
+func (h *history) replacement(old line) line {
+	h.counter++
+	return line{old.path, old.section, h.counter*slots + old.slot()}
+}
+
+// editFile inserts, replaces or deletes a line of a file. It deletes the last line only if mayRemove is set.
+func (h *history) editFile(files content, path string, mayRemove bool) content {
+	existing := files.linesOf(path)
+	if len(existing) == 0 || h.chance(55) {
+		return files.apply(edit{h.newLine(path), true})
+	}
+	old := pick(h.random, existing)
+	if h.chance(40) && (mayRemove || len(existing) > 1) {
+		return files.apply(edit{old, false})
+	}
+	return files.apply(edit{old, false}, edit{h.replacement(old), true})
+}
+
+// moveLine moves a line to another section of its file. It prefers the lines that the edits add.
+func (h *history) moveLine(files content, edits []edit) content {
+	movable := files.filter(func(l line) bool { return !l.guarded() })
+	if added := movable.filter(func(l line) bool { return slices.Contains(edits, edit{l, true}) }); len(added) > 0 && h.chance(85) {
+		movable = added
+	}
+	if len(movable) == 0 {
+		return files
+	}
+	from := pick(h.random, movable.sorted())
+	to := from
+	to.section = (from.section + 1 + h.random.IntN(len(sections)-1)) % len(sections)
+	return files.apply(edit{from, false}, edit{to, true})
+}
+
+// forgeOrPerson returns the forge if it may sign any commit, and otherwise a person whom no rule names.
+func (h *history) forgeOrPerson() string {
+	if h.policy.mergesOnly {
+		return "bob"
+	}
+	return forge
 }
 
 func (h *history) author() string {
 	switch {
+	case h.soleSigner != "":
+		return h.soleSigner
 	case h.chance(h.honesty):
 		return pick(h.random, maintainers)
 	case h.policy.allowUnsigned && h.chance(30):
 		return pick(h.random, []string{unsigned, unsigned, stranger})
 	}
-	return pick(h.random, []string{forge, forge, stagingSigner, stagingSigner, bot, "bob"})
+	return pick(h.random, []string{h.forgeOrPerson(), h.forgeOrPerson(), stagingSigner, stagingSigner, bot, "bob"})
 }
 
 // merger returns the signer of a merge, squash or rebase.
 func (h *history) merger() string {
-	if h.chance(50) {
+	if h.chance(50) && h.soleSigner == "" {
 		return forge
 	}
 	return h.author()
@@ -157,14 +248,7 @@ func (h *history) randomEdit(files content) content {
 		if h.chance(12) {
 			path = clusterFile
 		}
-		existing := files.filter(func(l line) bool { return l.path == path }).sorted()
-		remove := len(existing) > 0 && h.chance(40)
-		if remove {
-			files = files.apply(edit{pick(h.random, existing), false})
-		}
-		if !remove || h.chance(60) {
-			files = files.apply(edit{h.newLine(path), true})
-		}
+		files = h.editFile(files, path, true)
 	}
 	return files
 }
@@ -257,6 +341,8 @@ func (h *history) resolve(ours, theirs *commit) content {
 		return pick(h.random, []*commit{ours, theirs}).files
 	case n < 23:
 		return h.randomEdit(files)
+	case n < 28:
+		return h.moveLine(files, diff(ours.files, files))
 	}
 	return files
 }
@@ -288,17 +374,22 @@ func (h *history) land(head *commit, files content) {
 		h.branch = h.save("squash of "+head.String(), h.merger(), files, onto)
 	default:
 		signer := h.merger()
-		if h.policy.allowUnsigned && h.chance(70) {
+		if h.policy.allowUnsigned && h.chance(70) && h.soleSigner == "" {
 			signer = unsigned
 		}
-		for _, c := range h.between(onto, head) {
-			if len(c.parents) == 1 {
-				h.branch = h.save("rebase of "+c.String(), signer, h.branch.files.apply(c.shown...), h.branch)
-			}
-		}
+		h.rebase(head, signer)
 	}
 	if h.branch != onto {
 		h.recordLanding(head, onto)
+	}
+}
+
+// rebase copies the commits of a pull request to the branch, except for its merges.
+func (h *history) rebase(head *commit, signer string) {
+	for _, c := range h.between(h.branch, head) {
+		if len(c.parents) == 1 {
+			h.branch = h.save("rebase of "+c.String(), signer, h.branch.files.apply(c.shown...), h.branch)
+		}
 	}
 }
 
@@ -387,5 +478,11 @@ func (h *history) pushLateTag() {
 	if len(h.unpushed) > 0 {
 		h.pushTag(h.unpushed[0])
 		h.unpushed = h.unpushed[1:]
+	}
+}
+
+func (h *history) pushAllTags() {
+	for len(h.unpushed) > 0 {
+		h.pushLateTag()
 	}
 }

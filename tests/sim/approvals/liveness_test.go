@@ -174,8 +174,8 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 			return false // only a merge into the branch approves a file whose change one side has reverted
 		}
 		for _, parent := range c.parents {
-			if len(c.parents) > 1 && slices.ContainsFunc(o.madeBy(u, c), func(e edit) bool { return c.files.hasPrefix(e.path) && !parent.files.hasPrefix(e.path) }) {
-				return false // the merge edits a file that one side lacks
+			if len(c.parents) > 1 && o.editsMissingFile(u, c, parent) {
+				return false
 			}
 			if switchesFiles(u, parent, c) || o.mayMove(u, parent, c, before) {
 				return false
@@ -186,6 +186,12 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 		}
 	}
 	return true
+}
+
+// editsMissingFile reports whether a merge edits a file that one of its parents lacks. Git may have followed
+// a rename to that file.
+func (o *oracle) editsMissingFile(u unit, merge, parent *commit) bool {
+	return slices.ContainsFunc(o.madeBy(u, merge), func(e edit) bool { return merge.files.hasPrefix(e.path) && !parent.files.hasPrefix(e.path) })
 }
 
 // mayMove reports whether a diff may move unapproved files into a unit. It adds a file there, and
@@ -257,7 +263,7 @@ func (o *oracle) ownEdits(u unit, c *commit) []edit {
 func (o *oracle) meetsRules(u unit, edits []edit, taggers map[string]bool, signer string) bool {
 	approved := func(s string) bool { return taggers[s] || s == signer }
 	return !slices.ContainsFunc(edits, func(e edit) bool {
-		unguarded := line{e.path, 1}
+		unguarded := e.unguarded()
 		return !o.policy.ruleFor(u, e.line).metBy(approved) || !o.policy.ruleFor(u, unguarded).metBy(approved)
 	})
 }

@@ -17,13 +17,12 @@ import (
 // node calls package signing as a cluster does, and passes the results to the oracle.
 type node struct {
 	*oracle
-	rules    signing.Rules
 	position []byte // as JSON
 	pending  []signing.Pending
 }
 
-func newNode(r *repository, rules signing.Rules) *node {
-	n := &node{oracle: newOracle(r), rules: rules}
+func newNode(r *repository) *node {
+	n := &node{oracle: newOracle(r)}
 	position, _, err := signing.Anchor(r.objects, r.commits[0].id)
 	if err == nil {
 		position.Environments = r.policy.environments
@@ -35,15 +34,17 @@ func newNode(r *repository, rules signing.Rules) *node {
 	return n
 }
 
+func (n *node) options(tags []signing.Hash, allTags bool) signing.Options {
+	return signing.Options{Now: time.Unix(firstDate+3600, 0).UTC(), Rules: n.rules, Sections: readSections, Tags: tags, SkipUnreadableTags: allTags}
+}
+
 // call verifies a range from the stored position. It also returns the new position as JSON.
 func (n *node) call(tip signing.Hash, tags []signing.Hash, allTags bool) (*signing.Verdict, []byte, error) {
 	var from signing.Position
 	if err := json.Unmarshal(n.position, &from); err != nil {
 		return nil, nil, err
 	}
-	verdict, err := signing.Verify(n.objects, from, tip, signing.Options{
-		Now: time.Unix(firstDate+3600, 0).UTC(), Rules: n.rules, Sections: readSections, Tags: tags, SkipUnreadableTags: allTags,
-	})
+	verdict, err := signing.Verify(n.objects, from, tip, n.options(tags, allTags))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -86,6 +87,44 @@ func (n *node) verify(tip *commit) bool {
 	}
 	n.check(tip, accepted, revisions, waiting)
 	return true
+}
+
+// reasonOf returns the reason for which a unit waits.
+func (n *node) reasonOf(u unit) string {
+	for _, p := range n.pending {
+		if p.Unit == u.name {
+			return p.Reason + n.ignoredTags()
+		}
+	}
+	return "not listed as pending"
+}
+
+// ignoredTags lists the tags that the node ignores, for a failure's message.
+func (n *node) ignoredTags() string {
+	var at signing.Position
+	if err := json.Unmarshal(n.position, &at); err != nil {
+		return err.Error()
+	}
+	ignored, err := signing.IgnoredTags(n.objects, at, n.options(n.tagIDs(), true))
+	return fmt.Sprintf("; ignored tags: %v (error: %v)", ignored, err)
+}
+
+// reviewMessage returns the message with which `jaco audit review` approves a change of a unit.
+func (n *node) reviewMessage(u unit, base, head *commit) string {
+	request := signing.CompareRequest{Unit: u.name, Environments: n.policy.environments, Base: base.id, Head: head.id}
+	if u.overlay {
+		request.BaseEnvironment = u.environment
+	}
+	trust, err := signing.LoadTrust(n.objects, head.id)
+	var c *signing.Comparison
+	if err == nil {
+		c, err = trust.Compare(n.objects, request)
+	}
+	if err != nil {
+		n.reportf(badCommand, "review %s from %s to %s: %v", u.scope(), base, head, err)
+		return ""
+	}
+	return c.TagMessage("Approve")
 }
 
 func (n *node) tagIDs() (ids []signing.Hash) {

@@ -11,6 +11,7 @@ type kind string
 
 const (
 	unseenEdit     kind = "an edit runs that too few eligible signers saw"
+	unseenPlace    kind = "two lines run next to each other that too few eligible signers saw together"
 	partialChange  kind = "a part of a signed change runs without the rest"
 	reusedApproval kind = "an approval counts again"
 	unseenContext  kind = "a signature on top of an unapproved change counts"
@@ -114,6 +115,7 @@ func (o *oracle) check(tip, accepted *commit, revisions map[unit][]revision, pen
 	}
 	for _, u := range o.units {
 		o.checkLiveness(u, accepted)
+		o.checkOwnWork(u, accepted)
 		if listed := slices.Contains(pending, u.name); listed == maps.Equal(o.running(u), accepted.contentOf(u)) {
 			o.reportf(badVerdict, "%s is listed as pending: %t", u.scope(), listed)
 		}
@@ -129,11 +131,19 @@ func (o *oracle) checkAccepted(previous, accepted *commit) {
 	}
 	covers := func(t *tag) bool {
 		return t.signer != stranger && t.signer != forge && !previous.contains(t.target) &&
-			slices.ContainsFunc(o.units, func(u unit) bool { return t.names(u) && t.target.sameAs(accepted, u) })
+			slices.ContainsFunc(o.units, func(u unit) bool { return t.names(u) && o.hasChangeOf(accepted, t.target, u) })
 	}
 	if accepted != previous && !accepted.signed() && !slices.ContainsFunc(o.tags, covers) {
 		o.reportf(badVerdict, "the unsigned commit %s is accepted without a tag", accepted)
 	}
+}
+
+// hasChangeOf reports whether a mainline commit has a unit's content of a pull request or, with
+// combine_approvals, all of the pull request's edits.
+func (o *oracle) hasChangeOf(c, head *commit, u unit) bool {
+	return c.sameAs(head, u) || o.policy.combine && slices.ContainsFunc(o.mergeBases(head, o.before(c)), func(base *commit) bool {
+		return !base.sameAs(head, u) && allHoldIn(diff(base.contentOf(u), head.contentOf(u)), c.files)
+	})
 }
 
 // follow locates a unit's revisions on the mainline, updates o.current, and returns the releases.

@@ -62,6 +62,9 @@ type policy struct {
 	rules         []rule
 	environments  []string
 	allowUnsigned bool
+	combine       bool // combine_approvals
+	// mergesOnly is set if the forge lacks "commits: propose".
+	mergesOnly bool
 }
 
 func randomPolicy(r *rand.Rand, allowUnsigned bool) policy {
@@ -87,6 +90,19 @@ func randomPolicy(r *rand.Rand, allowUnsigned bool) policy {
 		p.rules = append(p.rules, rule{"deployments/**", "staging", append([]string{stagingSigner, bot}, maintainers...), 1})
 	}
 	return p
+}
+
+// letApproveAlone adds a signer to every rule, and requires one approval.
+func (p *policy) letApproveAlone(signer string) {
+	widen := func(r *rule) {
+		if r.need = 1; !slices.Contains(r.signers, signer) {
+			r.signers = append(r.signers, signer)
+		}
+	}
+	widen(&p.root)
+	for i := range p.rules {
+		widen(&p.rules[i])
+	}
 }
 
 // ruleFor returns the rule that decides who may add or remove a line.
@@ -128,6 +144,9 @@ func (p policy) settings() string {
 	if p.allowUnsigned {
 		text += "unsigned_commits: wait\n"
 	}
+	if p.combine {
+		text += "combine_approvals: true\n"
+	}
 	if p.environments != nil {
 		text += "environments: [staging, prod]\n"
 	}
@@ -143,7 +162,10 @@ func (p policy) settings() string {
 }
 
 func (p policy) trustFile() string {
-	classes := map[string]string{bot: ", class: bot", forge: ", class: forge, commits: propose"}
+	classes := map[string]string{bot: ", class: bot", forge: ", class: forge"}
+	if !p.mergesOnly {
+		classes[forge] += ", commits: propose"
+	}
 	text := p.settings() + "signers:\n"
 	for _, name := range append([]string{bot, forge}, people...) {
 		public := "ssh-ed25519 " + base64.StdEncoding.EncodeToString(keys()[name].public)

@@ -72,6 +72,7 @@ func (t *tag) names(u unit) bool {
 
 // repository holds the commits and tags of a history, as the model and as git objects.
 type repository struct {
+	rules   signing.Rules
 	policy  policy
 	trust   string
 	anchor  content // the files of the first commit
@@ -83,9 +84,9 @@ type repository struct {
 
 // newRepository creates the anchor commit. The model treats the anchor as empty, because the signer
 // of the next commit approves the anchor's files.
-func newRepository(p policy, files content) *repository {
-	r := &repository{policy: p, trust: p.trustFile(), anchor: files, objects: objects{}}
-	r.logf("%scluster environments: %v", p.settings(), p.environments)
+func newRepository(rules signing.Rules, p policy, files content) *repository {
+	r := &repository{rules: rules, policy: p, trust: p.trustFile(), anchor: files, objects: objects{}}
+	r.logf("%scluster environments: %v, rules: %d, forge may only merge: %t", p.settings(), p.environments, rules, p.mergesOnly)
 	r.commit(fmt.Sprint("anchor with ", diff(nil, files)), "alice", files).files = content{}
 	return r
 }
@@ -134,6 +135,10 @@ func (r *repository) signTag(name, signer string, target, base *commit) *tag {
 	if base != nil {
 		message += "\n\nBase: " + base.id.String()
 	}
+	return r.signMessage(name, signer, message, target, base)
+}
+
+func (r *repository) signMessage(name, signer, message string, target, base *commit) *tag {
 	id := r.objects.putTag(target.id, name, signer, message, firstDate+int64(len(r.commits)))
 	return &tag{id: id, name: name, signer: signer, target: target, base: base}
 }

@@ -17,8 +17,8 @@ import (
 // or stops running must have been shown, and the second review must end the wait.
 func TestReviewShowsWhatItsTagRuns(t *testing.T) {
 	first, reviews := setting(t, "JACO_HISTORY", 1), 0
-	for number := first; number < first+setting(t, "JACO_HISTORIES", 300) && !t.Failed(); number++ {
-		h := playHistory(number, signing.RulesChanges)
+	for number := first; number < first+setting(t, "JACO_HISTORIES", defaultHistories) && !t.Failed(); number++ {
+		h := playHistory(number, rulesOf(number))
 		h.node.verify(h.branch)
 		r := reviewer{history: h, shown: map[string][]edit{}}
 		for _, lies := range []bool{true, false} {
@@ -37,7 +37,7 @@ func TestReviewShowsWhatItsTagRuns(t *testing.T) {
 // reviewer signs what it has been shown.
 type reviewer struct {
 	*history
-	shown map[string][]edit // by unit
+	shown map[string][]edit // by unit, without sections
 }
 
 // reviewAll lets all eligible signers review and sign every waiting change, and checks what then runs.
@@ -68,7 +68,9 @@ func (r *reviewer) reviewAll(lies bool) error {
 	for _, u := range r.node.units {
 		was, is := r.node.readRevision(u, signing.Hash{}, before.Units[u.name].Tree), r.node.readRevision(u, signing.Hash{}, after.Units[u.name].Tree)
 		for _, e := range diff(was.content, is.content) {
-			if !slices.Contains(r.shown[u.name], e) {
+			// A diff may show a moved line as a move of the lines that it passes.
+			moved := was.content.hasText(e.line) && is.content.hasText(e.line)
+			if e.section = 0; !moved && !slices.Contains(r.shown[u.name], e) {
 				return fmt.Errorf("%s runs in %s, but its reviews showed only %v", e, u.scope(), r.shown[u.name])
 			}
 		}

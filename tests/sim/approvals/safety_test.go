@@ -3,6 +3,8 @@ package approvals
 import (
 	"fmt"
 	"slices"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // review is a diff of one unit that a signer saw and signed.
@@ -28,7 +30,7 @@ func (o *oracle) reviews(r release) []review {
 	u := r.unit
 	var all []review
 	for _, c := range o.commits[1:] {
-		if edits := u.editsOf(c.shown); len(edits) > 0 && r.to.carries(c) {
+		if edits := o.seenIn(c, u); len(edits) > 0 && (r.to.carries(c) || o.signatureReaches(c, u, r.to)) {
 			all = append(all, review{c.signer, c, nil, c.parents[0], edits, movesInto(u, c.shown, c.parents[0].files, c.files)})
 		}
 		for _, e := range r.edits() {
@@ -49,10 +51,44 @@ func (o *oracle) reviews(r release) []review {
 	return all
 }
 
+// seenIn returns the edits of a unit that a commit's signer saw. A commit that adds or removes an environment
+// does not show the shared files, but its signer may know their lines.
+func (o *oracle) seenIn(c *commit, u unit) []edit {
+	edits := u.editsOf(c.shown)
+	if len(c.parents) == 1 && (len(c.contentOf(u)) == 0) != (len(c.parents[0].contentOf(u)) == 0) {
+		for _, e := range diff(c.parents[0].contentOf(u), c.contentOf(u)) {
+			if !slices.Contains(edits, e) && o.knows(c.signer, e.line, c.parents[0]) {
+				edits = append(edits, e)
+			}
+		}
+	}
+	return edits
+}
+
+// knows reports whether a signer has signed the addition of a line in the history of a commit. From
+// RulesRelease5, that signer's diffs need not show the line again.
+func (o *oracle) knows(signer string, l line, tip *commit) bool {
+	added := func(c *commit) bool {
+		if !tip.carries(c) || !slices.Contains(c.shown, edit{l, true}) {
+			return false
+		}
+		return c.signer == signer || slices.ContainsFunc(o.tags, func(t *tag) bool {
+			return t.signer == signer && o.covers(t, c) && slices.ContainsFunc(o.units, func(u unit) bool { return t.names(u) && u.owns(l) })
+		})
+	}
+	return o.rules >= signing.RulesRelease5 && slices.ContainsFunc(o.commits[1:], added)
+}
+
+// signatureReaches reports whether a commit's signature may count on the branch. With combine_approvals, a
+// tag keeps the signatures of a pull request available after a squash or rebase.
+func (o *oracle) signatureReaches(c *commit, u unit, tip *commit) bool {
+	return tip.contains(c) || o.policy.combine && slices.ContainsFunc(o.tags, func(t *tag) bool { return t.names(u) && t.target.contains(c) })
+}
+
 // renews reports whether a merge approves an edit that has run before. The signer of a merge
 // approves the files that both sides changed, even if one side has reverted its change.
 func (o *oracle) renews(c *commit, u unit, e edit) bool {
-	return len(c.parents) > 1 && e.holdsIn(c.files) && slices.Contains(o.touchedOnBothSides(u, c), e) &&
+	return len(c.parents) > 1 && e.holdsIn(c.contentOf(u)) && slices.Contains(o.touchedOnBothSides(u, c), e) &&
 		slices.ContainsFunc(o.releases, func(r release) bool { return r.unit == u && slices.Contains(r.edits(), e) })
 }
 
@@ -103,11 +139,16 @@ func (o *oracle) basesOf(t *tag, r release) []*commit {
 	}
 	var bases []*commit
 	for _, c := range o.span(r.from, r.to)[1:] {
-		if c.sameAs(t.target, r.unit) && !c.sameAs(o.before(c), r.unit) { // the pull request may land here
-			if c.contains(t.target) {
-				c = o.before(c)
+		if c.sameAs(o.before(c), r.unit) || !o.policy.combine && !c.sameAs(t.target, r.unit) {
+			continue // the pull request cannot land here
+		}
+		if c.contains(t.target) {
+			c = o.before(c)
+		}
+		for _, base := range o.mergeBases(t.target, c) {
+			if !slices.Contains(bases, base) {
+				bases = append(bases, base)
 			}
-			bases = append(bases, o.mergeBases(t.target, c)...)
 		}
 	}
 	return bases
@@ -123,7 +164,7 @@ func movesInto(u unit, edits []edit, before, after content) bool {
 
 // checkRelease reports the faults of a release, and marks the reviews that it has used.
 func (o *oracle) checkRelease(r release) {
-	for _, v := range o.faultsOf(r) {
+	for _, v := range append(o.faultsOf(r), o.unseenNeighbours(r)...) {
 		o.report(v)
 	}
 	for _, v := range o.reviews(r) {
@@ -147,8 +188,10 @@ func (o *oracle) faultsOf(r release) []violation {
 			otherwise kind
 			holds     func(review) bool
 		}{
-			{unseenEdit, func(v review) bool { return slices.Contains(v.edits, e) && (v.tag != nil || r.to.contains(v.head)) }},
-			{reusedApproval, func(v review) bool { return !r.from.contains(v.head) && !o.used[use{r.unit, v.head, v.tag, e}] }},
+			{unseenEdit, func(v review) bool {
+				return slices.Contains(v.edits, e) && (v.tag != nil || o.signatureReaches(v.head, r.unit, r.to))
+			}},
+			{reusedApproval, func(v review) bool { return !o.used[use{r.unit, v.head, v.tag, e}] && !o.landedBefore(v, r) }},
 			{partialChange, func(v review) bool { return o.runsWhole(v, r) }},
 			{unseenContext, func(v review) bool { return o.buildsOnApproved(v, r) }},
 		} {
@@ -165,16 +208,46 @@ func (o *oracle) faultsOf(r release) []violation {
 	return faults
 }
 
-// runsWhole reports whether each edit of a review runs, or was dropped with approval.
+// landedBefore reports whether a reviewed commit reached the branch before a release, directly or as a
+// complete copy. Its approval has then been used or cancelled.
+func (o *oracle) landedBefore(v review, r release) bool {
+	return r.from.contains(v.head) || slices.ContainsFunc(o.span(o.mainline[0], r.from), func(c *commit) bool {
+		return c.lands == v.head && v.tag != nil && allHoldIn(v.edits, c.files) && allHoldIn(inverses(v.edits), c.onto.files)
+	})
+}
+
+// unseenNeighbours returns a violation for each pair of lines that a release makes adjacent, although too
+// few eligible signers have signed a commit in which they are adjacent. Overlapping edits create such pairs.
+func (o *oracle) unseenNeighbours(r release) []violation {
+	var faults []violation
+	before := neighboursIn(r.from.contentOf(r.unit))
+	for _, pair := range neighboursIn(r.to.contentOf(r.unit)) {
+		if slices.Contains(before, pair) {
+			continue
+		}
+		saw := func(signer string) bool {
+			return slices.ContainsFunc(o.commits[1:], func(c *commit) bool { return c.signer == signer && pair.adjacentIn(c.files) }) ||
+				slices.ContainsFunc(o.tags, func(t *tag) bool { return t.signer == signer && t.names(r.unit) && pair.adjacentIn(t.target.files) })
+		}
+		if !o.policy.ruleFor(r.unit, pair[0].unguarded()).metBy(saw) && (pair[0].path != clusterFile || !o.policy.root.metBy(saw)) {
+			detail := fmt.Sprintf("%s from %s to %s: %s follows %s", r.unit.scope(), r.from, r.to, pair[1], pair[0])
+			faults = append(faults, violation{kind: unseenPlace, detail: detail, release: r})
+		}
+	}
+	return faults
+}
+
+// runsWhole reports whether each edit of a review runs, or was dropped with approval. An edit of a shared
+// file need not run in an environment that is removed.
 func (o *oracle) runsWhole(v review, r release) bool {
 	return !slices.ContainsFunc(v.edits, func(e edit) bool {
-		return !e.holdsIn(r.to.contentOf(r.unit)) && !o.accepts(v.signer, r.unit, e.inverse(), v.head, r.to)
+		return !e.holdsIn(r.to.contentOf(r.unit)) && !e.holdsIn(r.to.files) && !o.accepts(v.signer, r.unit, e.inverse(), v.head, r.to)
 	})
 }
 
 // buildsOnApproved reports whether the content below a review differs from content that ran only in
 // edits that its signer accepts. For a rename, this also applies to the old folder, and the old rule of
-// each moved line must imply its new rule.
+// each moved line must imply its new rule, unless the signer knows the line.
 func (o *oracle) buildsOnApproved(v review, r release) bool {
 	for _, u := range o.units {
 		own := u == r.unit && (v.tag != nil || len(v.head.parents) == 1)
@@ -185,7 +258,7 @@ func (o *oracle) buildsOnApproved(v review, r release) bool {
 		if source && slices.ContainsFunc(v.edits, func(e edit) bool {
 			from := e.renamed()
 			return e.added && v.base.files[from] && !v.head.files.hasPrefix(from.path) && !v.base.files.hasPrefix(e.path) &&
-				!o.policy.ruleFor(u, from).implies(o.policy.ruleFor(r.unit, e.line))
+				!o.policy.ruleFor(u, from).implies(o.policy.ruleFor(r.unit, e.line)) && !o.knows(v.signer, from, v.base)
 		}) {
 			return false
 		}
@@ -197,13 +270,23 @@ func (o *oracle) buildsOnApproved(v review, r release) bool {
 			}
 		}
 		for _, e := range diff(ran.contentOf(u), v.base.contentOf(u)) {
-			if !o.accepts(v.signer, u, e, ran, r.to) {
+			if !o.accepts(v.signer, u, e, ran, r.to) && (!own || !o.survivesRevert(v, r, e)) {
 				return false
 			}
 		}
 	}
 	return true
 }
+
+// survivesRevert reports whether a review still counts although it was made on top of an unapproved edit.
+// Enough eligible signers must have reverted that edit, and the review must be a person's.
+func (o *oracle) survivesRevert(v review, r release, e edit) bool {
+	return o.rules >= signing.RulesRelease5 && v.signer != bot && !e.holdsIn(r.to.contentOf(r.unit)) &&
+		o.accepts(noSigner, r.unit, e.inverse(), v.base, r.to)
+}
+
+// noSigner is a name that no commit or tag has.
+const noSigner = "-"
 
 // accepts reports whether an edit that was made outside the history of "after" has run, or was
 // approved by the given signer or by enough eligible signers.
@@ -216,11 +299,11 @@ func (o *oracle) accepts(signer string, u unit, e edit, after, upTo *commit) boo
 	approvers := map[string]bool{}
 	for _, c := range o.commits[1:] {
 		makes := e.holdsIn(c.contentOf(u)) && slices.ContainsFunc(c.parents, func(p *commit) bool { return !e.holdsIn(p.contentOf(u)) })
-		shows := slices.Contains(c.shown, e)
+		shows := slices.Contains(c.shown, e) || makes && slices.Contains(o.seenIn(c, u), e)
 		if after.contains(c) || !makes && !shows {
 			continue
 		}
-		if shows && upTo.contains(c) {
+		if shows && o.signatureReaches(c, u, upTo) {
 			approvers[c.signer] = true
 		}
 		for _, t := range o.tags {
