@@ -27,6 +27,7 @@ var steps = []step{
 	{"third-node", addNode, after{"second-node"}},
 	{"move-blog", moveBlog, after{"team", "second-node"}},
 	{"stop-first", updateStopFirst, after{"team", "second-node"}},
+	{"pull-request", mergeAfterOthers, after{"team"}},
 	{"bad-releases", pushBadReleases, after{"team"}},
 	{"floor", failAfterUnrelatedFloor, after{"team"}},
 	{"rollback-setting", rollBackSetting, after{"bad-releases"}},

@@ -18,6 +18,24 @@ func updateStopFirst(m *month) {
 	checkNoOrderFailed(m, before, "the updates")
 }
 
+// mergeAfterOthers squashes a reviewed pull request after the bot and bob have changed the blog. Bob's change is in the
+// same file. The pull request must run without another signature from him.
+func mergeAfterOthers(m *month) {
+	m.alice.Run("git switch -qc new-greeting")
+	m.blog.configure("greeting", "none")
+	m.alice.Run("git commit -qaS -m 'Greet readers' && git push -q origin new-greeting && git switch -q main")
+	m.bob.Run("git fetch -q && yes | jaco audit review --head origin/new-greeting --sign")
+
+	m.blog.pushBuild()
+	m.bob.Run(`git pull -q --ff-only && sed -i 's/^    restart: always/&\n    stop_grace_period: 9s/' ` + m.blog.file("compose.yaml") +
+		" && git commit -qaS -m 'Stop sooner' && git push -q")
+	m.alice.Run("git pull -q --ff-only && yes | jaco audit review blog --sign")
+
+	m.alice.Run("git merge -q --squash new-greeting")
+	m.push("Greet readers")
+	m.blog.waitForRollout()
+}
+
 // pushBadReleases breaks the shop again and again. Each build of the bot retries the broken compose file.
 // The good release must return after each commit, and after a reboot.
 func pushBadReleases(m *month) {

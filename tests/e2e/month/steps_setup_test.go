@@ -31,7 +31,7 @@ func addTeam(m *month) {
 	m.ci.Write(map[string]string{"token": string(m.Credential())})
 
 	m.Check(m.Repo.Write(map[string]string{"keys/bob.pub": bob.Public, "keys/bot.pub": bot.Public}))
-	m.edit("trust.yaml", `(?m)^version: .*`, "version: 3\nrollback_approvals: 1")
+	m.edit("trust.yaml", `(?m)^version: .*`, "version: 3\nrollback_approvals: 1\ncombine_approvals: true")
 	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bob: {keys: [keys/bob.pub]}\n  bot: {class: bot, keys: [keys/bot.pub]}")
 	m.edit("trust.yaml", `approvals: 1}`, "approvals: 2}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, bob], approvals: 1}")
 	m.push("Add bob and the image bot")
