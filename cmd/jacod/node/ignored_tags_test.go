@@ -93,6 +93,7 @@ func TestStatusNamesIgnoredApproval(t *testing.T) {
 	}{
 		{"without the setting", "", "alice", "hub", notes, webCompose("web:pr"), "alice, outdated"},
 		{"same line", combine, "alice", "hub", image, webCompose("web:pr"), "alice, overlap"},
+		{"same line, in an unsigned commit", combine, "alice", "", image, webCompose("web:pr"), "alice, overlap"},
 		{"extra line", combine, "alice", "hub", notes, webCompose("web:pr", "user: root"), "alice, differs"},
 		{"signer without the right", combine, "bob", "hub", notes, webCompose("web:pr"), "bob, signer"},
 		{"unknown key", combine, "stranger", "hub", notes, webCompose("web:pr"), ", unsigned"},

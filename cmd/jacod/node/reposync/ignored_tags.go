@@ -22,6 +22,9 @@ func (j Evaluator) IgnoredTags(src signing.Source, e *gitsync.Evaluation, signed
 		return nil, errors.New("the evaluation does not come from this node's verifier")
 	}
 	at, waiting := evaluation.Verdict.Position, evaluation.Verdict.Pending
+	if e.Unsigned != nil {
+		at, waiting = e.Unsigned.Position, slices.Concat(e.Unsigned.Pending, waiting)
+	}
 	if len(waiting) == 0 {
 		return nil, nil
 	}
