@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Scenario is a history that continues with a merge and with tags that are not signed yet.
@@ -44,7 +43,7 @@ type Prediction struct {
 	// Source provides the repository's objects, the planned objects and the computed trees.
 	Source Source
 
-	builder scenarioBuilder
+	planned plannedSource
 	opts    Options // with the planned tags
 }
 
@@ -81,32 +80,18 @@ func Predict(src Source, s Scenario, opts Options) (*Prediction, error) {
 		return nil, err
 	}
 	maps.Copy(objects, result.Verdict.Computed)
-	result.builder, result.opts = p, opts
+	result.planned, result.opts = planned, opts
 	result.Trust, err = result.Verdict.Position.Trust(planned)
 	return result, err
 }
 
 // IgnoredTags returns the real and the planned tags that do not count; see the function IgnoredTags.
 func (p *Prediction) IgnoredTags() ([]IgnoredTag, error) {
-	src, at, opts := plannedSource{p.Source, p.builder.keys}, p.Verdict.Position, p.opts
-	if p.Verdict.Unsigned == nil {
-		return IgnoredTags(src, at, opts)
+	at := p.Verdict.Position
+	if p.Verdict.Unsigned != nil {
+		at = p.Verdict.Unsigned.Position
 	}
-	// The position lacks the changes of an unsigned tip. Admit that commit with tags whose scope is no valid unit.
-	opts.Tags = slices.Clip(opts.Tags)
-	for _, tag := range rootTags(p.Trust, "_", p.Tip, opts.Now) {
-		id, err := p.builder.addTag(tag)
-		if err != nil {
-			return nil, err
-		}
-		opts.Tags = append(opts.Tags, id)
-	}
-	v, err := Verify(src, at, p.Tip, opts)
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(p.builder.objects, v.Computed)
-	return IgnoredTags(src, v.Position, opts)
+	return IgnoredTags(p.planned, at, p.opts)
 }
 
 // Pending returns the approvals that a unit still lacks, or nil.
@@ -165,19 +150,13 @@ func appendRootTags(tags []PlannedTag, src Source, s Scenario, tip Hash, opts Op
 		}
 	}
 	for _, t := range policies {
-		tags = append(tags, rootTags(t, TrustUnit, tip, opts.Now)...)
-	}
-	return tags, nil
-}
-
-// rootTags returns a tag on a commit for each key of a root signer.
-func rootTags(t *Trust, scope string, commit Hash, now time.Time) (tags []PlannedTag) {
-	for _, name := range t.usableRoot(now) {
-		for _, key := range t.signer(name).Keys {
-			tags = append(tags, PlannedTag{Name: approvePrefix + scope + "/planned", Message: "Approve", Commit: commit, Key: key.Fingerprint})
+		for _, name := range t.usableRoot(opts.Now) {
+			for _, key := range t.signer(name).Keys {
+				tags = append(tags, PlannedTag{Name: approvePrefix + TrustUnit + "/planned", Message: "Approve", Commit: tip, Key: key.Fingerprint})
+			}
 		}
 	}
-	return tags
+	return tags, nil
 }
 
 // approvedTrees computes the approved trees of a position that the source lacks; see Verdict.Computed.

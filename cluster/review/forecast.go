@@ -64,7 +64,7 @@ type Outcome struct {
 	// Doubt explains why the prediction may be wrong, or is "".
 	Doubt string `json:"doubt,omitempty"`
 
-	// Effect is set if an approved deployment does something other than start, as in "is removed".
+	// Effect is set if an approved deployment does something other than start, as in "takes effect".
 	Effect string `json:"-"`
 }
 
@@ -168,6 +168,8 @@ func (f *Forecast) doubt(unit string) string {
 	switch stopped := f.branch.Verdict.Refusal; {
 	case f.Doubt != "":
 		return f.Doubt
+	case f.Options.Rules < signing.RulesChanges:
+		return "the cluster applies older approval rules until its upgrade is complete"
 	case stopped != nil && f.PullRequest != nil:
 		return fmt.Sprintf("the cluster refuses commit %s of the branch; see `jaco status sync`", stopped.Commit.Short())
 	case slices.Contains(f.Assumed, unit):
@@ -273,7 +275,7 @@ func effectOf(unit string, v *signing.Verdict) string {
 	case !slices.Contains(v.Approved, unit):
 		return "is approved again"
 	case v.Position.Units[unit].Tree.IsZero():
-		return "is removed"
+		return "is approved for removal"
 	}
 	return ""
 }

@@ -44,7 +44,8 @@ func (f *Forecast) OutcomeWith(unit, name string, tag signing.PlannedTag) Outcom
 	default:
 		var why signing.Ignored
 		if at := slices.IndexFunc(o.Ignored, func(ignored IgnoredTag) bool { return ignored.Tag == tag.Name }); at >= 0 {
-			why, o.Ignored = o.Ignored[at].Reason, slices.Delete(o.Ignored, at, at+1)
+			why = o.Ignored[at].Reason
+			o.Ignored = slices.Delete(o.Ignored, at, at+1)
 		}
 		if o.TagProblem = f.signerProblem(unit, tag.Key, without, after[0]); o.TagProblem == "" {
 			o.TagProblem = f.changeProblem(unit, name, why)

@@ -156,9 +156,13 @@ func (m *team) sync() {
 	if v.Refusal != nil {
 		m.t.Fatalf("the node refuses the branch: %+v", v.Refusal)
 	}
+	maps.Copy(objects, v.Computed)
+	src := objects.Over(noObjects{})
+	outdated := rig.Must[[]signing.Reapproval](m.t)(rig.Must[*signing.Trust](m.t)(v.Position.Trust(src)).Reapprovals(src, v.Position, options))
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	maps.Copy(n.computed, v.Computed)
+	n.outdated = outdated
 	n.at, n.tip, n.pending = v.Position, tip, v.Pending
 	if v.Unsigned != nil {
 		n.pending = append(n.pending, v.Unsigned.Pending...)
@@ -227,6 +231,7 @@ type verifyingNode struct {
 	computed signing.Objects
 	tip      signing.Hash
 	pending  []signing.Pending
+	outdated []signing.Reapproval
 }
 
 func (n *verifyingNode) Position() rpc.Position {
@@ -250,6 +255,9 @@ func (n *verifyingNode) Status() *status.Status {
 	}
 	for name, u := range n.at.Units {
 		st.Deployments = append(st.Deployments, status.Deployment{Name: name, Environment: u.Environment})
+	}
+	for _, o := range n.outdated {
+		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})
 	}
 	for _, p := range n.pending {
 		u := n.at.Units[p.Unit]

@@ -256,11 +256,14 @@ func TestBlockingTagHasRemedy(t *testing.T) {
 	}
 }
 
-func TestCheckIgnoresSignatureOfIneligibleAuthor(t *testing.T) {
+func TestCheckOfIneligibleAuthor(t *testing.T) {
 	m := newTeam(t, teamRules(2))
 	m.sh("git checkout -qb pr")
 	m.as("erin").edit(shopFile, "s/a0/a1/")
 	wantParts(t, m.checkPullRequest("--base origin/main"), "0 of 2 approvals", "!keeps the signature", "!error")
+	m.sh("git checkout -q main")
+	m.as("bot").edit(shopImages, "s/1/2/").push()
+	wantParts(t, m.checkPullRequest("--base origin/main"), "A new tag would not count: the deployment has changed", "!does not count")
 }
 
 func TestReviewWithCombinedApprovals(t *testing.T) {
@@ -299,4 +302,30 @@ func TestCheckNamesIgnoredTagsOfUnsignedSquash(t *testing.T) {
 	wantParts(t, m.as("bob").run("y\n", signHead), "after a squash merge", "shop starts with 1 approval (bob)", "Pushed")
 	m.as("bot").edit(shopImages, "s/1/2/").push()
 	wantParts(t, m.checkPullRequest("--base origin/main"), "by bob does not count", "With a merge commit that the author signs")
+}
+
+func TestReviewApprovesAgain(t *testing.T) {
+	m := newTeam(t, teamRules(2))
+	m.serve()
+	m.as("root").edit("trust.yaml", "s/^version: 1/version: 2/; /^  bob:/d; s/bob, carol/carol/; s/alice, bob/alice/").push()
+	wantParts(t, m.as("alice").run("y\n", "audit review --sign"), "All files of shop", "you (alice) have already signed", "Ask carol.", "!Pushed")
+	wantParts(t, m.as("carol").run("y\n", "audit review --sign"), "shop is approved again", "Approve shop again?", "Pushed")
+	m.sync()
+	wantParts(t, m.run("", "audit review"), "Nothing to approve")
+}
+
+func TestReviewWithNodeOfEarlierRelease(t *testing.T) {
+	m := newTeam(t, teamRules(2))
+	m.as("alice").edit(shopFile, "s/a0/a1/").edit("trust.yaml", "s/^version: 1/alow: 1/").push()
+	m.run("", "version") // sets git's environment
+	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), m.Dir, nil))
+	defer repo.Close()
+	r := rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), repo, m.node.Status(), nil, "shop"))
+	tag := rig.Must[[]reviewGroup](t)(r.waiting(t.Context()))[0].tags[0]
+	for name, want := range map[string]string{"alice": "shop waits", "bob": "shop starts with 2 approvals"} {
+		predicted := predictTag(r.branch, tag, m.keys[name].Fingerprint)
+		if wantParts(t, predicted.outcomes[0].Summary(), want); predicted.cannotCount() {
+			t.Errorf("an estimate stops the tag of %s", name)
+		}
+	}
 }
