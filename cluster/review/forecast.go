@@ -145,8 +145,9 @@ func (f *Forecast) summarize(unit, name string, predictions []*signing.Predictio
 	for i, m := range f.merges[1:] {
 		other := f.outcomeOf(unit, m, predictions[i+1])
 		kept := slices.DeleteFunc(slices.Clone(other.Have), func(signer string) bool { return !slices.Contains(o.Eligible, signer) })
-		isBetter := other.State == Approved || other.State == Waits && (o.State == Refused || len(kept) > 0)
-		if !isBetter {
+		// With combine_approvals, the first tag also keeps the author's signature through a squash.
+		keepsMore := len(kept) > 0 && (!f.branch.Trust.CombineApprovals || len(o.Have) > 0)
+		if isBetter := other.State == Approved || other.State == Waits && (o.State == Refused || keepsMore); !isBetter {
 			continue
 		}
 		note := "With " + m.style.String()
@@ -210,7 +211,7 @@ func (f *Forecast) outcomeOf(unit string, m merge, p *signing.Prediction) Outcom
 		if pending != nil {
 			o.Reason = strings.TrimPrefix(o.Reason, fmt.Sprintf("proposed by %s in commit %s: ", pending.ProposedBy, p.Tip.Short()))
 		}
-		o.Reason = strings.ReplaceAll(o.Reason, p.Tip.Short(), "MERGE")
+		o.Reason = strings.ReplaceAll(o.Reason, p.Tip.Short(), "<merge>")
 	}
 	return o
 }

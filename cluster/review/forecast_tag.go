@@ -119,15 +119,25 @@ func (f *Forecast) Check(unit, name string, tag signing.PlannedTag) Outcome {
 	if o.State != Waits {
 		return o
 	}
-	// An earlier change on the branch may lack signers who have already approved the pull request.
-	for _, signer := range o.Eligible {
+	for i, signer := range o.Eligible[:min(len(o.Eligible), maxTriedSigners)] {
 		tag.Key = usableKey(f.branch.Trust, signer, f.Options.Now)
-		if o.TagProblem = f.OutcomeWith(unit, name, tag).TagProblem; o.TagProblem == "" || f.branch.Pending(unit) == nil {
-			break
+		with := f.OutcomeWith(unit, name, tag)
+		if i == 0 || with.TagProblem == "" {
+			o.TagProblem = with.TagProblem
 		}
+		if with.State != Approved {
+			continue
+		}
+		if o.Need-len(o.Have) > 1 {
+			o.Notes = append(o.Notes, "One tag is enough, because the author's signature then counts too: "+with.Summary()+".")
+		}
+		break
 	}
 	return o
 }
+
+// maxTriedSigners limits the signers for whom Check predicts a tag. The first signer may be the author.
+const maxTriedSigners = 3
 
 // SigningKey returns the fingerprint of the key that has signed a tag, if one of the policies lists that key.
 func SigningKey(tag *signing.Tag, now time.Time, policies ...*signing.Trust) (fingerprint string, err error) {

@@ -270,6 +270,7 @@ func TestReviewWithCombinedApprovals(t *testing.T) {
 	withAndWithoutNode(t, "combine_approvals: true\n"+teamRules(2), func(t *testing.T, m *team) {
 		m.propose(shopFile, "s/a0/a1/")
 		m.as("bot").edit("deployments/shop/env/prod/images.env", "s/1/2/").push()
+		wantParts(t, m.checkPullRequest("--base origin/main"), "0 of 2 approvals", "One tag is enough", "!With a merge commit")
 		wantParts(t, m.as("bob").run("y\n", signHead), "shop@prod starts with 2 approvals (alice, bob)", "Pushed", "!uncertain")
 		m.squash()
 		m.wantWaiting()
