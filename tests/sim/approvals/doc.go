@@ -23,7 +23,7 @@
 //   - A deployment runs if all of its changes are approved. Otherwise it is listed as pending.
 //   - A team's change runs with the minimum of approvals if it merges cleanly, however it lands.
 //   - A signer who may approve each of her commits alone does not wait, unless their diffs may hide lines
-//     that another signer wrote.
+//     that are not known to be hers.
 //   - The wait ends when the eligible signers run the command in Pending.Command.
 //   - Verifying a claim with only the tags in Verdict.Tags gives the same Position.
 //

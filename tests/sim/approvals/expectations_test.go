@@ -99,9 +99,12 @@ func (t *team) mayRunInPart(p *pullRequest, way workflow) bool {
 		return true
 	}
 	return way == pullRebase && slices.ContainsFunc(t.node.units, func(u unit) bool {
-		alone := func(edits []edit) bool { return t.node.meetsRules(u, u.editsOf(edits), nil, p.author) }
+		needsOthers := func(e edit) bool {
+			return !t.policy.ruleFor(u, e.line).metBy(func(signer string) bool { return signer == p.author })
+		}
 		first := slices.IndexFunc(commits, func(c *commit) bool { return len(u.editsOf(c.shown)) > 0 })
-		return first >= 0 && alone(commits[first].shown) && !alone(t.commitEdits(p))
+		return first >= 0 && !slices.ContainsFunc(u.editsOf(commits[first].shown), needsOthers) &&
+			!t.node.meetsRules(u, u.editsOf(t.commitEdits(p)), nil, p.author)
 	})
 }
 

@@ -156,8 +156,11 @@ func switchesFiles(u unit, from, to *commit) bool {
 }
 
 // unchanged reports whether both commits are on the mainline, and no commit between them changes the
-// unit.
+// unit. For a unit that does not exist, merged commits count too.
 func (o *oracle) unchanged(u unit, from, to *commit) bool {
+	if len(from.contentOf(u)) == 0 && slices.ContainsFunc(o.between(from, to), func(c *commit) bool { return !c.sameAs(from, u) }) {
+		return false
+	}
 	return o.onMainline(from) && !slices.ContainsFunc(o.span(from, to), func(c *commit) bool { return !c.sameAs(from, u) })
 }
 
@@ -172,6 +175,9 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 			return !slices.ContainsFunc(o.madeBy(u, c), func(made edit) bool { return made.path == e.path })
 		}) {
 			return false // only a merge into the branch approves a file whose change one side has reverted
+		}
+		if len(c.parents) > 1 && len(c.shown) > 0 && o.editsMissingFile(u, c, o.mergeBases(c.parents[0], c.parents[1])[0]) {
+			return false // both sides add a file, and the merge may move another file into it
 		}
 		for _, parent := range c.parents {
 			if len(c.parents) > 1 && o.editsMissingFile(u, c, parent) {
@@ -188,10 +194,10 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 	return true
 }
 
-// editsMissingFile reports whether a merge edits a file that one of its parents lacks. Git may have followed
+// editsMissingFile reports whether a merge edits a file that an ancestor lacks. Git may have followed
 // a rename to that file.
-func (o *oracle) editsMissingFile(u unit, merge, parent *commit) bool {
-	return slices.ContainsFunc(o.madeBy(u, merge), func(e edit) bool { return merge.files.hasPrefix(e.path) && !parent.files.hasPrefix(e.path) })
+func (o *oracle) editsMissingFile(u unit, merge, ancestor *commit) bool {
+	return slices.ContainsFunc(o.madeBy(u, merge), func(e edit) bool { return merge.files.hasPrefix(e.path) && !ancestor.files.hasPrefix(e.path) })
 }
 
 // mayMove reports whether a diff may move unapproved files into a unit. It adds a file there, and

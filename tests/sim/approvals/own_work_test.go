@@ -30,7 +30,8 @@ func (o *oracle) ranWhole(c *commit) bool {
 }
 
 // isOwnWork reports whether one person has signed all commits from start to tip, and may approve each of them
-// alone. The commits must build on start. Their diffs may hide lines only if no other signer has ever signed.
+// alone. The commits must build on start. A diff may hide lines only if it starts from content that has
+// run, and no other signer has ever signed.
 func (o *oracle) isOwnWork(start, tip *commit) bool {
 	signer := tip.signer
 	alone := !slices.ContainsFunc(o.commits[1:], func(c *commit) bool { return c.signer != signer }) &&
@@ -43,7 +44,8 @@ func (o *oracle) isOwnWork(start, tip *commit) bool {
 			if !parent.contains(start) || len(c.parents) > 1 && o.mergeHidesLines(c, parent) {
 				return false
 			}
-			if o.hidesLines(parent, c) && (!alone || o.hasUntrackedFiles(parent) || mayMoveAcrossEnvironments(parent, c)) {
+			onRunningContent := len(c.parents) == 1 && o.ranWhole(parent) && !o.hasUntrackedFiles(parent)
+			if o.hidesLines(parent, c) && (!alone || !onRunningContent || o.mayMoveAcrossEnvironments(parent, c)) {
 				return false
 			}
 			for _, u := range o.units {
@@ -68,14 +70,24 @@ func addsFile(from, to *commit) bool {
 	return slices.ContainsFunc(diff(from.files, to.files), func(e edit) bool { return !from.files.hasPrefix(e.path) })
 }
 
-// mayMoveAcrossEnvironments reports whether a diff adds a file, and removes a file of an environment that
-// does not reappear in a renamed folder.
-func mayMoveAcrossEnvironments(from, to *commit) bool {
-	return addsFile(from, to) && slices.ContainsFunc(diff(from.files, to.files), func(e edit) bool {
-		target := e.renamed().path
-		renamed := !from.files.hasPrefix(target) && len(to.files.linesOf(target)) > 0
-		return strings.Contains(e.path, "/env/") && !to.files.hasPrefix(e.path) && !renamed
-	})
+// mayMoveAcrossEnvironments reports whether a diff adds a file to a unit, and removes a file that did not
+// apply to that unit's environment. An environment's own files may follow a rename of their deployment.
+func (o *oracle) mayMoveAcrossEnvironments(from, to *commit) bool {
+	edits := diff(from.files, to.files)
+	for _, u := range o.units {
+		if !slices.ContainsFunc(u.editsOf(edits), func(e edit) bool { return !from.files.hasPrefix(e.path) }) {
+			continue
+		}
+		for _, e := range edits {
+			applied := slices.ContainsFunc(o.units, func(source unit) bool { return source.environment == u.environment && from.contentOf(source)[e.line] })
+			target := e.renamed().path
+			followsRename := strings.Contains(e.path, "/env/") && !from.files.hasPrefix(target) && len(to.files.linesOf(target)) > 0
+			if !to.files.hasPrefix(e.path) && !applied && !followsRename {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mergeHidesLines reports whether a merge edits a file that the parent lacks, or takes a file from the parent
