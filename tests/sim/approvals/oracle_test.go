@@ -93,12 +93,7 @@ func (o *oracle) span(from, to *commit) []*commit {
 // check checks one verdict. For each unit, revisions ends with the content that now runs.
 func (o *oracle) check(tip, accepted *commit, revisions map[unit][]revision, pending []string) {
 	previous := last(o.mainline)
-	var path []*commit
-	for c := tip; c != previous; c = c.parents[slices.IndexFunc(c.parents, func(p *commit) bool { return p.contains(previous) })] {
-		path = append(path, c)
-	}
-	slices.Reverse(path)
-	o.mainline = append(o.mainline, path...)
+	o.mainline = append(o.mainline, tip.pathFrom(previous)...)
 	if !o.onMainline(accepted) || !accepted.contains(previous) {
 		o.reportf(badVerdict, "the accepted commit %s is not between %s and %s", accepted, previous, tip)
 		accepted = previous

@@ -40,6 +40,16 @@ func (c *commit) contains(other *commit) bool { return c.ancestors.Bit(other.num
 // carries is like contains, but also follows squashes and rebases.
 func (c *commit) carries(other *commit) bool { return c.copied.Bit(other.number) == 1 }
 
+// pathFrom returns the commits after an ancestor, up to the commit itself. It prefers first parents.
+func (c *commit) pathFrom(ancestor *commit) []*commit {
+	var path []*commit
+	for ; c != ancestor; c = c.parents[slices.IndexFunc(c.parents, func(p *commit) bool { return p.contains(ancestor) })] {
+		path = append(path, c)
+	}
+	slices.Reverse(path)
+	return path
+}
+
 func (c *commit) signed() bool { return c.signer != unsigned && c.signer != stranger }
 
 func (c *commit) contentOf(u unit) content {

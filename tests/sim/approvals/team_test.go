@@ -79,14 +79,7 @@ func (t *team) withRequest(f func(*pullRequest)) func() {
 
 // push moves the branch to a commit, and records the commits on the way.
 func (t *team) push(tip *commit) {
-	var path []*commit
-	for c, previous := tip, last(t.tips); c != previous; c = c.parents[0] {
-		if path = append(path, c); slices.Contains(c.parents, previous) {
-			break
-		}
-	}
-	slices.Reverse(path)
-	t.branch, t.tips = tip, append(t.tips, path...)
+	t.branch, t.tips = tip, append(t.tips, tip.pathFrom(last(t.tips))...)
 }
 
 // expectRunning pushes the remaining tags, and reports a violation unless the whole branch runs.
