@@ -71,7 +71,7 @@ func addsFile(from, to *commit) bool {
 }
 
 // mayMoveAcrossEnvironments reports whether a diff adds a file to a unit, and removes a file that did not
-// apply to that unit's environment. An environment's own files may follow a rename of their deployment.
+// apply to that unit's environment. An environment's own files may follow a rename if they stay unchanged.
 func (o *oracle) mayMoveAcrossEnvironments(from, to *commit) bool {
 	edits := diff(from.files, to.files)
 	for _, u := range o.units {
@@ -81,7 +81,8 @@ func (o *oracle) mayMoveAcrossEnvironments(from, to *commit) bool {
 		for _, e := range edits {
 			applied := slices.ContainsFunc(o.units, func(source unit) bool { return source.environment == u.environment && from.contentOf(source)[e.line] })
 			target := e.renamed().path
-			followsRename := strings.Contains(e.path, "/env/") && !from.files.hasPrefix(target) && len(to.files.linesOf(target)) > 0
+			unchanged := slices.EqualFunc(from.files.linesOf(e.path), to.files.linesOf(target), func(a, b line) bool { return a.renamed() == b })
+			followsRename := strings.Contains(e.path, "/env/") && !from.files.hasPrefix(target) && unchanged
 			if !to.files.hasPrefix(e.path) && !applied && !followsRename {
 				return true
 			}
