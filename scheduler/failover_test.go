@@ -149,6 +149,22 @@ func TestFailoverOfNamedNode(t *testing.T) {
 	}
 }
 
+// TestFailoverOfReplacedNamedNode has the named node return with an empty disk, before the restore has started.
+func TestFailoverOfReplacedNamedNode(t *testing.T) {
+	m, lost := newLossSim(t, func(v *desired.Volume) { v.Node = "n2" })
+	m.report(m.get(t, "shop", "db", 1), cluster.Failed, "the container is gone", 1)
+	m.lose(lost, time.Second)
+	m.settle(100)
+	delete(m.volumes.disks, cluster.VolumeKey(lost, "jaco_shop_data"))
+	v := m.record(lost, "jaco_shop_data")
+	v.State, v.Step, v.Restored = cluster.VolumeMissing, cluster.CopyLost, m.backups[0].Saved
+	m.node(lost, cluster.NodeReady)
+	m.settle(100)
+	if got := m.places(); len(got) != 1 || m.record(lost, "jaco_shop_data").FailingOver() {
+		t.Errorf("got %v: %s", got, m.reasonOf("shop/db"))
+	}
+}
+
 // TestNoFailover checks the reason and advice in each case in which no failover starts.
 func TestNoFailover(t *testing.T) {
 	tests := map[string]struct {

@@ -72,10 +72,12 @@ func (p *pass) pinSlotsToData(s *service) {
 }
 
 // namedNode returns the node that x-jaco-node names for creating new volumes, or "". While a volume
-// is failing over from that node, its x-jaco-node is ignored until the node is Ready again.
+// is failing over from that node, its x-jaco-node is ignored until the node is Ready again with its copy.
 func (p *pass) namedNode(uses []volumeUse) string {
 	for _, u := range uses {
-		if u.Node != "" && (p.nodes.isReady(u.Node) || p.volumes.lostCopy(u.DockerName) == nil) {
+		lost := p.volumes.lostCopy(u.DockerName)
+		isWiped := lost != nil && lost.Node == u.Node && lost.State == cluster.VolumeMissing
+		if u.Node != "" && (lost == nil || p.nodes.isReady(u.Node) && !isWiped) {
 			return u.Node
 		}
 	}
