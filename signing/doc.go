@@ -36,7 +36,7 @@
 // image_tags*.go, promotion*.go and receipt*.go, units_reapprove.go, and request*.go.
 //
 // The files explain*.go, change_pending.go and ignored_tags.go describe a verdict for people, and
-// change no [Position]. The files legacy_*.go hold the rules before [RulesChanges], for verifying
+// change no [Position]. [Predict] and [Replay] run the verifier in a clone, for reviews. The files legacy_*.go hold the rules before [RulesChanges], for verifying
 // old claims.
 //
 // # Approval rules
