@@ -80,9 +80,16 @@ func (o *oracle) knows(signer string, l line, tip *commit) bool {
 }
 
 // signatureReaches reports whether a commit's signature may count on the branch. With combine_approvals, a
-// tag keeps the signatures of a pull request available after a squash or rebase.
+// tag keeps the signatures of a pull request available after a squash or rebase. The tag of a renamed
+// deployment does so for the old name too.
 func (o *oracle) signatureReaches(c *commit, u unit, tip *commit) bool {
-	return tip.contains(c) || o.policy.combine && slices.ContainsFunc(o.tags, func(t *tag) bool { return t.names(u) && t.target.contains(c) })
+	keeps := func(t *tag) bool {
+		return t.target.contains(c) && slices.ContainsFunc(o.units, func(named unit) bool {
+			renamed := u.folder != "" && named.folder == renames[u.folder] && named.environment == u.environment && len(t.target.contentOf(u)) == 0
+			return t.names(named) && (named == u || renamed)
+		})
+	}
+	return tip.contains(c) || o.policy.combine && slices.ContainsFunc(o.tags, keeps)
 }
 
 // renews reports whether a merge approves an edit that has run before. The signer of a merge
