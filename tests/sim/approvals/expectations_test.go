@@ -41,6 +41,16 @@ func (t *team) keepsWaitingLines(since *commit, further []edit) bool {
 	return apart(t.branch.files, inverses(earlier), further)
 }
 
+// undoesUntaggedWork reports whether the branch has undone an edit of a pull request whose tag is not pushed
+// yet. Another tag may then have joined the changes, so that the late tag no longer matches.
+func (t *team) undoesUntaggedWork() bool {
+	undone := inverses(t.editsSince(t.checked))
+	return slices.ContainsFunc(t.merged, func(p *pullRequest) bool {
+		late := slices.ContainsFunc(t.unpushed, func(late *tag) bool { return late.target == p.reviewed })
+		return late && slices.ContainsFunc(p.edits(), func(e edit) bool { return slices.Contains(undone, e) })
+	})
+}
+
 // combines reports whether an approval of edits that were made on the base must still count. Without
 // combine_approvals, the branch must not have changed their units. With it, the branch must not have changed
 // the same lines or their neighbours, nor have added or removed one of the units.

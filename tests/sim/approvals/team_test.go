@@ -87,6 +87,11 @@ func (t *team) expectRunning() {
 	if t.checked == t.branch && len(t.unpushed) == 0 {
 		return
 	}
+	if t.undoesUntaggedWork() {
+		t.expected = nil
+		t.approveWaiting()
+		return
+	}
 	t.pushAllTags()
 	t.node.verify(t.branch)
 	for _, u := range t.node.units {
