@@ -302,12 +302,18 @@ func (t *team) landRequest(p *pullRequest) {
 }
 
 // keepsSignatures reports whether the author's signatures count after a pull request has landed. After
-// a squash or rebase by the forge, a tag must lead to the commits, and the author must have signed them all.
+// a squash or rebase by the forge, an eligible signer's tag must lead to the commits, and the author must
+// have signed them all.
 func (t *team) keepsSignatures(p *pullRequest, way workflow) bool {
 	if way != squashButton && way != rebaseButton {
 		return t.policy.combine || way == pullRebase || p.head == p.reviewed && p.base == p.fork
 	}
-	untagged := func(u unit) bool { return !p.base.sameAs(p.reviewed, u) && len(p.taggers[u]) == 0 }
+	untagged := func(u unit) bool {
+		hasTagger := func(e edit) bool {
+			return slices.ContainsFunc(p.taggers[u], func(s string) bool { return slices.Contains(t.policy.ruleFor(u, e.line).signers, s) })
+		}
+		return !p.base.sameAs(p.reviewed, u) && !slices.ContainsFunc(u.editsOf(p.edits()), hasTagger)
+	}
 	if t.policy.combine {
 		t.approve(p, true)
 	}
