@@ -194,12 +194,12 @@ func (m *tagMatcher) resolveWithAuthor(s statement, named Hash) ([]statement, er
 	if _, onLine := m.line[named]; onLine || !m.combines() || s.tag == nil {
 		return found, nil
 	}
-	who, head, err := m.authorOf(s, named)
-	if _, onLine := m.line[head]; err != nil || onLine || who.Signer == "" || !m.eligible(who) {
+	who, err := m.authorOf(s, named)
+	if err != nil || who.Signer == "" || !m.eligible(who) {
 		return found, err
 	}
 	author := statement{who: who, tag: s.tag, byAuthor: true}
-	why, err := m.resolve(&author, head)
+	why, err := m.resolve(&author, named)
 	if why == "" && err == nil {
 		found = append(found, author)
 	}

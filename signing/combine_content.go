@@ -2,6 +2,7 @@ package signing
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ const (
 	maxMergeRead     = 8 << 20 // bytes of all files
 	maxMergeDepth    = 64
 	treeEntryCost    = 100 // in the unit of linemerge.Budget
+	parseCost        = 4   // for one byte of cluster.yaml
 )
 
 // contentMerger computes three-way merges of a unit's contents. It does not follow renames. Each approval
@@ -23,14 +25,19 @@ const (
 type contentMerger struct {
 	history *history
 	unit    string
-	budget  linemerge.Budget
-	read    int              // bytes
-	texts   map[Hash][]byte  // cache for text
-	files   map[[3]Hash]Hash // cache for mergeFile
+	// sections parses cluster.yaml.
+	sections SectionReader
+	budget   linemerge.Budget
+	read     int              // bytes
+	texts    map[Hash][]byte  // cache for text
+	files    map[[3]Hash]Hash // cache for mergeFile
 }
 
 func newContentMerger(unit unitReader) *contentMerger {
-	return &contentMerger{history: unit.history, unit: unit.site.unit, budget: mergeBudget, texts: map[Hash][]byte{}, files: map[[3]Hash]Hash{}}
+	return &contentMerger{
+		history: unit.history, unit: unit.site.unit, sections: unit.sections,
+		budget: mergeBudget, texts: map[Hash][]byte{}, files: map[[3]Hash]Hash{},
+	}
 }
 
 // merge returns the content that has the changes from base to both ours and theirs. If there is no such content,
@@ -136,6 +143,9 @@ func (m *contentMerger) mergeFile(blobs [3]Hash) (Hash, error) {
 		}
 	}
 	merged, err := linemerge.Merge(texts[0], texts[1], texts[2], &m.budget)
+	if err == nil && m.unit == ClusterUnit {
+		err = m.checkGuardedSections([4][]byte{texts[0], texts[1], texts[2], merged})
+	}
 	if err != nil {
 		return Hash{}, err
 	}
@@ -144,6 +154,36 @@ func (m *contentMerger) mergeFile(blobs [3]Hash) (Hash, error) {
 		m.files[blobs] = id
 	}
 	return id, err
+}
+
+// checkGuardedSections returns a conflict unless each guarded section of a merged cluster.yaml comes whole from one
+// side. Otherwise a new heading could put lines into the section that another rule has approved. The texts are the
+// base, ours, theirs and the result.
+func (m *contentMerger) checkGuardedSections(texts [4][]byte) error {
+	guarded := make(map[string][4][sha256.Size]byte)
+	for i, text := range texts {
+		if m.budget -= linemerge.Budget(parseCost * len(text)); m.budget < 0 {
+			return linemerge.ErrTooLarge
+		}
+		sections, err := m.sections(text)
+		if err != nil {
+			return linemerge.ErrConflict
+		}
+		for name, digest := range sections {
+			if digests := guarded[name]; !slices.Contains(RuleSections(), name) {
+				digests[i] = digest
+				guarded[name] = digests
+			}
+		}
+	}
+	for _, digests := range guarded {
+		base, ours, theirs, result := digests[0], digests[1], digests[2], digests[3]
+		fromOurs, fromTheirs := theirs == base && result == ours, ours == base && result == theirs
+		if !fromOurs && !fromTheirs {
+			return linemerge.ErrConflict
+		}
+	}
+	return nil
 }
 
 func (m *contentMerger) text(blob Hash) ([]byte, error) {

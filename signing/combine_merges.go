@@ -8,7 +8,7 @@ func (s *step) combinedParts(unit unitReader, state unitState, shares []*share, 
 	if combines, err := s.forkedFrom().combines(s.commit.ID, unit, state.history.endingAt(state.lastChanged())); !combines || err != nil {
 		return nil, err
 	}
-	shares = withoutMerges(shares, unit.site.unit, changed)
+	shares = slices.DeleteFunc(slices.Clone(shares), func(made *share) bool { return len(made.edit.commit.Parents) > 1 })
 	shown, _ := changedPaths(groupParts(shares))
 	if slices.ContainsFunc(changed, func(path string) bool { return !hasPath(shown, path) }) {
 		return nil, nil
@@ -73,17 +73,4 @@ func (f *forks) lineOf(merge Hash) (merges []branchMerge, fork Hash) {
 	}
 	slices.Reverse(merges)
 	return merges, id
-}
-
-// withoutMerges returns the shares of the commits that are not merges, for a step whose merges only combine. The
-// parameter "changed" lists the paths that the step changes on the branch.
-func withoutMerges(shares []*share, unit string, changed []string) []*share {
-	own := slices.DeleteFunc(slices.Clone(shares), func(made *share) bool { return len(made.edit.commit.Parents) > 1 })
-	// Merged lines can end up in another section of cluster.yaml than the one that their commit shows.
-	if unit == ClusterUnit && len(own) < len(shares) {
-		for _, made := range own {
-			made.part.Paths, _ = changedPaths([]ChangePart{made.part, {Paths: changed}})
-		}
-	}
-	return own
 }

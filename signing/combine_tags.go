@@ -1,6 +1,9 @@
 package signing
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // resolveCombined is like resolveHead for a pull request that the branch has combined with other changes. It sets s.from
 // and s.to to the contents before and after the waiting changes that brought the pull request.
@@ -88,31 +91,42 @@ func (m *tagMatcher) findApplied(s *statement, p *proposal) (Change, Ignored, er
 	return Change{}, problem, nil
 }
 
-// authorOf returns the approval of the key that has signed every commit of a tagged pull request, and the last of those
-// commits. The tag keeps the commits available, so their signatures outlast a squash or a rebase. The approval is zero
-// if there is no such key.
-func (m *tagMatcher) authorOf(s statement, head Hash) (Approval, Hash, error) {
-	graph := m.limitedHistory()
-	c, err := graph.commit(head)
-	for err == nil && len(c.Parents) > 1 { // the branch was merged into the pull request
-		c, err = graph.commit(c.Parents[0])
-	}
+// authorOf returns the approval of the key that has signed every commit of a tagged pull request, apart from merges of
+// the branch that only combine. The tag keeps the commits available, so their signatures outlast a squash or a rebase. The
+// approval is zero if there is no such key.
+func (m *tagMatcher) authorOf(s statement, head Hash) (author Approval, err error) {
+	graph, first := m.limitedHistory(), m.list.changes[m.list.index(s.from)]
+	commits, err := graph.commitsMissedBy(first.Parent, head, m.step.verifier.opts.MaxStep)
 	if err != nil {
-		return Approval{}, Hash{}, err
+		return Approval{}, err
 	}
-	before := m.list.changes[m.list.index(s.from)].Parent
-	commits, err := graph.commitsMissedBy(before, c.ID, m.step.verifier.opts.MaxStep)
-	if err != nil || len(commits) == 0 {
-		return Approval{}, Hash{}, err
+	side := &forks{history: graph, accepted: first.Parent, members: commits, missed: make(map[Hash]map[Hash]bool)}
+	if combines, err := side.combines(head, *m.heads, m.history.upTo(first.After)); !combines || err != nil {
+		return Approval{}, err
 	}
-	author := m.commitSigner(c)
-	for _, id := range sortedHashes(commits) {
-		member, err := graph.commit(id)
-		if err != nil || len(member.Parents) != 1 || !m.commitSigner(member).sameKey(author) {
-			return Approval{}, Hash{}, err
+	merges, _ := side.lineOf(head)
+	for id := head; commits[id]; {
+		if last := len(merges) - 1; last >= 0 && merges[last].commit == id {
+			id, merges = merges[last].side, merges[:last]
+			continue
 		}
+		c, err := graph.commit(id)
+		if err != nil {
+			return Approval{}, err
+		}
+		who := m.commitSigner(c)
+		if author = cmp.Or(author, who); who.Signer == "" || !who.sameKey(author) {
+			return Approval{}, nil
+		}
+		if followsMerge := len(merges) > 0; followsMerge { // the commit could move a file that the merge has added elsewhere
+			changes, err := graph.ownChanges(c)
+			if err != nil || slices.ContainsFunc(changes, func(c change) bool { return c.now.id.IsZero() }) {
+				return Approval{}, err
+			}
+		}
+		id = c.Parents[0]
 	}
-	return author, c.ID, nil
+	return author, nil
 }
 
 // approvingSigner returns the signer of a commit if the signature approves the commit's change, and zero otherwise.

@@ -314,15 +314,61 @@ func TestAuthorCountsOnlyForOwnPullRequest(t *testing.T) {
 	}
 }
 
-func TestMergedLinesNeedTheApprovalOfTheirNewSection(t *testing.T) {
-	const rule = `  - {paths: ["cluster.yaml"], signers: [alice, ci]}`
-	b := newCombining(t, rule)
-	base := b.add("alice", edits{clusterFile: "nodes:\n  a: 1\n  b: 1\n  c: 1\n"})
-	weak := b.commit("ci", "Weak", edits{clusterFile: "nodes:\n  a: 1\n  b: 1\n  c: evil\n"}, base)
-	b.approve("bob", "cluster", b.add("alice", edits{clusterFile: "nodes:\n  a: 1\nbackup:\n  b: 1\n  c: 1\n"}))
-	b.want("")
-	b.mergeIn("hub", base, weak, edits{clusterFile: "nodes:\n  a: 1\nbackup:\n  b: 1\n  c: evil\n"})
-	b.want("cluster?")
+func TestAuthorCountsAfterUpdateAndFixup(t *testing.T) {
+	for name, c := range map[string]struct {
+		update, fixup edits
+		want          string
+	}{
+		"a clean update":   {edits{shopFile: lines("AbcdEfg")}, edits{shopFile: lines("AbCdEfg")}, "AbCdEfg"},
+		"an edited update": {edits{shopFile: lines("AbcdEfX")}, edits{shopFile: lines("AbCdEfX")}, "abcdEfg"},
+		"a moved file":     {edits{shopFile: lines("AbcdEfg"), blogEnv: "X"}, edits{blogEnv: gone, "deployments/shop/z": "X"}, "abcdEfg"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newCombining(t)
+			first := b.commit("alice", "First", edits{shopFile: lines("Abcdefg")}, b.tip)
+			base := b.tip
+			b.approve("alice", "shop", b.add("bob", edits{shopFile: lines("abcdEfg")}))
+			head := b.commit("alice", "Fixup", c.fixup, b.merge("hub", "Update", c.update, base, first, b.tip))
+			b.review("bob", "shop", b.tip, head)
+			b.add("hub", b.files[head])
+			b.wantLines("shop", c.want, c.want == "abcdEfg")
+		})
+	}
+}
+
+// The weak signer's line is harmless in its own section, until a heading is inserted or removed above it.
+func TestLinesDoNotMoveIntoGuardedSection(t *testing.T) {
+	const rule = `  - {paths: ["cluster.yaml"], signers: [alice, carol]}`
+	file := func(heading, value string) edits {
+		return edits{clusterFile: "nodes:\n  a: 1\n" + heading + "  b: 1\n  c: " + value + "\n"}
+	}
+	t.Run("merged commit", func(t *testing.T) {
+		b := newCombining(t, rule)
+		base := b.add("alice", file("", "1"))
+		weak := b.commit("carol", "Weak", file("", "evil"), base)
+		b.approve("bob", "cluster", b.add("alice", file("backup:\n", "1")))
+		b.want("")
+		b.mergeIn("hub", base, weak, file("backup:\n", "evil"))
+		b.want("cluster?")
+	})
+	for heading, want := range map[string]string{"backup:\n": "cluster?", "sync:\n": ""} {
+		t.Run("pull request", func(t *testing.T) {
+			b := newCombining(t, rule)
+			base := b.add("alice", file("", "1"))
+			b.review("alice", ClusterUnit, base, b.commit("bob", "Head", file(heading, "1"), base))
+			b.add("carol", file("", "evil"))
+			b.add("hub", file(heading, "evil"))
+			b.want(want)
+		})
+	}
+	t.Run("revert", func(t *testing.T) {
+		b := newBranch(t, rule)
+		b.approve("bob", "cluster", b.add("alice", file("backup:\n", "1")))
+		b.add("carol", file("sync:\n", "1"))
+		base := b.add("carol", file("sync:\n", "evil"))
+		b.approve("bob", "cluster", b.add("alice", file("backup:\n", "evil")), "Base: "+base.String())
+		b.want("cluster?")
+	})
 }
 
 func TestIgnoredTagsConcernTheWaitingChange(t *testing.T) {

@@ -9,3 +9,7 @@ steps:
     accepted: clean
     refused: {commit: tip, reason: merge}
     runs: {blog: clean, shop: base}
+    combined:
+      accepted: tip
+      pending: {blog: tip}
+      runs: {blog: clean, shop: base}
