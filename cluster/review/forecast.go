@@ -135,6 +135,10 @@ func (f *Forecast) summarize(unit, name string, predictions []*signing.Predictio
 	if o.State == Waits {
 		o.Ignored = ignoredTags(predictions[0], unit)
 	}
+	if commit, found := f.earlierApproval(name); found {
+		o.Notes = append(o.Notes, fmt.Sprintf("Do not use the rebase button. It can release commit %s, which was approved earlier, and leave the later commits waiting.",
+			commit.Short()))
+	}
 	if f.PullRequest == nil || o.State == Approved {
 		return o
 	}
@@ -159,6 +163,22 @@ func (f *Forecast) summarize(unit, name string, predictions []*signing.Predictio
 		break
 	}
 	return o
+}
+
+// earlierApproval returns a commit of the pull request, other than its head, that has an approval tag for a scope. It finds
+// none unless the policy admits the unsigned commits of a rebase button.
+func (f *Forecast) earlierApproval(scope string) (signing.Hash, bool) {
+	if f.PullRequest == nil || len(f.PullRequest.Earlier) == 0 || !f.branch.Trust.UnsignedWait {
+		return signing.Hash{}, false
+	}
+	for _, id := range f.Options.Tags {
+		data, _ := signing.ReadObject(f.Source, id, signing.TagObject) // DecodeTag refuses an empty result
+		tag, err := signing.DecodeTag(data)
+		if err == nil && strings.HasPrefix(tag.Name, "approve/"+scope+"/") && slices.Contains(f.PullRequest.Earlier, tag.Object) {
+			return tag.Object, true
+		}
+	}
+	return signing.Hash{}, false
 }
 
 // approveCommand returns the command that approves a change on the branch.

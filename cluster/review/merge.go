@@ -28,6 +28,8 @@ func (s MergeStyle) String() string {
 // PullRequest is a commit that is not on the branch yet.
 type PullRequest struct {
 	Head signing.Hash
+	// Earlier lists the other commits of the pull request.
+	Earlier []signing.Hash
 	// Tree is the result of merging Head with the branch.
 	Tree signing.Hash
 	// Branch is the name of the branch for git commands, such as "origin/main".

@@ -269,7 +269,15 @@ func newPullRequestForecaster(ctx context.Context, repo *reviewClone, base branc
 		}
 	}
 	b.pullRequest = &review.PullRequest{Head: head, Branch: base.revision, UpToDate: repo.contains(ctx, head, b.tip)}
-	var err error
+	commits, err := repo.output(ctx, "rev-list", b.tip.String()+".."+head.String())
+	if err != nil {
+		return nil, err
+	}
+	for text := range strings.FieldsSeq(commits) {
+		if id, err := signing.ParseHash(text); err == nil && id != head {
+			b.pullRequest.Earlier = append(b.pullRequest.Earlier, id)
+		}
+	}
 	if b.pullRequest.Tree, b.pullRequest.Conflicts, err = repo.mergedTree(ctx, b.tip, head, b.pullRequest.UpToDate); err != nil {
 		b.unavailable = fmt.Errorf("merging the pull request needs git 2.38 or later and a writable clone: %w", err)
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -294,6 +296,40 @@ func TestReviewWithCombinedApprovals(t *testing.T) {
 		m.wantWaiting()
 		wantParts(t, m.run("y\n", signHead), "the pull request conflicts with origin/main", "!Pushed")
 	}, "prod")
+}
+
+func TestReviewWarnsOfRebaseAfterFixup(t *testing.T) {
+	m := newTeam(t, "combine_approvals: true\n"+teamRules(1))
+	m.propose(shopFile, "s/a0/a1/")
+	wantParts(t, m.as("bob").run("y\n", signHead), "Pushed", "!rebase button")
+	m.sh("git checkout -q pr")
+	m.as("alice").edit(shopFile, "s/a1/a2/").sh("git checkout -q main")
+	wantParts(t, m.as("bob").run("y\n", signHead), "Do not use the rebase button", "Pushed")
+	m.squash()
+	m.wantWaiting()
+}
+
+func TestPlanOfDivergedHeadReadsTheMerge(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	m.propose(shopFile, "s/a0/a1/")
+	m.as("bot").edit(shopImages, "s/1/2/").push()
+	accepted := rig.Must[signing.Hash](t)(signing.ParseHash(strings.TrimSpace(m.sh("git rev-parse main"))))
+	dir := strings.TrimSpace(m.sh("git rev-parse --show-toplevel"))
+	read := func() (text string) {
+		for _, f := range rig.Must[[]preview.File](t)(readMerge(t.Context(), dir, accepted)) {
+			text += string(f.Data)
+		}
+		return text
+	}
+	if text := read(); text != "" {
+		t.Errorf("on the branch itself: %s", text)
+	}
+	m.sh("git checkout -q pr")
+	wantParts(t, read(), "a1", strings.TrimSpace(m.sh("git show main:"+shopImages)))
+	m.sh("echo >> " + shopFile)
+	if text := read(); text != "" {
+		t.Errorf("with an uncommitted change: %s", text)
+	}
 }
 
 func TestCheckNamesIgnoredTagsOfUnsignedSquash(t *testing.T) {

@@ -99,7 +99,7 @@ func computePlan(ctx context.Context, global *globalFlags, dir string, files []p
 	if how.offline {
 		plan, err = planOffline(ctx, dir, files, how.environments, how.base)
 	} else {
-		plan, err = planOnline(ctx, global, files)
+		plan, files, err = planOnlineOrMerge(ctx, global, dir, files)
 	}
 	if err != nil {
 		return nil, err
@@ -122,6 +122,23 @@ func refusedError(plan *preview.Plan) error {
 	default:
 		return &exitCodeError{exitVerification, fmt.Errorf("the plan found %d errors", n)}
 	}
+}
+
+// planOnlineOrMerge returns the cluster's plan, and the files that it is for. See readMerge for the case of a merge.
+func planOnlineOrMerge(ctx context.Context, global *globalFlags, dir string, files []preview.File) (*preview.Plan, []preview.File, error) {
+	plan, err := planOnline(ctx, global, files)
+	if err != nil {
+		return nil, nil, err
+	}
+	merged, err := readMerge(ctx, dir, plan.Against)
+	if err != nil || merged == nil {
+		return plan, files, err
+	}
+	if plan, err = planOnline(ctx, global, merged); err != nil {
+		return nil, nil, err
+	}
+	plan.Warnings = append(plan.Warnings, fmt.Sprintf("HEAD lacks the accepted commit %s, so this plan is for the merge of both", plan.Against.Short()))
+	return plan, merged, nil
 }
 
 func planOnline(ctx context.Context, global *globalFlags, files []preview.File) (plan *preview.Plan, err error) {
@@ -206,10 +223,15 @@ func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *p
 	return plan, err
 }
 
+// fleetPaths returns the top-level paths that affect a cluster.
+func fleetPaths() []string {
+	return []string{"cluster.yaml", "cluster.yml", "clusters", "deployments", "keys", "trust.yaml"}
+}
+
 // readTree reads the files in dir that affect a cluster.
 func readTree(ctx context.Context, dir string) ([]preview.File, error) {
 	t := treeReader{dir: dir}
-	tops := []string{"cluster.yaml", "cluster.yml", "clusters", "deployments", "keys", "trust.yaml"}
+	tops := fleetPaths()
 	staged, err := t.readStaged(ctx, tops)
 	if err == nil && !staged {
 		err = t.walk(tops...)

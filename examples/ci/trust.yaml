@@ -2,6 +2,7 @@
 version: 1
 root: {signers: [alice]}
 unsigned_commits: wait # the rebase button and Renovate can create unsigned commits
+combine_approvals: true # a pull request keeps its approvals while others change other lines
 environments: [staging, prod]
 clusters: # `jaco status keys` on the staging cluster prints this entry
   test: {id: fedcba9876543210, environments: [staging], ca: ["sha256:0000000000000000000000000000000000000000000000000000000000000000"]}
