@@ -210,7 +210,8 @@ func (d *dataRun) takeFailoverNotice(m *machine) (notice hiddenWrites, found boo
 	}
 	d.failoverSeen = event.Number
 	for _, v := range m.node.Load().Status().Volumes {
-		if (place{v.Node, v.Engine}) == d.live.place && v.RestoredFrom != nil {
+		// The copy may have moved to the lost node before it served a client there.
+		if v.Node == event.Node && v.Engine == d.live.place.volume && v.RestoredFrom != nil {
 			return hiddenWrites{Engine: v.Engine, Node: v.Node, Since: *v.RestoredFrom}, true
 		}
 	}

@@ -40,7 +40,9 @@ func TestHostPath(t *testing.T) {
     volumes: [{%s, target: /files}]
     deploy: {replicas: %d, update_config: {monitor: 1s}}
 %s`, mount, replicas, rest)})
-		c.Settle(settleTime)
+		if replicas > 0 {
+			c.Settle(settleTime)
+		}
 	}
 	want := func(directory, text string) {
 		t.Helper()
