@@ -28,3 +28,13 @@ func TestForkFromWaitingContentCombinesAfterOtherEdits(t *testing.T) {
 	b.add("hub", edits{blogFile: lines("AbcDefG")})
 	b.wantLines("blog", "AbcDefG", false)
 }
+
+// A tag without a Base trailer does not cover commits below its pull request that a merge brings in with the squash.
+func TestTagDoesNotCombineMergedCommitsBelowItsFork(t *testing.T) {
+	b := newCombining(t)
+	base := b.tip
+	waiting := b.commit("hub", "Unapproved", edits{blogFile: lines("Abcdefg")}, base)
+	b.approve("alice", "blog", b.commit("hub", "Head", edits{blogFile: lines("AbcdefG")}, waiting))
+	b.mergeIn("hub", base, b.commit("hub", "Squash", edits{blogFile: lines("AbcdefG")}, waiting), nil)
+	b.wantLines("blog", "abcdefg", true)
+}

@@ -56,7 +56,13 @@ func (m *tagMatcher) resolveCombined(s *statement, head Hash) (Ignored, error) {
 	}
 	bases := []Hash{base}
 	if !namesBase { // the signer has seen the diff from the merge base
-		bases = mergeBases
+		last := m.list.changes[m.list.index(s.to)-1]
+		if bases, err = graph.mergeBases([]Hash{last.Commit}, head); err != nil {
+			return "", err
+		}
+		if slices.Contains(bases, head) { // the head was merged, and not squashed or rebased
+			bases = mergeBases
+		}
 		seen, err := m.heads.contentsAt(bases...)
 		if err != nil || len(seen) == 0 || slices.ContainsFunc(seen, func(c unitContent) bool { return c != p.from }) {
 			return IgnoredBase, err
