@@ -38,7 +38,9 @@ var remedies = []remedy{
 		for _, b := range d.status().Backups {
 			good := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.Cluster == "" && e.Verification.Passed() })
 			if good < 0 { // the result of a verification may have been lost with its node
-				good = slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.Cluster == "" && e.Verification != cluster.VerificationFailed })
+				good = slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool {
+					return e.Cluster == "" && e.Verification != cluster.VerificationFailed
+				})
 			}
 			if b.Deployment == c.name() && good >= 0 {
 				c.restore = fmt.Sprintf("{backup: %q, exact: true}", b.Entries[good].At.UTC().Format(minuteFormat+":05"))
