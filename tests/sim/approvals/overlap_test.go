@@ -33,8 +33,12 @@ func (n neighbours) adjacentIn(c content) bool {
 
 // apart reports whether two series of edits of the base merge cleanly. In each file that both series
 // change, a line that neither changes must separate their edits. The file must exist throughout, and no text
-// may appear in two places, because a diff could then align the lines in several ways.
+// may appear in two places, because a diff could then align the lines in several ways. Only one
+// series may change the guarded section of cluster.yaml.
 func apart(base content, ours, theirs []edit) bool {
+	if slices.ContainsFunc(ours, edit.guarded) && slices.ContainsFunc(theirs, edit.guarded) {
+		return false
+	}
 	for _, path := range commonFiles(ours, theirs) {
 		if !keepsFile(base, slices.Concat(ours, theirs), path) || !keepsFile(base, theirs, path) {
 			return false
