@@ -43,7 +43,7 @@ func newContentMerger(unit unitReader) *contentMerger {
 // merge returns the content that has the changes from base to both ours and theirs. If there is no such content,
 // the second result is IgnoredOverlap or IgnoredTooLarge.
 func (m *contentMerger) merge(base, ours, theirs unitContent) (unitContent, Ignored, error) {
-	mode := uint32(ModeTree)
+	mode := ModeTree
 	if m.unit == ClusterUnit {
 		mode = ModeFile
 	}
