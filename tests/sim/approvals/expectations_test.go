@@ -108,6 +108,12 @@ func (t *team) mayRunInPart(p *pullRequest, way workflow) bool {
 	if slices.ContainsFunc(slices.Concat(t.tags, t.unpushed), fromEarlierReview) {
 		return true
 	}
+	sharesEdit := func(other *pullRequest) bool {
+		return other != p && slices.ContainsFunc(other.edits(), func(e edit) bool { return slices.Contains(p.edits(), e) })
+	}
+	if len(commits) > 1 && slices.ContainsFunc(t.requests, sharesEdit) { // its tags may match the first commits
+		return true
+	}
 	return way == pullRebase && slices.ContainsFunc(t.node.units, func(u unit) bool {
 		needsOthers := func(e edit) bool {
 			return !t.policy.ruleFor(u, e.line).metBy(func(signer string) bool { return signer == p.author })
