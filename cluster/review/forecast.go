@@ -135,6 +135,11 @@ func (f *Forecast) summarize(unit, name string, predictions []*signing.Predictio
 	if o.State == Waits {
 		o.Ignored = ignoredTags(predictions[0], unit)
 	}
+	if unit == signing.TrustUnit && o.State == Approved && !f.Estimated {
+		if names := f.newlyOutdated(predictions[0]); len(names) > 0 {
+			o.Notes = append(o.Notes, "These keep running, but then need a new approval: "+strings.Join(names, ", ")+".")
+		}
+	}
 	if commit, found := f.earlierApproval(name); found {
 		o.Notes = append(o.Notes, fmt.Sprintf("Do not use the rebase button. It can release commit %s, which was approved earlier, and leave the later commits waiting.",
 			commit.Short()))

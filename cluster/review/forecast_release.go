@@ -36,6 +36,18 @@ func (f *Forecast) PolicyReleases() ([]Release, error) {
 	return f.releases(f.branch, after, signing.TrustUnit)
 }
 
+// newlyOutdated returns the units that need a reapproval in a prediction, but not on the branch.
+func (f *Forecast) newlyOutdated(p *signing.Prediction) (units []string) {
+	before, _ := f.branch.Trust.Reapprovals(f.branch.Source, f.branch.Verdict.Position, f.Options) // Verify has read the same objects
+	after, _ := p.Trust.Reapprovals(p.Source, p.Verdict.Position, f.Options)
+	for _, r := range after {
+		if !slices.ContainsFunc(before, func(old signing.Reapproval) bool { return old.Unit == r.Unit }) {
+			units = append(units, r.Unit)
+		}
+	}
+	return units
+}
+
 // TagReleases returns the changes of other units that start with a tag. A tag has that effect if it admits an
 // unsigned commit.
 func (f *Forecast) TagReleases(unit string, tag signing.PlannedTag) ([]Release, error) {

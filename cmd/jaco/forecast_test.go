@@ -133,6 +133,13 @@ func TestFirstRootSignerSeesReleases(t *testing.T) {
 	m.wantWaiting("shop", "trust")
 }
 
+func TestPolicyReviewNamesOutdatedDeployments(t *testing.T) {
+	m := newTeam(t, teamRules(2))
+	m.serve()
+	m.as("alice").edit("trust.yaml", "s/^version: 1/version: 2/; /^  bob:/d; s/bob, carol/carol/; s/alice, bob/alice/").push()
+	wantParts(t, m.as("root").run("y\n", "audit review trust --sign"), "then need a new approval: shop", "Pushed")
+}
+
 func TestReviewUsesPolicyInForce(t *testing.T) {
 	for name, script := range map[string]string{
 		"swapped names": "s/^version: 1/version: 2/; s/^  alice:/  x:/; s/^  erin:/  alice:/; s/^  x:/  erin:/",
