@@ -59,7 +59,7 @@
 //   - Code: changeList.add, changeList.approve, changeList.markReverted, changeList.neededParts
 //   - Tests: TestReverts, TestApprovedRevertReleasesLaterChanges, TestRevertDoesNotReleaseChangeOfBot
 //
-// Rule 5: an approval of older content counts only if the branch has not touched its change since.
+// Rule 5: an approval expires if the branch changes the content that it covers.
 //   - Code with combine_approvals: proposal.check, tagMatcher.resolveCombined, step.combinedParts
 //   - Tests: TestApprovedChangesCombine, TestCombinedChangeMustBeExact, TestCombinedApprovalCountsOnce,
 //     TestApprovalOnAbandonedContentDoesNotCombine

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// This file explains a verdict. Nothing in it decides one.
+// The code in this file only explains a verdict, and never changes it.
 
 // maxIgnoredTags limits the result of IgnoredTags for one unit.
 const maxIgnoredTags = 10

@@ -159,7 +159,7 @@ func appendRootTags(tags []PlannedTag, src Source, s Scenario, tip Hash, opts Op
 	return tags, nil
 }
 
-// approvedTrees computes the approved trees of a position that the source lacks; see Verdict.Computed.
+// approvedTrees computes the approved trees of a position that are missing from the source; see Verdict.Computed.
 func approvedTrees(src Source, at Position) (Objects, error) {
 	trust, err := at.Trust(src)
 	if err != nil {

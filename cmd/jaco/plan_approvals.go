@@ -24,8 +24,8 @@ type clonePlan struct {
 	merge  string // describes the merge that Approvals assumes
 }
 
-// addApprovals predicts the result of merging HEAD, as `jaco audit review --head` does. It adds nothing if the clone has no
-// commits that the branch lacks.
+// addApprovals predicts the result of merging HEAD, as `jaco audit review --head` does. It leaves the plan unchanged
+// if the branch already contains HEAD.
 func (p *clonePlan) addApprovals(ctx context.Context, global *globalFlags, repo *reviewClone, how planFlags) error {
 	base, err := p.baseOf(ctx, repo, how.base)
 	if err != nil {

@@ -63,7 +63,7 @@ type policy struct {
 	environments  []string
 	allowUnsigned bool
 	combine       bool // combine_approvals
-	// mergesOnly is set if the forge lacks "commits: propose".
+	// mergesOnly is set if the forge does not have "commits: propose".
 	mergesOnly bool
 }
 

@@ -4,7 +4,7 @@ package approvals
 type workflow int
 
 // In the workflows up to twoApprovals, a pull request ran without a further approval, although the branch
-// had changed one of its files. The first workflows are the ways to land a pull request.
+// had changed a file of that pull request. The first workflows are the ways to land a pull request.
 const (
 	squashButton workflow = iota
 	rebaseButton
