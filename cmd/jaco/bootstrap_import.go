@@ -1,14 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -63,6 +60,9 @@ The files of the other stacks are still written.`,
 	cmd.Flags().StringArrayVar(&flags.recipients, "age", nil, "also encrypt secrets to this age or SSH public `key` (repeatable)")
 	cmd.Flags().BoolVar(&flags.options.KeepProxy, "keep-proxy", false, "keep Traefik or another proxy, and write no routes")
 	cmd.Flags().BoolVar(&flags.options.AllowPlaintext, "allow-plaintext", false, "copy compose and config files that may hold secrets")
+	cmd.Flags().StringSliceVar(&flags.options.Plain, "plain", nil, "write these `variables` in plaintext, because they are not secret")
+	cmd.Flags().StringSliceVar(&flags.options.Secret, "secret", nil, "encrypt these `variables`, even if they do not look secret")
+	cmd.Flags().StringSliceVar(&flags.options.DropMiddlewares, "drop-middleware", nil, "write the routes without these `middlewares` of the old proxy")
 	cmd.Flags().BoolVar(&flags.offline, "offline", false, "do not contact a cluster; the cluster cannot decrypt the secrets")
 	cmd.Flags().StringSliceVar(&flags.check, "check", nil, "write nothing; fail unless these `deployments` wait only for the cutover")
 	return cmd
@@ -211,6 +211,9 @@ func printNextSteps(out io.Writer, dir string, result *stackimport.Result) {
 	private := slices.DeleteFunc(slices.Sorted(maps.Keys(result.Files)), func(name string) bool { return !result.Files[name].Private })
 	printList(out, "These files are not encrypted and were not in git. Check them for secrets before you commit:", private)
 	printList(out, "Before the cutover:", result.Todo)
+	for _, loss := range result.Losses {
+		printList(out, "Stops working:", []string{loss.Deployment + ": " + loss.Text})
+	}
 	var steps []string
 	if _, changed := result.Files[stackimport.TrustFile]; changed {
 		steps = append(steps, `git commit -S -m "Grant privileges to the imported stacks" trust.yaml`)
@@ -222,42 +225,4 @@ func printNextSteps(out io.Writer, dir string, result *stackimport.Result) {
 	steps = append(steps, add, `git commit -S -m "Import the stacks"`, "git push", "sh "+cutoverFile)
 	printList(out, "Review the files in "+sanitize(dir)+", and run these commands there:", steps)
 	printList(out, "The old containers serve until "+cutoverFile+", on their node, runs these commands:", result.Cutover)
-}
-
-// encrypter encrypts files with the program sops. The plaintext is never written to a file.
-type encrypter struct {
-	client     *rpc.Client // nil for --offline
-	recipients []string
-}
-
-func (e *encrypter) encrypt(ctx context.Context, deployment, file string, plaintext []byte) ([]byte, error) {
-	if len(e.recipients) == 0 {
-		return nil, withHint(errors.New("the stack has secrets, and you could not read them again without a key of your own"),
-			"Pass your public key with --age, such as the output of age-keygen -y or the content of ~/.ssh/id_ed25519.pub.")
-	}
-	recipients := slices.Clone(e.recipients)
-	if e.client != nil {
-		recipient, err := e.client.Recipient(ctx, deployment)
-		if err != nil {
-			return nil, err
-		}
-		recipients = append(recipients, recipient)
-	}
-	input, output := "binary", "binary"
-	if strings.HasSuffix(file, ".env") {
-		input, output = "json", "dotenv"
-	}
-	// An empty configuration keeps a .sops.yaml from exempting values, or from matching no rule.
-	sops := exec.CommandContext(ctx, "sops", "--config", os.DevNull, "--encrypt", "--age", strings.Join(recipients, ","),
-		"--input-type", input, "--output-type", output, "/dev/stdin")
-	var stderr bytes.Buffer
-	sops.Stdin, sops.Stderr = bytes.NewReader(plaintext), &stderr
-	data, err := sops.Output()
-	if errors.Is(err, exec.ErrNotFound) {
-		return nil, withHint(errors.New("the stack has secrets, but sops is not installed"), "Install it from https://getsops.io.")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("encrypt %s with sops: %w: %s", file, err, strings.TrimSpace(stderr.String()))
-	}
-	return data, nil
 }

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing/fstest"
@@ -28,6 +26,7 @@ type deployment struct {
 	settings   settings
 	replaced   []string // the services whose work the ingress takes over
 	privileges []string
+	losses     []Loss
 	todo       []string
 }
 
@@ -40,6 +39,11 @@ func newDeployment(s *stack, o *Options) *deployment {
 
 func (d *deployment) todof(format string, args ...any) {
 	d.todo = append(d.todo, fmt.Sprintf(format, args...))
+}
+
+// lossf records something that stops working with the cutover.
+func (d *deployment) lossf(format string, args ...any) {
+	d.losses = append(d.losses, Loss{Deployment: d.name, Text: fmt.Sprintf(format, args...)})
 }
 
 // services returns the services that JACO will run, sorted by name.
@@ -85,77 +89,6 @@ func (d *deployment) convert(ctx context.Context) error {
 	}
 	d.compile()
 	return nil
-}
-
-// copyComposeFiles copies the compose files, and the files that they name as configs or labels.
-func (d *deployment) copyComposeFiles() {
-	const advice = "or pass --allow-plaintext"
-	for _, file := range slices.Sorted(maps.Keys(d.sources.compose)) {
-		if fields := d.sources.literals[file]; len(fields) > 0 && !d.options.AllowPlaintext && !d.git.has(file) {
-			d.failf("%s may have a secret in %s; pass it as ${VAR} in `environment` (in a shell command, write $$VAR), %s", file, strings.Join(fields, ", "), advice)
-		} else if len(fields) > 0 {
-			d.todof("%s may be a secret in plaintext; move it to an encrypted variable", strings.Join(fields, ", "))
-		}
-		d.copyFile(file, d.sources.compose[file])
-	}
-	var others []string
-	for _, service := range d.services() {
-		others = append(others, service.LabelFiles...)
-		for _, config := range service.Configs {
-			if file := d.model.Configs[config.Source].File; file != "" {
-				others = append(others, file)
-			}
-		}
-	}
-	for _, file := range slices.Compact(slices.Sorted(slices.Values(others))) {
-		switch data, err := os.ReadFile(file); {
-		case err != nil:
-			d.failf("%v", err)
-		case !d.options.AllowPlaintext && !d.git.has(file):
-			d.failf("%s is not committed to git, so it may hold secrets; make it a secret, %s", file, advice)
-		default:
-			d.copyFile(file, data)
-		}
-	}
-}
-
-func (d *deployment) copyFile(file string, data []byte) {
-	name, ok := d.inside(file)
-	switch {
-	case !ok:
-		d.failf("%s is outside of the stack's folder %s; move it inside, because a deployment reads only its own folder", file, d.dir)
-	case name == overrideFile || name == desired.OverlayFile:
-		d.failf("the stack has a file %s of its own; rename it", name)
-	default:
-		d.out[name] = File{Data: data, Private: !d.git.has(file)}
-	}
-}
-
-// managerImage matches the images of tools that act on other containers.
-var managerImage = regexp.MustCompile(`watchtower|portainer|dockge|autoheal|ouroboros|whats-up-docker|getwud|komodo|sablier|ofelia|deunhealth`)
-
-// keepBehaviour adds the settings with which a service runs as it did before.
-func (d *deployment) keepBehaviour(service *types.ServiceConfig) {
-	c := d.containerOf(service.Name)
-	switch {
-	case c.Finished && service.Restart == "":
-		d.override.service(service.Name).Restart = types.RestartPolicyNo
-		d.todof("service %s has exited, so it gets restart: \"no\"; JACO runs it again after the cutover, unless you set its replicas to 0 in %s", service.Name, desired.OverlayFile)
-	case len(d.containers) > 0 && d.swarm == nil && !c.Running && service.GetScale() > 0:
-		d.todof("service %s is not running, but JACO will start it; to prevent that, set its replicas to 0 in %s", service.Name, desired.OverlayFile)
-	}
-	if d.options.Node != "" && d.swarm == nil {
-		d.settings.Services = append(d.settings.Services, placement{Name: service.Name, Placement: desired.Hosts, Hosts: []string{d.options.Node}})
-	}
-	for _, name := range d.replaced {
-		if _, depends := service.DependsOn[name]; depends {
-			d.override.service(service.Name).makeOptional(name)
-		}
-	}
-	if managerImage.MatchString(service.Image) {
-		d.todof("service %s manages containers, but JACO's containers have generated names and no Compose labels, and JACO undoes changes to them; "+
-			"remove the service (for image updates, see docs/deploy/image-updates.md; for unhealthy containers, docs/deploy/rollouts.md)", service.Name)
-	}
 }
 
 // compile checks the folder as a node would, and finds the privileges that it needs.

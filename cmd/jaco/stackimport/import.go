@@ -34,6 +34,10 @@ type Options struct {
 	KeepProxy bool
 	// AllowPlaintext copies files even if they may hold secrets.
 	AllowPlaintext bool
+	// Plain and Secret name the variables that are, and are not, written in plaintext, whatever the import would guess.
+	Plain, Secret []string
+	// DropMiddlewares names the middlewares of the proxy whose loss the user accepts.
+	DropMiddlewares []string
 	// Getenv looks up a variable of the shell.
 	Getenv func(name string) (string, bool)
 	// Encrypt returns a SOPS file with the given path in a deployment's folder. For a *.sops.env file, the
@@ -58,6 +62,10 @@ type Result struct {
 	Grants []Grant
 	// Networks lists the shared networks that are added to cluster.yaml.
 	Networks []string
+	// Losses lists what stops working with the cutover.
+	Losses []Loss
+	// Addresses lists the domains, each with its path, that the old proxy serves.
+	Addresses []string
 	// Todo lists the remaining manual work.
 	Todo []string
 	// Containers maps each running Compose project to the IDs of its containers. The files describe only these containers.
@@ -66,6 +74,15 @@ type Result struct {
 	Cutover []string
 	// Cleanup holds the shell commands to run once the deployments are healthy.
 	Cleanup []string
+}
+
+// Loss is something that works now, and stops working with the cutover.
+type Loss struct {
+	Deployment string // "" if it concerns the whole host
+	// Domain is set if a domain, or a path of it, becomes unreachable. The conversion then counts as failed.
+	Domain string
+	// Text names the loss, and how to avoid it.
+	Text string
 }
 
 // Stack is the outcome for one Compose project or Swarm stack.
@@ -149,6 +166,8 @@ type fleet struct {
 	*Options
 	deployments []*deployment
 	shared      []sharedNetwork
+	addresses   []string
+	losses      []Loss
 	todo        []string
 }
 
@@ -182,7 +201,7 @@ func (f *fleet) staying() []Container {
 }
 
 func (f *fleet) result(all []*stack) (*Result, error) {
-	r := &Result{Files: map[string]File{}, Todo: f.todo, Containers: map[string][]string{}}
+	r := &Result{Files: map[string]File{}, Addresses: f.addresses, Losses: f.losses, Todo: f.todo, Containers: map[string][]string{}}
 	r.Cutover, r.Cleanup = f.cutover()
 	replaced := map[*stack]bool{}
 	for _, d := range f.deployments {
@@ -191,6 +210,7 @@ func (f *fleet) result(all []*stack) (*Result, error) {
 				r.Containers[d.project] = append(r.Containers[d.project], c.ID)
 			}
 		}
+		r.Losses = append(r.Losses, d.losses...)
 		if replaced[d.stack] = len(d.services()) == 0; replaced[d.stack] {
 			continue
 		}

@@ -25,6 +25,12 @@ const oldProxyProfile = "old-proxy"
 // maxRoutes limits the routes of all stacks together.
 const maxRoutes = 2000
 
+// proxyOverride holds the settings that turn the old proxy off, or hide a service from it.
+type proxyOverride struct {
+	Profiles *replace[[]string] `yaml:"profiles,omitempty"`
+	Labels   map[string]string  `yaml:"labels,omitempty"`
+}
+
 // translateRoutes replaces the host's proxy by routes. Only one program can listen on ports 80 and 443, so the
 // proxy is either replaced for all stacks, or kept for all.
 func (f *fleet) translateRoutes() {
@@ -45,6 +51,11 @@ func (f *fleet) translateRoutes() {
 	rules := desired.ProxyRules()
 	rules.MaxRoutes, rules.MaxNoteBytes = maxRoutes, desired.MaxFileBytes
 	routes, err := proxyimport.Translate(in, rules)
+	for _, r := range routes {
+		if r.Domain != "" {
+			f.addresses = append(f.addresses, r.Address)
+		}
+	}
 	if why := f.reasonToKeepProxy(proxies, routes, err); why != "" {
 		if len(routes) > 0 || err != nil {
 			f.todo = append(f.todo, "no routes were written, and the containers keep their proxy labels, because "+why)

@@ -39,12 +39,11 @@ func (o *override) service(name string) *serviceOverride {
 }
 
 type serviceOverride struct {
-	Profiles  *replace[[]string]    `yaml:"profiles,omitempty"`
-	Restart   string                `yaml:"restart,omitempty"`
-	EnvFile   *replace[[]string]    `yaml:"env_file,omitempty"`
-	Labels    map[string]string     `yaml:"labels,omitempty"`
-	DependsOn map[string]dependency `yaml:"depends_on,omitempty"`
-	Volumes   []mountOverride       `yaml:"volumes,omitempty"`
+	behaviourOverride `yaml:",inline"`
+	variablesOverride `yaml:",inline"`
+	proxyOverride     `yaml:",inline"`
+	DependsOn         map[string]dependency `yaml:"depends_on,omitempty"`
+	Volumes           []mountOverride       `yaml:"volumes,omitempty"`
 }
 
 type dependency struct {

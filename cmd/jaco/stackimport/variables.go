@@ -18,6 +18,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
+// variablesOverride holds the settings that give a service its converted variables.
+type variablesOverride struct {
+	EnvFile *replace[[]string] `yaml:"env_file,omitempty"`
+}
+
 // mustEncrypt decides whether a variable is encrypted. A variable of a file that is not in git is encrypted unless it is clearly
 // ordinary, or the compose files need it in a field that must be readable.
 func (d *deployment) mustEncrypt(name, value string, inGit bool) bool {
