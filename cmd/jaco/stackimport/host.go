@@ -58,6 +58,8 @@ type Container struct {
 	Finished         bool // it exited successfully, and has no restart policy
 	PID              int
 	LowestPort       string // the lowest exposed TCP port, which a proxy uses by default, or ""
+	// Inspect is Docker's whole description. Its pointers, such as HostConfig, may be nil.
+	Inspect container.InspectResponse
 }
 
 // Mount is a volume or a bind mount of a container.
@@ -122,6 +124,7 @@ func containerOf(in *container.InspectResponse) Container {
 		ID: in.ID, Name: strings.TrimPrefix(in.Name, "/"), Project: config.Labels[labelProject], Service: config.Labels[labelService],
 		Image: config.Image, Labels: config.Labels, Environment: map[string]string{}, Mounts: map[string]Mount{}, Running: state.Running, PID: state.Pid,
 		Finished: state.Status == container.StateExited && state.ExitCode == 0 && in.HostConfig != nil && in.HostConfig.RestartPolicy.IsNone(),
+		Inspect:  *in,
 	}
 	if name := config.Labels[labelStack]; name != "" {
 		c.Project, c.Service = name, strings.TrimPrefix(config.Labels[labelSwarmService], name+"_")
