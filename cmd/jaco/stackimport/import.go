@@ -140,6 +140,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	for {
 		usable := slices.DeleteFunc(slices.Clone(stacks), func(s *stack) bool { return len(s.problems) > 0 })
 		f := newFleet(&o, usable)
+		f.leftOut = slices.DeleteFunc(slices.Clone(stacks), func(s *stack) bool { return len(s.problems) == 0 })
 		if err := f.convert(ctx); err != nil {
 			return nil, err
 		}
@@ -165,6 +166,7 @@ func cached(encrypt func(context.Context, string, string, []byte) ([]byte, error
 type fleet struct {
 	*Options
 	deployments []*deployment
+	leftOut     []*stack // the stacks that stay under Compose; model is nil if a stack could not be loaded
 	shared      []sharedNetwork
 	addresses   []string
 	losses      []Loss
