@@ -4,7 +4,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -13,11 +12,7 @@ import (
 func (d *deployment) copyComposeFiles() {
 	const advice = "or pass --allow-plaintext"
 	for _, file := range slices.Sorted(maps.Keys(d.sources.compose)) {
-		if fields := d.sources.literals[file]; len(fields) > 0 && !d.options.AllowPlaintext && !d.git.has(file) {
-			d.failf("%s may have a secret in %s; pass it as ${VAR} in `environment` (in a shell command, write $$VAR), %s", file, strings.Join(fields, ", "), advice)
-		} else if len(fields) > 0 {
-			d.todof("%s may be a secret in plaintext; move it to an encrypted variable", strings.Join(fields, ", "))
-		}
+		d.checkLiterals(file)
 		d.copyFile(file, d.sources.compose[file])
 	}
 	var others []string

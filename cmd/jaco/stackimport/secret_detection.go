@@ -76,11 +76,38 @@ func isLiteralSecret(steps []string, value string) bool {
 }
 
 // secretComments returns the comments of a compose file that seem to set a secret.
-func secretComments(data []byte) (places []string) {
+func secretComments(data []byte) (found []literal) {
 	for i, line := range strings.Split(string(data), "\n") {
 		if m := commentedOut.FindStringSubmatch(line); m != nil && desired.LooksSecret(m[1], m[2]) {
-			places = append(places, fmt.Sprintf("the comment in line %d", i+1))
+			found = append(found, literal{name: m[1], place: fmt.Sprintf("the comment in line %d", i+1)})
 		}
 	}
-	return places
+	return found
+}
+
+// literal is a text in a compose file that seems to be a secret.
+type literal struct {
+	name  string // of the variable, label or field
+	place string
+}
+
+// secretLiterals returns the secrets that one value of a compose file seems to contain.
+func secretLiterals(steps []string, value string) []literal {
+	if !isLiteralSecret(steps, value) {
+		return nil
+	}
+	return []literal{{name: steps[len(steps)-1], place: strings.Join(steps, ".")}}
+}
+
+// checkLiterals reports the secrets that a compose file seems to contain.
+func (d *deployment) checkLiterals(file string) {
+	var places []string
+	for _, l := range d.sources.literals[file] {
+		places = append(places, l.place)
+	}
+	if len(places) > 0 && !d.options.AllowPlaintext && !d.git.has(file) {
+		d.failf("%s may have a secret in %s; pass it as ${VAR}, or pass --allow-plaintext", file, strings.Join(places, ", "))
+	} else if len(places) > 0 {
+		d.todof("%s may be a secret in plaintext; move it to an encrypted variable", strings.Join(places, ", "))
+	}
 }

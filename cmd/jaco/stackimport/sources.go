@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -21,22 +20,14 @@ type sources struct {
 	envFiles  []string          // the files with the variables of included projects
 	uses      map[string]use    // by variable
 	// literals lists the fields that seem to have a secret in the file itself, by file.
-	literals map[string][]string
+	literals map[string][]literal
 	// targets maps a service and a mount target to the target's spelling, by which Compose merges mounts.
 	targets map[[2]string]string
 	fields  int
 }
 
-// use describes where the compose files refer to a variable.
-type use struct {
-	structural bool // in a field such as an image, a mount or a port
-	text       bool // in free text that cannot hold an encrypted variable, such as a command
-	secret     bool // as the value of an option such as --password
-	required   bool // at least once without a default
-}
-
 func newSources(variables map[string]string) *sources {
-	return &sources{variables: variables, compose: map[string][]byte{}, uses: map[string]use{}, literals: map[string][]string{}, targets: map[[2]string]string{}}
+	return &sources{variables: variables, compose: map[string][]byte{}, uses: map[string]use{}, literals: map[string][]literal{}, targets: map[[2]string]string{}}
 }
 
 // read adds a compose file, whose relative paths start at dir.
@@ -50,8 +41,6 @@ func (s *sources) read(file, dir string) error {
 	}
 	return s.add(file, dir, data)
 }
-
-var reference = regexp.MustCompile(`\$\$|\$(?:\{(\w+)(:?[-+])?|([A-Za-z_]\w*))`)
 
 // maxFields limits the work on a file whose aliases multiply its content.
 const maxFields = 1_000_000
@@ -67,9 +56,7 @@ func (s *sources) add(file, dir string, data []byte) error {
 	s.walk(&document, nil, func(steps []string, value string) {
 		s.recordUses(steps, value)
 		s.recordTarget(steps, value)
-		if isLiteralSecret(steps, value) {
-			s.literals[file] = append(s.literals[file], strings.Join(steps, "."))
-		}
+		s.literals[file] = append(s.literals[file], secretLiterals(steps, value)...)
 		if failed == nil {
 			failed = s.follow(steps, value, dir)
 		}
@@ -129,33 +116,6 @@ func serviceField(steps []string) string {
 		return "deploy." + steps[3]
 	}
 	return steps[2]
-}
-
-// textFields are the fields of a service that hold free text, and cannot hold an encrypted variable.
-var textFields = []string{"command", "entrypoint", "healthcheck", "labels", "deploy.labels", "post_start", "pre_stop", "logging"}
-
-func (s *sources) recordUses(steps []string, value string) {
-	field := serviceField(steps)
-	if len(steps) == 0 || strings.HasPrefix(steps[0], "x-") || strings.HasPrefix(field, "x-") || field == "build" {
-		return
-	}
-	if len(steps) == 3 && steps[2] == "environment" && (steps[0] == "secrets" || steps[0] == "configs") {
-		value = "${" + value + "}"
-	}
-	for _, m := range reference.FindAllStringSubmatch(value, -1) {
-		if name := m[1] + m[3]; name != "" {
-			u := s.uses[name]
-			u.required = u.required || m[2] == ""
-			switch {
-			case field == "environment", steps[0] == "secrets" && steps[len(steps)-1] == "environment":
-			case slices.Contains(textFields, field), steps[0] == "configs":
-				u.text, u.secret = true, u.secret || isSecretArgument(value, name)
-			default:
-				u.structural = true
-			}
-			s.uses[name] = u
-		}
-	}
 }
 
 func (s *sources) recordTarget(steps []string, value string) {
