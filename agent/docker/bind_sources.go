@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 	"github.com/jaco-sh/jaco/desired"
@@ -93,12 +94,12 @@ func (s *Sources) CheckSources(ctx context.Context, spec engine.ContainerSpec) e
 // that exposes the allowed host directory; see hostroot.go). If the host's mounts are not shared, a
 // root volume that is already mounted does not show disks that were mounted later.
 func (s *Sources) checkRootVolume(ctx context.Context, source, root string) error {
-	res, err := s.engine.api().VolumeInspect(ctx, rootVolume(root), client.VolumeInspectOptions{})
+	res, err := s.engine.api().VolumeInspect(ctx, request.RootVolume(root), client.VolumeInspectOptions{})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("inspect volume %s: %w", rootVolume(root), translate(err))
+		return fmt.Errorf("inspect volume %s: %w", request.RootVolume(root), translate(err))
 	}
 	host, err := s.inspectHost(ctx, []string{source, root, res.Volume.Mountpoint})
 	if err != nil {
@@ -109,7 +110,7 @@ func (s *Sources) checkRootVolume(ctx context.Context, source, root string) erro
 		return nil
 	}
 	for _, m := range host.mounts {
-		if isWithin(m.point, root) && host.dependsOn(source, m.point) && !host.mounts.has(filepath.Join(mirror, belowRoot(m.point, root))) {
+		if isWithin(m.point, root) && host.dependsOn(source, m.point) && !host.mounts.has(filepath.Join(mirror, request.BelowRoot(m.point, root))) {
 			return fmt.Errorf("bind source %s is on %s, which was mounted after volume %s and is not visible in it: "+
 				"stop the containers that use the volume (docker ps --filter volume=%[3]s)",
 				source, m.point, res.Volume.Name)
@@ -246,7 +247,7 @@ func (s *Sources) inspectHost(ctx context.Context, sources []string) (*hostState
 const mountFileSuffix = ".path"
 
 func (s *Sources) fileOf(point string) string {
-	return filepath.Join(s.dir, pathHash(point)+mountFileSuffix)
+	return filepath.Join(s.dir, request.PathHash(point)+mountFileSuffix)
 }
 
 // remembered returns the mount points that held a bind source at an earlier start.

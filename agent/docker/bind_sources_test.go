@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -110,7 +111,7 @@ func TestDiskMountedAfterRootVolume(t *testing.T) {
 		t.Run(propagation, func(t *testing.T) {
 			h, s := sourcesHost(t)
 			h.sh("umount 'mnt/my disk' && mount --make-" + propagation + " .")
-			v := h.addVolume(rootVolume(filepath.Join(h.dir, "mnt")), rootOptions, "mnt")
+			v := h.addVolume(request.RootVolume(filepath.Join(h.dir, "mnt")), rootOptions, "mnt")
 			h.mountVolume(v)
 			h.sh(mountDisk)
 			spec := h.bind("mnt/my disk", "mnt")

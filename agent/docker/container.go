@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"net/netip"
 	"os"
 	"slices"
@@ -19,15 +17,9 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/desired"
-)
-
-// The log driver and rotation limits for containers that specify no driver.
-const (
-	logDriver   = "json-file"
-	logMaxSize  = "10m"
-	logMaxFiles = "3"
 )
 
 // Create implements engine.Engine. Package guard checks the request before it is sent. Engines
@@ -37,7 +29,7 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 	if e.apiMinorVersion() < subpathMinorVersion {
 		spec.HostRoots = requiredRoots(spec)
 	}
-	options, err := createOptions(spec)
+	options, err := request.Create(spec)
 	if err != nil {
 		return "", err
 	}
@@ -67,7 +59,7 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 		return "", translate(err)
 	}
 	for _, at := range spec.Networks[min(1, len(spec.Networks)):] {
-		if err := e.connect(ctx, grant, res.ID, at.Network, endpoint(at, spec.Addresses[at.Network])); err != nil {
+		if err := e.connect(ctx, grant, res.ID, at.Network, request.Endpoint(at, spec.Addresses[at.Network])); err != nil {
 			return "", errors.Join(fmt.Errorf("join network %s: %w", at.Network, err), e.Remove(ctx, res.ID))
 		}
 	}
@@ -82,153 +74,6 @@ func (e *Engine) apiMinorVersion() int {
 	_, text, _ := strings.Cut(e.api().ClientVersion(), ".")
 	n, _ := strconv.Atoi(text)
 	return n
-}
-
-// createOptions converts a spec to a create request. Every field of desired.Container must be
-// mapped here, or listed in the test with the reason why it is not.
-func createOptions(spec engine.ContainerSpec) (client.ContainerCreateOptions, error) {
-	c := spec.Container
-	ports, err := portBindings(c.Ports)
-	if err != nil {
-		return client.ContainerCreateOptions{}, err
-	}
-	exposed := network.PortSet{}
-	for p := range ports {
-		exposed[p] = struct{}{}
-	}
-	labels := maps.Clone(c.Labels)
-	if labels == nil {
-		labels = map[string]string{}
-	}
-	maps.Copy(labels, spec.Labels)
-	grace := int(math.Ceil(c.StopGrace.Seconds()))
-	config := &container.Config{
-		Hostname:     c.Hostname,
-		Domainname:   c.DomainName,
-		User:         c.User,
-		ExposedPorts: exposed,
-		Env:          environment(c.Environment),
-		Cmd:          c.Command,
-		Healthcheck:  healthConfig(c.Healthcheck),
-		Image:        c.Image,
-		WorkingDir:   c.WorkingDir,
-		Entrypoint:   c.Entrypoint,
-		Labels:       labels,
-		StopSignal:   c.StopSignal,
-		StopTimeout:  &grace,
-		Tty:          c.TTY,
-		OpenStdin:    c.StdinOpen,
-	}
-	host := &container.HostConfig{
-		PortBindings:   ports,
-		LogConfig:      logConfig(c.Logging),
-		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyDisabled},
-		CapAdd:         c.Isolation.CapAdd,
-		CapDrop:        c.CapDrop,
-		Privileged:     c.Isolation.Privileged,
-		SecurityOpt:    c.Isolation.SecurityOpt,
-		ExtraHosts:     c.ExtraHosts,
-		DNS:            resolvers(spec),
-		DNSSearch:      c.DNSSearch,
-		DNSOptions:     c.DNSOptions,
-		GroupAdd:       c.GroupAdd,
-		Annotations:    c.Annotations,
-		StorageOpt:     c.StorageOpt,
-		Runtime:        c.Runtime,
-		OomScoreAdj:    int(c.Resources.OOMScoreAdj),
-		Tmpfs:          tmpfsOptions(c.Mounts),
-		ReadonlyRootfs: c.ReadOnly,
-		ShmSize:        c.ShmSize,
-		Resources:      resources(c),
-		Mounts:         append(mounts(c.Mounts, spec), secretMounts(spec.Secrets)...),
-		Binds:          binds(c.Mounts, spec),
-	}
-	if c.Init {
-		host.Init = &c.Init
-	}
-	hostNamespaces(host, c.Isolation)
-	if id := spec.Labels[engine.LabelJoins]; id != "" {
-		host.NetworkMode = container.NetworkMode("container:" + id)
-	}
-	options := client.ContainerCreateOptions{Name: spec.Name, Config: config, HostConfig: host}
-	if len(spec.Networks) > 0 {
-		first := spec.Networks[0]
-		host.NetworkMode = container.NetworkMode(first.Network)
-		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{
-			first.Network: endpoint(first, spec.Addresses[first.Network]),
-		}}
-	}
-	host.Sysctls = sysctls(c.Sysctls, host.NetworkMode)
-	return options, nil
-}
-
-// endpoint returns the settings of a container in a network. The engine chooses the address if it is invalid.
-func endpoint(at desired.Attachment, address netip.Addr) *network.EndpointSettings {
-	settings := &network.EndpointSettings{Aliases: at.Aliases}
-	if address.IsValid() {
-		settings.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: address}
-	}
-	return settings
-}
-
-// hostNamespaces selects the host namespaces that the container shares.
-func hostNamespaces(host *container.HostConfig, i desired.Isolation) {
-	const node = "host"
-	if i.Network != "" {
-		host.NetworkMode = container.NetworkMode(i.Network)
-	}
-	if i.HostPID {
-		host.PidMode = node
-	}
-	if i.HostIPC {
-		host.IpcMode = node
-	}
-	if i.HostUTS {
-		host.UTSMode = node
-	}
-	if i.HostUsers {
-		host.UsernsMode = node
-	}
-}
-
-func environment(env map[string]string) []string {
-	var out []string
-	for _, k := range slices.Sorted(maps.Keys(env)) {
-		out = append(out, k+"="+env[k])
-	}
-	return out
-}
-
-func portBindings(ports []desired.Port) (network.PortMap, error) {
-	out := network.PortMap{}
-	for _, p := range ports {
-		port, ok := network.PortFrom(p.Container, network.IPProtocol(p.Protocol))
-		if !ok {
-			return nil, fmt.Errorf("invalid port %d/%s", p.Container, p.Protocol)
-		}
-		var binding network.PortBinding
-		if p.HostIP != "" {
-			ip, err := netip.ParseAddr(p.HostIP)
-			if err != nil {
-				return nil, fmt.Errorf("port %d/%s: host address: %w", p.Container, p.Protocol, err)
-			}
-			binding.HostIP = ip
-		}
-		if p.Host != 0 {
-			binding.HostPort = strconv.Itoa(int(p.Host))
-		}
-		out[port] = append(out[port], binding)
-	}
-	return out, nil
-}
-
-func logConfig(l desired.Logging) container.LogConfig {
-	if l.Driver != "" {
-		return container.LogConfig{Type: l.Driver, Config: l.Options}
-	}
-	config := map[string]string{"max-size": logMaxSize, "max-file": logMaxFiles}
-	maps.Copy(config, l.Options)
-	return container.LogConfig{Type: logDriver, Config: config}
 }
 
 // listWorkers limits the concurrent inspections in List, and listInspectTimeout is the timeout of

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -76,7 +77,7 @@ func base(kind desired.MountKind) desired.Container {
 // rendered returns the create request for c in its wire form.
 func rendered(t *testing.T, c desired.Container) string {
 	t.Helper()
-	options, err := createOptions(engine.ContainerSpec{
+	options, err := request.Create(engine.ContainerSpec{
 		Name: "x", Container: c, Volumes: map[string]string{"data": "jaco_shop_data"},
 	})
 	if err != nil {
@@ -106,7 +107,7 @@ func TestEveryFieldIsMapped(t *testing.T) {
 		used[path] = true
 		switch {
 		case !seen && !excused:
-			t.Errorf("desired.Container.%s is not mapped: map it in createOptions, or name it in unmapped with the reason", path)
+			t.Errorf("desired.Container.%s is not mapped: map it in request.Create, or name it in unmapped with the reason", path)
 		case seen && excused:
 			t.Errorf("desired.Container.%s is mapped, but listed as unmapped (%s)", path, reason)
 		}
@@ -192,7 +193,7 @@ func TestCreateOptions(t *testing.T) {
 		},
 		Networks: []desired.Attachment{{Network: "jaco_shop_a", Aliases: []string{"web"}}, {Network: "jaco_shop_b"}},
 	}
-	o, err := createOptions(spec)
+	o, err := request.Create(spec)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +233,7 @@ func TestCreateOptionsRefusesBadPorts(t *testing.T) {
 		{Container: 80, Protocol: "tcp", HostIP: "localhost"},
 		{Container: 80, Protocol: "tcp", HostIP: "10.0.0.256"},
 	} {
-		_, err := createOptions(engine.ContainerSpec{Container: desired.Container{Ports: []desired.Port{p}}})
+		_, err := request.Create(engine.ContainerSpec{Container: desired.Container{Ports: []desired.Port{p}}})
 		if err == nil || !strings.Contains(err.Error(), "port 80/tcp") {
 			t.Errorf("%+v: error %v, want one that names the port", p, err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -251,7 +252,7 @@ func TestResolvers(t *testing.T) {
 	spec := engine.ContainerSpec{Container: desired.Container{DNS: []netip.Addr{own}, DNSSearch: []string{"example.org"}}}
 	for want, dns := range map[netip.Addr][]netip.Addr{gateway: {gateway}, own: nil} {
 		spec.DNS = dns
-		options, err := createOptions(spec)
+		options, err := request.Create(spec)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -39,7 +40,7 @@ func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook, privileges
 	kept := &headWriter{left: maxHookOutput}
 	// A TTY merges stdout and stderr into one unframed stream.
 	status, err = e.exec(ctx, id, client.ExecCreateOptions{
-		Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Env: environment(h.Environment), Privileged: h.Privileged,
+		Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Env: request.Environment(h.Environment), Privileged: h.Privileged,
 		AttachStdout: true, AttachStderr: true, TTY: true,
 	}, privileges, kept)
 	return status, kept.String(), err

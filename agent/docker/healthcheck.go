@@ -6,21 +6,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-
-	"github.com/jaco-sh/jaco/desired"
 )
-
-// healthConfig converts a healthcheck. For nil it returns nil, which keeps the image's healthcheck.
-// The engine also takes each zero field from the image.
-func healthConfig(h *desired.Healthcheck) *container.HealthConfig {
-	switch {
-	case h == nil:
-		return nil
-	case h.Disable:
-		return &container.HealthConfig{Test: []string{"NONE"}}
-	}
-	return &container.HealthConfig{Test: h.Test, Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, Retries: h.Retries}
-}
 
 // tuneHealthcheck applies checkEarly to a request that has its own healthcheck.
 func (e *Engine) tuneHealthcheck(ctx context.Context, config *container.Config) error {

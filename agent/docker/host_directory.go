@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/jaco-sh/jaco/agent/docker/guard"
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 )
 
@@ -49,5 +50,5 @@ func openConfined(d engine.HostDirectory) (*os.File, error) {
 		return nil, err
 	}
 	defer func() { _ = root.Close() }() // closing a directory cannot lose data
-	return root.OpenFile(belowRoot(d.Path, d.Root), flags, 0)
+	return root.OpenFile(request.BelowRoot(d.Path, d.Root), flags, 0)
 }

@@ -2,21 +2,17 @@ package docker
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // This file confines a bind mount to an allowed host directory, called its root. The engine follows
@@ -29,27 +25,6 @@ import (
 // propagate to the host, and unmount every file system below the directory.
 const rootOptions = "rbind,rslave"
 
-// rootVolume returns the name of the volume that exposes a host directory. The engine never changes
-// the options of an existing volume, so the name must change whenever rootOptions changes.
-func rootVolume(root string) string { return "jaco-root-" + pathHash(root) }
-
-// pathHash returns a short hash of a path. Do not change it: the names of volumes and files on
-// existing nodes contain this hash.
-func pathHash(path string) string {
-	sum := sha256.Sum256([]byte(path))
-	return hex.EncodeToString(sum[:8])
-}
-
-// rootOf returns the host directory that a bind mount must stay inside, or "" if the mount is not
-// confined. A mount with a propagation mode cannot be expressed as a volume subpath. It is
-// therefore never confined, and needs a privilege for its exact path.
-func rootOf(m desired.Mount, spec engine.ContainerSpec) string {
-	if m.Kind != desired.BindMount || m.Propagation != "" {
-		return ""
-	}
-	return spec.HostRoots[m.Source]
-}
-
 // requiredRoots returns spec.HostRoots without the bind sources that have a privilege for their
 // exact path. It is for engines without volume subpaths. Those sources are safe to mount directly
 // there: such an engine refuses all mounts allowed only by a pattern, so no container can use them
@@ -60,29 +35,13 @@ func requiredRoots(spec engine.ContainerSpec) map[string]string {
 	return roots
 }
 
-// belowRoot returns path relative to root.
-func belowRoot(path, root string) string {
-	relative, err := filepath.Rel(root, path)
-	if err != nil || !filepath.IsLocal(relative) {
-		return "." // package guard then refuses to mount the whole directory
-	}
-	return relative
-}
-
-func rootedMount(m desired.Mount, root string) mount.Mount {
-	return mount.Mount{
-		Type: mount.TypeVolume, Source: rootVolume(root), Target: m.Target, ReadOnly: m.ReadOnly,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: belowRoot(m.Source, root)},
-	}
-}
-
 // prepareRoots creates the volumes that expose a container's allowed host directories. It also
 // creates missing bind sources in those directories, as the engine does for a plain bind mount. A
 // failure to create a source is ignored, because jacod's sandbox hides parts of the host. The
 // engine reports a missing source when the container starts.
 func (e *Engine) prepareRoots(ctx context.Context, spec engine.ContainerSpec) error {
 	for _, m := range spec.Container.Mounts {
-		root := rootOf(m, spec)
+		root := request.RootOf(m, spec)
 		if root == "" {
 			continue
 		}
@@ -92,13 +51,13 @@ func (e *Engine) prepareRoots(ctx context.Context, spec engine.ContainerSpec) er
 				m.Source, root, e.api().ClientVersion(), m.Source)
 		}
 		_, err := e.api().VolumeCreate(ctx, client.VolumeCreateOptions{
-			Name: rootVolume(root), DriverOpts: map[string]string{"type": "none", "o": rootOptions, "device": root},
+			Name: request.RootVolume(root), DriverOpts: map[string]string{"type": "none", "o": rootOptions, "device": root},
 		})
 		if err != nil {
 			return translate(err)
 		}
 		if !m.MustExist {
-			_ = mkdirInRoot(root, belowRoot(m.Source, root))
+			_ = mkdirInRoot(root, request.BelowRoot(m.Source, root))
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -39,7 +40,7 @@ func TestLiveHostRoot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Cleanup(func() { _ = e.RemoveVolume(context.WithoutCancel(t.Context()), rootVolume(root)) })
+	t.Cleanup(func() { _ = e.RemoveVolume(context.WithoutCancel(t.Context()), request.RootVolume(root)) })
 	network := e.network(t, "a")
 	start := func(path, holds string) error {
 		spec := e.spec("hostroot", network)
@@ -130,7 +131,7 @@ func TestLiveHostRootKeepsMounts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Cleanup(func() { _ = e.RemoveVolume(context.WithoutCancel(t.Context()), rootVolume(root)) })
+	t.Cleanup(func() { _ = e.RemoveVolume(context.WithoutCancel(t.Context()), request.RootVolume(root)) })
 	network := e.network(t, "a")
 	stop := func(id string) {
 		t.Helper()
@@ -148,7 +149,7 @@ func TestLiveHostRootKeepsMounts(t *testing.T) {
 	spec.HostRoots, spec.Privileges = map[string]string{disk + "/pg": root}, []string{"bind:" + root + "/**"}
 	stop(e.run(t, spec).ID)
 
-	legacy := legacyRootPrefix + pathHash(root)
+	legacy := legacyRootPrefix + request.PathHash(root)
 	_, err := e.api().VolumeCreate(t.Context(), client.VolumeCreateOptions{
 		Name: legacy, DriverOpts: map[string]string{"type": "none", "o": "rbind", "device": root},
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/client"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -39,7 +40,7 @@ func TestSysctls(t *testing.T) {
 			if test.external != "" {
 				spec.Networks = []desired.Attachment{{Network: test.external}}
 			}
-			options, err := createOptions(spec)
+			options, err := request.Create(spec)
 			if err != nil {
 				t.Fatal(err)
 			}

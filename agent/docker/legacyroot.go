@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -90,7 +91,7 @@ func (e *Engine) retireLegacyRoots(ctx context.Context) (left int, err error) {
 		return 0, translate(err)
 	}
 	legacy := slices.DeleteFunc(res.Items, func(v volume.Volume) bool {
-		return v.Name != legacyRootPrefix+pathHash(v.Options["device"]) || v.Options["o"] != "rbind"
+		return v.Name != legacyRootPrefix+request.PathHash(v.Options["device"]) || v.Options["o"] != "rbind"
 	})
 	if len(legacy) == 0 {
 		return 0, nil

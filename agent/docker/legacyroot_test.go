@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/volume"
+
+	"github.com/jaco-sh/jaco/agent/docker/request"
 )
 
 // legacyHost returns a host with a disk at mnt/disk, and a running container of an earlier version
@@ -15,7 +17,7 @@ func legacyHost(t *testing.T) (*fakeHost, volume.Volume) {
 	t.Helper()
 	h := newFakeHost(t)
 	h.sh("mkdir -p mnt/disk && mount -t tmpfs disk mnt/disk && touch mnt/disk/PG_VERSION")
-	v := h.addVolume(legacyRootPrefix+pathHash(filepath.Join(h.dir, "mnt")), "rbind", "mnt")
+	v := h.addVolume(legacyRootPrefix+request.PathHash(filepath.Join(h.dir, "mnt")), "rbind", "mnt")
 	h.mountVolume(v)
 	h.setInUse(true)
 	return h, v

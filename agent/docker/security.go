@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/jaco-sh/jaco/agent/docker/guard"
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 )
 
@@ -82,7 +83,7 @@ func (e *Engine) grantOf(ctx context.Context, spec engine.ContainerSpec) (*guard
 		g.Files = append(g.Files, secret.Source)
 	}
 	for _, root := range spec.HostRoots {
-		g.Roots[rootVolume(root)] = root
+		g.Roots[request.RootVolume(root)] = root
 	}
 	if id := spec.Labels[engine.LabelJoins]; id != "" {
 		owner, err := e.Inspect(ctx, id)

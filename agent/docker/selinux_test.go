@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -31,7 +32,7 @@ func TestRelabel(t *testing.T) {
 		if _, err := e.Info(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		options, err := createOptions(spec)
+		options, err := request.Create(spec)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package docker
+package request
 
 import (
 	"fmt"
@@ -26,7 +26,7 @@ func mounts(ms []desired.Mount, spec engine.ContainerSpec) []mount.Mount {
 			// bits, not os.FileMode bits.
 			to.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: m.Size, Mode: os.FileMode(m.FileMode)}
 		case desired.BindMount:
-			if root := rootOf(m, spec); root != "" {
+			if root := RootOf(m, spec); root != "" {
 				out = append(out, rootedMount(m, root))
 				continue
 			}
@@ -54,7 +54,7 @@ func mounts(ms []desired.Mount, spec engine.ContainerSpec) []mount.Mount {
 // Binds, the engine creates a missing source directory. The syntax of Binds cannot express a path
 // that contains a colon.
 func isBind(m desired.Mount, spec engine.ContainerSpec) bool {
-	return m.Kind == desired.BindMount && !m.MustExist && rootOf(m, spec) == "" && !strings.Contains(m.Source+m.Target, ":")
+	return m.Kind == desired.BindMount && !m.MustExist && RootOf(m, spec) == "" && !strings.Contains(m.Source+m.Target, ":")
 }
 
 func binds(ms []desired.Mount, spec engine.ContainerSpec) []string {
