@@ -24,7 +24,8 @@ type deployment struct {
 	converted  map[string][]string // the files that replace each env file, by its absolute path
 	override   override
 	settings   settings
-	replaced   []string // the services whose work the ingress takes over
+	replaced   []string            // the services whose work the ingress takes over
+	compiled   *desired.Deployment // nil unless the folder compiles
 	privileges []string
 	losses     []Loss
 	todo       []string
@@ -69,6 +70,7 @@ func (d *deployment) convert(ctx context.Context) error {
 	}
 	d.copyComposeFiles()
 	d.convertVariables()
+	d.keepProxyVariables()
 	d.convertSecrets()
 	for _, service := range d.services() {
 		d.keepMounts(&service)
@@ -87,7 +89,10 @@ func (d *deployment) convert(ctx context.Context) error {
 	if err := d.writeSettings(); err != nil {
 		return err
 	}
-	d.compile()
+	if d.compile(); len(d.problems) == 0 && d.compiled != nil {
+		d.compareWithRunning()
+		d.noteOneShotServices()
+	}
 	return nil
 }
 
@@ -99,6 +104,7 @@ func (d *deployment) compile() {
 	}
 	compiled, err := desired.CompileWith(folder, d.name, path.Join("deployments", d.name), desired.Options{Ungated: true, Strict: true})
 	if err == nil {
+		d.compiled = compiled
 		needed, _ := compiled.AssumedGrants(nil)
 		for _, note := range compiled.Ignored {
 			if note.Privilege != "" {

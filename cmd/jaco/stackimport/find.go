@@ -33,26 +33,26 @@ func findStacks(paths []string, host *Host) ([]*stack, error) {
 		}
 		return known, nil
 	}
-	var stacks []*stack
+	var found, stacks []*stack
 	for _, name := range paths {
-		found, err := searchPath(name)
+		below, err := searchPath(name)
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range found {
-			// The engine knows the project's real name and files, which may have come from flags.
-			same := slices.DeleteFunc(slices.Clone(known), func(k *stack) bool {
-				return !slices.ContainsFunc(k.files, func(file string) bool { return sameFile(file, s.files[0]) }) && (s.project != "" || !sameFile(k.dir, s.dir))
-			})
-			if len(same) == 0 {
-				same = []*stack{s}
-			}
-			for _, s := range same {
-				if !slices.ContainsFunc(stacks, func(other *stack) bool {
-					return other == s || other.project == s.project && slices.Equal(other.files, s.files)
-				}) {
-					stacks = append(stacks, s)
-				}
+		found = append(found, below...)
+	}
+	findMovedProjects(known, found)
+	for _, s := range found {
+		// The engine knows the project's real name and files, which may have come from flags.
+		same := slices.DeleteFunc(slices.Clone(known), func(k *stack) bool { return !k.wasStartedFrom(s) })
+		if len(same) == 0 {
+			same = []*stack{s}
+		}
+		for _, s := range same {
+			if !slices.ContainsFunc(stacks, func(other *stack) bool {
+				return other == s || other.project == s.project && slices.Equal(other.files, s.files)
+			}) {
+				stacks = append(stacks, s)
 			}
 		}
 	}
@@ -60,6 +60,12 @@ func findStacks(paths []string, host *Host) ([]*stack, error) {
 		return nil, fmt.Errorf("no compose file is in %s: expected one of %s", strings.Join(paths, ", "), strings.Join(cli.DefaultFileNames, ", "))
 	}
 	return stacks, nil
+}
+
+// wasStartedFrom reports whether a project of the engine uses the file or the folder that a search has found.
+func (s *stack) wasStartedFrom(found *stack) bool {
+	usesFile := slices.ContainsFunc(s.files, func(file string) bool { return sameFile(file, found.files[0]) })
+	return usesFile || found.project == "" && sameFile(s.dir, found.dir)
 }
 
 func sameFile(a, b string) bool {
@@ -137,6 +143,9 @@ func (h *Host) stacks() []*stack {
 			}
 		}
 		s.containers, all[c.Project] = append(s.containers, c), s
+	}
+	for _, s := range all {
+		h.translatePaths(s)
 	}
 	return slices.SortedFunc(maps.Values(all), func(a, b *stack) int { return strings.Compare(a.project, b.project) })
 }

@@ -3,11 +3,14 @@ package stackimport
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -35,7 +38,10 @@ type Host struct {
 	Containers []Container // without JACO's own, the newest first
 	Volumes    map[string]bool
 	Networks   map[string]Network // by name
-	swarm      map[string]*swarmStack
+	Images     map[string]Image   // by ID
+	// DefaultRuntime and LogDriver apply to a container that names none.
+	DefaultRuntime, LogDriver string
+	swarm                     map[string]*swarmStack
 }
 
 // Network is a network of the engine.
@@ -59,7 +65,9 @@ type Container struct {
 	PID              int
 	LowestPort       string // the lowest exposed TCP port, which a proxy uses by default, or ""
 	// Inspect is Docker's whole description. Its pointers, such as HostConfig, may be nil.
-	Inspect container.InspectResponse
+	Inspect  container.InspectResponse
+	response json.RawMessage          // Inspect, as the engine has sent it
+	changes  func() ([]string, error) // lists the paths that the container has added or changed
 }
 
 // Mount is a volume or a bind mount of a container.
@@ -94,8 +102,18 @@ func ReadHost(ctx context.Context) (*Host, error) {
 		if err != nil {
 			return nil, fmt.Errorf("inspect container %.12s: %w", item.ID, err)
 		}
-		h.Containers = append(h.Containers, containerOf(&inspected.Container))
+		c := containerOf(&inspected.Container)
+		c.response, c.changes = inspected.Raw, sync.OnceValues(func() ([]string, error) { return readChanges(ctx, api, item.ID) })
+		h.Containers = append(h.Containers, c)
 	}
+	if h.Images, err = readImages(ctx, api, h.Containers); err != nil {
+		return nil, err
+	}
+	info, err := api.Info(ctx, client.InfoOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("read Docker's settings: %w", err)
+	}
+	h.DefaultRuntime, h.LogDriver = info.Info.DefaultRuntime, info.Info.LoggingDriver
 	volumes, err := api.VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("list Docker's volumes: %w", err)
@@ -116,6 +134,21 @@ func ReadHost(ctx context.Context) (*Host, error) {
 	}
 	h.swarm = readSwarm(ctx, api, h, networkNames)
 	return h, nil
+}
+
+// changesTimeout limits docker diff, which reads all files of a container.
+const changesTimeout = time.Minute
+
+func readChanges(ctx context.Context, api *client.Client, id string) (paths []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, changesTimeout)
+	defer cancel()
+	diff, err := api.ContainerDiff(ctx, id, client.ContainerDiffOptions{})
+	for _, change := range diff.Changes {
+		if change.Kind != container.ChangeDelete {
+			paths = append(paths, change.Path)
+		}
+	}
+	return paths, err
 }
 
 func containerOf(in *container.InspectResponse) Container {
@@ -167,3 +200,13 @@ func (s *stack) containerOf(service string) Container {
 	}
 	return Container{}
 }
+
+// runningContainers returns the running containers of a service. It skips docker compose run.
+func (s *stack) runningContainers(service string) []Container {
+	return slices.DeleteFunc(slices.Clone(s.containers), func(c Container) bool {
+		return !c.Running || c.Service != service || c.Labels[labelOneOff] == "True"
+	})
+}
+
+// isInspected reports whether Inspect has the container's settings.
+func (c *Container) isInspected() bool { return c.Inspect.Config != nil && c.Inspect.HostConfig != nil }

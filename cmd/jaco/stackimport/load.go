@@ -53,7 +53,8 @@ func (s *stack) load(ctx context.Context, getenv func(string) (string, bool)) {
 	}
 	if s.swarm == nil {
 		s.git = readGit(ctx, s.dir)
-		s.compareWithContainers()
+		s.refuseOrphans()
+		s.addConnectedNetworks()
 	}
 }
 
@@ -129,36 +130,11 @@ func (s *stack) loadModels(ctx context.Context) (err error) {
 	return err
 }
 
-// compareWithContainers leaves the stack out if its files do not describe what runs. The cause is an edit that was
-// never applied, or a variable that was set in the shell.
-func (s *stack) compareWithContainers() {
-	const advice = "apply the files with docker compose up -d, or put the variables of your shell into .env"
+// refuseOrphans leaves the stack out if a container runs whose service the files no longer have.
+func (s *stack) refuseOrphans() {
 	for _, c := range s.containers {
 		if _, known := s.model.Services[c.Service]; c.Running && !known && c.Labels[labelOneOff] != "True" {
 			s.failf("container %s runs, but the compose files have no service %s; remove the container", c.Name, c.Service)
-		}
-	}
-	for _, name := range s.model.ServiceNames() {
-		service, c := s.model.Services[name], s.containerOf(name)
-		if !c.Running {
-			continue
-		}
-		var differing []string
-		if service.Image != "" && service.Image != c.Image && !strings.HasPrefix(c.Image, "sha256:") {
-			differing = append(differing, "image")
-		}
-		for _, variable := range slices.Sorted(maps.Keys(service.Environment)) {
-			if value := service.Environment[variable]; value != nil && *value != c.Environment[variable] {
-				differing = append(differing, variable)
-			}
-		}
-		for _, v := range service.Volumes {
-			if actual := c.Mounts[filepath.Clean(v.Target)].HostPath; actual != "" && s.isAbsolute(name, v.Target) && actual != v.Source && !sameFile(actual, v.Source) {
-				differing = append(differing, "the mount at "+v.Target)
-			}
-		}
-		if len(differing) > 0 {
-			s.failf("container %s differs from the compose files in %s; %s", c.Name, strings.Join(differing, ", "), advice)
 		}
 	}
 }
