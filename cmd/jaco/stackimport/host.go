@@ -49,6 +49,8 @@ type Network struct {
 	ID       string // "" for a network that JACO has created
 	Driver   string
 	Internal bool
+	// Inspect is Docker's whole description.
+	Inspect network.Network
 }
 
 // Container is a container of the engine.
@@ -130,7 +132,7 @@ func ReadHost(ctx context.Context) (*Host, error) {
 		if networkNames[n.ID] = n.Name; n.Labels[labelCluster] != "" {
 			n.ID = ""
 		}
-		h.Networks[n.Name] = Network{ID: n.ID, Driver: n.Driver, Internal: n.Internal}
+		h.Networks[n.Name] = Network{ID: n.ID, Driver: n.Driver, Internal: n.Internal, Inspect: n.Network}
 	}
 	h.swarm = readSwarm(ctx, api, h, networkNames)
 	return h, nil
