@@ -19,6 +19,7 @@ type Route struct {
 	// Path is a prefix that matches whole segments: "/api" matches "/api" and "/api/x", but not
 	// "/apis". It starts with "/" and has no trailing slash, except for the default "/", which
 	// matches all paths. The longest matching path of a domain wins. It is empty for a TCP route.
+	// If it ends with "*", its last segment may continue: "/api*" also matches "/apis".
 	Path string `json:"path,omitempty"`
 	// StripPath removes Path from a request before it is forwarded.
 	StripPath bool     `json:"strip_path,omitempty"`

@@ -119,6 +119,9 @@ func (r *overlayRoute) checkFields(rep *report) {
 		if r.StripPath && r.Path == "/" {
 			rep.addf(r.lines["strip_path"], join(r.name, "strip_path"), "there is nothing to strip: the route has no path")
 		}
+		if r.StripPath && strings.HasSuffix(r.Path, "*") {
+			rep.addf(r.lines["strip_path"], join(r.name, "strip_path"), "only whole segments can be stripped; remove the * from the path")
+		}
 		r.checkACMEDomain(rep)
 		r.checkOIDC(rep)
 		r.checkRedirects(rep)
@@ -227,7 +230,7 @@ func labelProblem(label string) string {
 }
 
 // routePathCharacters are the characters that need no escaping in a path (RFC 3986, section 3.3).
-// "*" is excluded because it would be mistaken for a wildcard.
+// "*" is excluded because it marks the open end of a path.
 const routePathCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~!$&'()+,;=:@/"
 
 // readPath reads a path and normalizes it to the form of Route.Path.
@@ -237,19 +240,23 @@ func readPath(v *value, name string, rep *report) string {
 		return ""
 	}
 	problem := ""
+	start, openEnded := strings.CutSuffix(text, "*")
 	switch {
 	case text[0] != '/':
 		problem = "does not begin with /"
 	case len(text) > maxRoutePath:
 		problem = fmt.Sprintf("is longer than %d characters", maxRoutePath)
-	case strings.Contains(text, "*"):
+	case strings.Contains(start, "*"), openEnded && strings.HasSuffix(start, "/"):
 		problem = "contains a *; remove it, because a path already matches everything below it"
 	case strings.ContainsAny(text, "?#"):
 		problem = "contains a query or fragment; routes match only the path"
 	case strings.Contains(text, "%"):
 		problem = "contains a percent-encoded character, which is not supported"
-	case strings.Trim(text, routePathCharacters) != "":
+	case strings.Trim(start, routePathCharacters) != "":
 		problem = "contains a character that is not allowed in a path"
+	}
+	if openEnded {
+		rep.refuseIfLegacy(v.line, name)
 	}
 	path := strings.TrimSuffix(text, "/")
 	for segment := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {

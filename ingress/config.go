@@ -69,7 +69,7 @@ type Target struct {
 type Route struct {
 	Target
 	Domain    string // lower case; "*.example.com" matches exactly one extra label
-	Path      string // prefix, matched by whole segments; begins with "/"
+	Path      string // as in desired.Route
 	StripPath bool
 	Port      uint16 // the container port in the current revision
 	TLS       desired.RouteTLSMode

@@ -166,11 +166,27 @@ func (n *node) addMatches(m *match, reading string, counts func(*Route) bool, be
 	}
 	reading = strings.TrimPrefix(reading, "/")
 	segment, _, _ := strings.Cut(reading, "/")
+	for _, child := range n.openEnded {
+		switch {
+		case !counts(&child.route.config):
+		case strings.HasPrefix(segment, child.prefix):
+			best = child.route
+		case strings.HasPrefix(foldCase(segment), foldCase(child.prefix)):
+			m.addOther(child.route)
+		}
+	}
 	for _, child := range n.folded[foldCase(segment)] {
 		child.addMatches(m, reading[len(segment):], counts, best)
 	}
-	if n.children[segment] == nil && best != nil && best != m.route && best.config.restricts() && !slices.Contains(m.others, best) {
-		m.others = append(m.others, best)
+	if n.children[segment] == nil && best != nil {
+		m.addOther(best)
+	}
+}
+
+// addOther adds a route to m.others, if the route restricts requests.
+func (m *match) addOther(r *route) {
+	if r != m.route && r.config.restricts() && !slices.Contains(m.others, r) {
+		m.others = append(m.others, r)
 	}
 }
 

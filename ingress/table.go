@@ -38,9 +38,17 @@ type node struct {
 	route    *route // nil when no route ends here
 	children map[string]*node
 	folded   map[string][]*node // the same children, by foldCase of their name
+	// openEnded lists the children whose name ends with "*", the shortest first.
+	openEnded []openEnded
 	// restricted lists the host's routes for which Route.restricts is true. It is set only in the root
 	// node.
 	restricted []*route
+}
+
+// openEnded is a child that matches every segment with a prefix.
+type openEnded struct {
+	*node
+	prefix string
 }
 
 // route is a Route with its backend pool.
@@ -202,6 +210,10 @@ func (t *table) add(r *route, spare *node) {
 			}
 			n.children[segment] = child
 			n.folded[foldCase(segment)] = append(n.folded[foldCase(segment)], child)
+			if prefix, found := strings.CutSuffix(segment, "*"); found {
+				n.openEnded = append(n.openEnded, openEnded{child, prefix})
+				slices.SortFunc(n.openEnded, func(a, b openEnded) int { return cmp.Compare(len(a.prefix), len(b.prefix)) })
+			}
 		}
 		n = child
 	}
@@ -233,6 +245,11 @@ func (t *table) lookup(host string, u *url.URL) (m match, known bool) {
 func (n *node) find(path iter.Seq[string]) *route {
 	found := n.route
 	for segment := range path {
+		for _, child := range n.openEnded {
+			if strings.HasPrefix(segment, child.prefix) {
+				found = child.route
+			}
+		}
 		if n = n.child(segment); n == nil {
 			break
 		}

@@ -55,7 +55,7 @@ func (r Route) URL() string {
 	if r.Domain == "" || strings.HasPrefix(r.Domain, "*") {
 		return ""
 	}
-	address := url.URL{Scheme: "https", Host: r.Domain, Path: r.Path}
+	address := url.URL{Scheme: "https", Host: r.Domain, Path: strings.TrimSuffix(r.Path, "*")}
 	if r.TLS == string(desired.TLSOff) {
 		address.Scheme = "http"
 	}

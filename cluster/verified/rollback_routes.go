@@ -157,12 +157,20 @@ func servingRoute(routes []desired.Route, r *desired.Route) int {
 	best := -1
 	for i := range routes {
 		o := &routes[i]
-		covers := o.Domain == domain && (o.Path == "/" || strings.HasPrefix(r.Path+"/", o.Path+"/"))
-		if covers && (best < 0 || len(o.Path) > len(routes[best].Path)) {
+		prefix := matchedPrefix(o.Path)
+		if o.Domain == domain && strings.HasPrefix(matchedPrefix(r.Path), prefix) && (best < 0 || len(prefix) > len(matchedPrefix(routes[best].Path))) {
 			best = i
 		}
 	}
 	return best
+}
+
+// matchedPrefix returns the text with which the paths below a route's path begin.
+func matchedPrefix(path string) string {
+	if prefix, openEnded := strings.CutSuffix(path, "*"); openEnded {
+		return prefix
+	}
+	return strings.TrimSuffix(path, "/") + "/"
 }
 
 // mergeSecrets returns the secrets of both lists, sorted by name. If both have a name, preferred wins.
