@@ -114,7 +114,11 @@ func limitLines(lines []engine.LogLine) []engine.LogLine {
 // healthLines returns the output of a container's last failed healthcheck as log lines.
 func healthLines(c *engine.Container) []engine.LogLine {
 	var lines []engine.LogLine
-	for text := range strings.Lines(display.Cut(c.HealthOutput, maxHealthOutputBytes)) {
+	output := c.HealthOutput
+	if output != "" && c.Labels[labelSecretHealthcheck] != "" {
+		output = withheldHealthOutput
+	}
+	for text := range strings.Lines(display.Cut(output, maxHealthOutputBytes)) {
 		lines = append(lines, engine.LogLine{Time: time.Now(), Text: "healthcheck: " + engine.Sanitize(text)})
 	}
 	return lines

@@ -86,6 +86,9 @@ func (x *executor) completeSpec(ctx context.Context, a *action, spec *engine.Con
 	if err := x.do(ctx, 0, func(ctx context.Context) error { return x.secrets.provide(ctx, *a, spec) }); err != nil {
 		return err
 	}
+	if err := x.do(ctx, 0, func(ctx context.Context) error { return x.secrets.resolveFields(ctx, *a, spec) }); err != nil {
+		return err
+	}
 	if err := x.files.provide(*a, spec); err != nil {
 		return err
 	}

@@ -248,8 +248,10 @@ func (b *builder) deployment() *Deployment {
 	d.Routes = b.routes(d)
 	b.replaceOtherProxies(d)
 	for i := range d.Services {
-		b.refuseSecretLabels(&d.Services[i])
-		d.Services[i].SpecHash = specHash(d, &d.Services[i].Container)
+		s := &d.Services[i]
+		separateSecretFields(b, s.Name, &s.Container)
+		b.limitSecrets(s.Name, &s.Container)
+		s.SpecHash = specHash(d, &s.Container)
 	}
 	b.checkFixedAddresses(d)
 	b.reportOtherTemplates()

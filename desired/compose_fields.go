@@ -261,7 +261,7 @@ func (c *checker) scalar(v *value, path, name string) {
 		}
 		if v.scalar, v.text = expanded, expanded; hasPlaceholder(expanded) {
 			if strings.HasPrefix(path, "include") || strings.HasPrefix(path, "services.*.extends") {
-				c.breakf(v, name, "%s", c.expander.misplacedSecret(expanded, name))
+				c.breakf(v, name, "%s", c.expander.misplacedSecret(expanded))
 			}
 			return // refuseMisplacedSecrets checks the fields that remain after merging
 		}

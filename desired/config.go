@@ -19,17 +19,21 @@ func MergedConfig(fsys fs.FS, name, prefix, environment string) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, _, tree, err := newCompilation(fsys, name, prefix).in(environment).read()
+	c := newCompilation(fsys, name, prefix).in(environment)
+	_, _, tree, err := c.read()
 	if err != nil {
 		return nil, err
 	}
 	for _, service := range tree.child("services").entries {
-		setEnvironment(service.value, d.Service(service.key).Container.shownEnvironment())
-		if labels := service.value.child("labels"); labels != nil { // those with encrypted variables are not on the container
-			labels.items = slices.DeleteFunc(labels.items, func(label *value) bool { return hasPlaceholder(label.text) })
-			labels.entries = slices.DeleteFunc(labels.entries, func(label entry) bool { return hasPlaceholder(label.value.text) })
+		container := &d.Service(service.key).Container
+		setEnvironment(service.value, container.shownEnvironment())
+		if labels := service.value.child("labels"); labels != nil {
+			isRemoved := func(key, text string) bool { return hasPlaceholder(text) && container.SecretFields.Labels[key] == nil }
+			labels.items = slices.DeleteFunc(labels.items, func(label *value) bool { return isRemoved(variableOf(label), label.text) })
+			labels.entries = slices.DeleteFunc(labels.entries, func(label entry) bool { return isRemoved(label.key, label.value.text) })
 		}
 	}
+	showPlaceholders(tree, c.expander)
 	document := configNode(tree)
 	var routes yaml.Node
 	for i := range d.Routes {
@@ -64,6 +68,20 @@ func setEnvironment(service *value, variables map[string]string) {
 		return
 	}
 	service.entries = append(service.entries, entry{key: "environment", value: all})
+}
+
+// showPlaceholders writes each encrypted variable in a tree as ${NAME}.
+func showPlaceholders(v *value, x *expander) {
+	if hasPlaceholder(v.text) {
+		v.text = x.display(v.text)
+		v.scalar = v.text
+	}
+	for _, e := range v.entries {
+		showPlaceholders(e.value, x)
+	}
+	for _, item := range v.items {
+		showPlaceholders(item, x)
+	}
 }
 
 func configNode(v *value) *yaml.Node {

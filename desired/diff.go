@@ -119,7 +119,11 @@ func replacedFields(old, new *Deployment, a, b *Service) []string {
 		case "environment":
 			out = append(out, differingKeys(name, a.Container.Environment, b.Container.Environment)...)
 		case "secret_values":
-			out = append(out, differingKeys("environment", encodedSecretValues(&a.Container), encodedSecretValues(&b.Container))...)
+			out = append(out, differingKeys("environment", encodedSecretTexts(a.Container.SecretValues), encodedSecretTexts(b.Container.SecretValues))...)
+		case "secret_labels":
+			out = append(out, differingKeys("labels", encodedSecretTexts(a.Container.SecretFields.Labels), encodedSecretTexts(b.Container.SecretFields.Labels))...)
+		case "secret_command", "secret_entrypoint", "secret_healthcheck":
+			out = append(out, strings.TrimPrefix(name, "secret_"))
 		case "labels":
 			out = append(out, differingKeys(name, a.Container.Labels, b.Container.Labels)...)
 		case "files":

@@ -55,6 +55,9 @@ const (
 	PrivilegeDevices     = "devices"
 	PrivilegeSecurityOpt = "security_opt"
 	PrivilegeEnvSecrets  = "env-secrets" // secrets as variables, which the engine stores in plaintext
+	// PrivilegeCommandSecrets allows encrypted variables in commands, healthchecks and labels. PrivilegeEnvSecrets does
+	// not, because a value in a command can be code that approvers cannot read. Only log format 15 can grant it.
+	PrivilegeCommandSecrets = "command-secrets"
 	// PrivilegeClearSecrets allows secrets from unencrypted files.
 	PrivilegeClearSecrets = "clear-secrets"
 	// PrivilegeHostGateway allows containers to connect to their node. A deployment that lists

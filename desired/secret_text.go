@@ -103,13 +103,16 @@ func secretPartFields(p *SecretPart) (f encodedFields) {
 	return f
 }
 
-// encodedSecretValues returns the canonical encoding of each entry of Container.SecretValues.
-func encodedSecretValues(c *Container) map[string]string {
+func secretTextFields(t *SecretText) (f encodedFields) {
+	f.groups("parts", each(*t, secretPartFields))
+	return f
+}
+
+// encodedSecretTexts returns the canonical encoding of each text.
+func encodedSecretTexts(texts map[string]SecretText) map[string]string {
 	out := map[string]string{}
-	for name, text := range c.SecretValues {
-		var f encodedFields
-		f.groups("parts", each(text, secretPartFields))
-		out[name] = string(f.encode())
+	for name, text := range texts {
+		out[name] = string(secretTextFields(&text).encode())
 	}
 	return out
 }

@@ -91,7 +91,7 @@ secrets: {mail: {environment: MAIL}}`
 }
 
 func TestEncryptedVariablesAreRefusedElsewhere(t *testing.T) {
-	const only = "DB is encrypted, so only `environment`"
+	const only = "DB is encrypted, but approvers must be able to read this field"
 	var doubling strings.Builder
 	for i := range 40 {
 		fmt.Fprintf(&doubling, "V%d=${DB:-${V%d}${V%[2]d}}\n", i+1, i)
@@ -106,11 +106,20 @@ func TestEncryptedVariablesAreRefusedElsewhere(t *testing.T) {
 		{fields: "    privileged: $DB\n", want: only},
 		{fields: "    profiles: [$DB]\n", want: only},
 		{fields: "    volumes: ['${DB:-/srv}:/data']\n", want: only},
-		{fields: "    labels: [a=$URL]\n", want: only},
+		{fields: "    labels: [prometheus.io/path=$URL]\n", want: only},
+		{fields: "    labels: [com.docker.compose.project=$DB]\n", want: only},
+		{fields: "    labels: [caddy=$DB]\n", want: only},
+		{fields: "    labels: [sh.jaco.service=$DB]\n", want: "reserved for JACO"},
+		{fields: "    labels: [$DB]\n", want: "the name \"${DB}\" contains an encrypted variable"},
+		{fields: "    labels: $DB\n", want: "labels"},
 		{fields: "    labels: {traefik.x: $DB}\n", want: only},
-		{fields: "    label_file: labels\n", more: []string{"labels", "a=$DB"}, want: only},
-		{fields: "    command: run $DB\n", want: "write $$DB in a shell command"},
-		{fields: "    healthcheck: {test: ping $DB}\n", want: "write $$DB in a shell command"},
+		{fields: "    label_file: labels\n", more: []string{"labels", "traefik.enable=$DB"}, want: only},
+		{fields: "    entrypoint: /bin/$DB run\n", want: "the name of the program"},
+		{fields: "    healthcheck: {test: [CMD, $DB]}\n", want: "the name of the program"},
+		{fields: "    healthcheck: {test: [$DB, a]}\n", want: "test"},
+		{fields: "    healthcheck: {test: ping, interval: $DB}\n", want: only},
+		{fields: "    healthcheck: {test: ping, disable: $DB}\n", want: only},
+		{fields: "    healthcheck: $DB\n", want: "healthcheck"},
 		{fields: "    post_start: [{command: a, environment: [DB]}]\n", want: only},
 		{fields: "    configs: [c]\nconfigs: {c: {environment: DB}}\n", want: only},
 		{fields: "    configs: [c]\nconfigs: {c: {content: $DB}}\n", want: only},
@@ -127,14 +136,5 @@ func TestEncryptedVariablesAreRefusedElsewhere(t *testing.T) {
 		if !strings.Contains(errText(err), test.want) {
 			t.Errorf("%q with %q: error %v, want %q", test.fields, test.more, err, test.want)
 		}
-	}
-}
-
-// TestAdviceForSecretInCommand applies the advice of the refusal in a second compose file.
-func TestAdviceForSecretInCommand(t *testing.T) {
-	d, err := compileUngated(variableFolder(t, service("    command: run $DB\n"),
-		"fix.yaml", "services: {web: {environment: [DB], command: [sh, -c, run $$DB]}}", OverlayFile, "environment: secrets.sops.env\nfiles: [compose.yaml, fix.yaml]"))
-	if err != nil || d.Services[0].Container.Command[2] != "run $DB" || d.Services[0].Container.SecretValues["DB"].String() != "${DB}" {
-		t.Errorf("%+v, %v", d, err)
 	}
 }

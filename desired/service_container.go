@@ -73,7 +73,6 @@ func (b *builder) container(svc types.ServiceConfig, over *overlayService) Conta
 	c.Secrets = b.secrets(svc, &c.Mounts)
 	b.separateSecretValues(svc.Name, &c)
 	slices.SortFunc(c.Mounts, func(a, b Mount) int { return cmp.Compare(a.Target, b.Target) })
-	b.limitSecrets(svc.Name, &c)
 	if svc.StopGracePeriod != nil {
 		c.StopGrace = time.Duration(*svc.StopGracePeriod)
 	}

@@ -4,34 +4,27 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-
-	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
 
-// Encrypted variables may be used only in a service's environment and as the source of a secret.
-// Approvers and the privilege checks must be able to read every other field.
+// Encrypted variables may be used only in a service's environment, commands, healthcheck and labels, and as the source
+// of a secret. Approvers and the privilege checks must be able to read every other field.
 
 // misplacedSecret returns the message for a value with an encrypted variable in any other field.
-func (x *expander) misplacedSecret(value, field string) string {
+func (x *expander) misplacedSecret(value string) string {
 	name := "NAME"
 	if text, _ := x.secretText(value, 0); len(text.variables()) > 0 {
 		name = truncate(text.variables()[0], maxQuoted)
 	}
-	advice := "move the variable to a plain file if it is not secret"
-	if slices.ContainsFunc([]string{".command", ".entrypoint", ".healthcheck."}, func(part string) bool { return strings.Contains(field, part) }) {
-		advice = fmt.Sprintf("list %s under the service's environment, and write $$%[1]s in a shell command", name)
-	}
-	return fmt.Sprintf("%s is encrypted, so only `environment` of a service or of a secret can use it; %s", name, advice)
+	return name + " is encrypted, but approvers must be able to read this field; move the variable to a plain file if it is not secret"
 }
 
 // refuseMisplacedSecrets checks the merged files, so a later file can replace an offending value. It leaves
-// the labels of other proxies to refuseSecretLabels, because the container may not get them.
+// the labels to separateSecretFields, because the container may not get those of other proxies.
 func (c *compilation) refuseMisplacedSecrets(tree *value, rep *report) {
 	var walk func(v *value, name string)
 	walk = func(v *value, name string) {
 		if hasPlaceholder(v.text) {
-			rep.addf(v.line, name, "%s", c.expander.misplacedSecret(v.text, name))
+			rep.addf(v.line, name, "%s", c.expander.misplacedSecret(v.text))
 		}
 		for _, e := range v.entries {
 			walk(e.value, join(name, e.key))
@@ -49,11 +42,11 @@ func (c *compilation) refuseMisplacedSecrets(tree *value, rep *report) {
 		for _, field := range service.value.entries {
 			name := "services." + service.key + "." + field.key
 			switch field.key {
-			case "environment":
-			case "labels":
-				for _, label := range keyValues(field.value).items {
-					if key := variableOf(label); !proxyimport.IsLabel(key) {
-						walk(label, join(name, c.expander.display(key)))
+			case "environment", "command", "entrypoint", "labels":
+			case "healthcheck":
+				for _, e := range field.value.entries {
+					if e.key != "test" {
+						walk(e.value, join(name, e.key))
 					}
 				}
 			default:
@@ -63,24 +56,16 @@ func (c *compilation) refuseMisplacedSecrets(tree *value, rep *report) {
 	}
 }
 
-// refuseSecretLabels reports the labels of a finished container that contain an encrypted variable.
-func (b *builder) refuseSecretLabels(s *Service) {
-	for _, key := range slices.Sorted(maps.Keys(s.Container.Labels)) {
-		b.refuseSecret(key+s.Container.Labels[key], "services", s.Name, "labels", key)
-	}
-}
-
 // refuseSecret reports a problem at a field if its value contains an encrypted variable.
 func (b *builder) refuseSecret(value string, steps ...string) {
 	if hasPlaceholder(value) {
-		b.failf(steps, "%s", b.expander.misplacedSecret(value, ""))
+		b.failf(steps, "%s", b.expander.misplacedSecret(value))
 	}
 }
 
 // separateSecretValues moves the variables that contain encrypted variables from c.Environment to
-// c.SecretValues, and sets c.SecretSources.
+// c.SecretValues.
 func (b *builder) separateSecretValues(service string, c *Container) {
-	var used []string
 	for _, name := range slices.Sorted(maps.Keys(c.Environment)) {
 		if !hasPlaceholder(c.Environment[name]) {
 			continue
@@ -90,15 +75,8 @@ func (b *builder) separateSecretValues(service string, c *Container) {
 			b.need(PrivilegeEnvSecrets, "an encrypted variable in environment is exposed in Docker's container configuration", "services", service, "environment", name)
 		}
 		c.SecretValues[name] = b.secretText(c.Environment[name], "services", service, "environment", name)
-		used = append(used, c.SecretValues[name].variables()...)
 		delete(c.Environment, name)
 	}
-	for i := range c.Secrets {
-		if value := c.Secrets[i].Value; value != nil {
-			used = append(used, value.variables()...)
-		}
-	}
-	c.SecretSources = b.expander.secrets.filesOf(used)
 }
 
 // secretText converts the value of a field, and reports a problem if it exceeds a limit.

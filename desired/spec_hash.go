@@ -173,7 +173,11 @@ func specFields(d *Deployment, c *Container) encodedFields {
 	f.text("runtime", c.Runtime)
 	f.groups("post_start", each(c.PostStart, hookFields))
 	f.groups("pre_stop", each(c.PreStop, hookFields))
-	f.pairs("secret_values", encodedSecretValues(c))
+	f.pairs("secret_values", encodedSecretTexts(c.SecretValues))
+	f.group("secret_command", secretCommandFields(&c.SecretFields.Command))
+	f.group("secret_entrypoint", secretCommandFields(&c.SecretFields.Entrypoint))
+	f.group("secret_healthcheck", secretCommandFields(&c.SecretFields.Healthcheck))
+	f.pairs("secret_labels", encodedSecretTexts(c.SecretFields.Labels))
 	return f
 }
 

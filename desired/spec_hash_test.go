@@ -56,7 +56,7 @@ func TestSpecHashCoversEveryField(t *testing.T) {
 		if _, ok := v.Interface().(netip.Addr); ok {
 			return // changed together with its list
 		}
-		if name == "Container.SecretSources" || name == "Container.SecretValues" || strings.Count(name, "Tested")+strings.Count(name, "Word") > 1 {
+		if name == "Container.SecretSources" || name == "Container.SecretValues" || name == "Container.SecretFields" || strings.Count(name, "Tested")+strings.Count(name, "Word") > 1 {
 			return // see TestEncryptedVariableReplacesOnlyItsUsers; a SecretText can contain itself
 		}
 		switch v.Kind() {

@@ -206,7 +206,9 @@ type Container struct {
 	SecretEnvironment []SecretEnvironment `json:",omitempty"`
 	// SecretValues holds the variables whose values contain encrypted variables. They are not in Environment.
 	SecretValues map[string]SecretText `json:",omitempty"`
-	// SecretSources lists the files with the encrypted variables of SecretValues and Secrets. It is not
+	// SecretFields holds the commands and labels that contain encrypted variables.
+	SecretFields SecretFields `json:",omitzero"`
+	// SecretSources lists the files with the encrypted variables of SecretValues, SecretFields and Secrets. It is not
 	// hashed, so a change to another variable of such a file does not replace the container.
 	SecretSources []SecretEnvironment `json:",omitempty"`
 	// DNS lists the resolvers for names outside the mesh, in order. They replace the node's

@@ -107,8 +107,8 @@ type procedure interface {
 // Accepting such a policy during an upgrade would make the nodes disagree.
 func (r Rules) checkPolicy(t *Trust) error {
 	switch {
-	case t.namesCombine && r < RulesRelease5:
-		return errNewField("combine_approvals")
+	case t.release5Field != "" && r < RulesRelease5:
+		return errNewField(t.release5Field)
 	case t.newField != "" && r < RulesChanges:
 		return errNewField(t.newField)
 	}

@@ -113,20 +113,20 @@ type Trust struct {
 	// Clusters are sorted by name.
 	Clusters []Cluster
 
-	environment  string   // selects the rules and grants; see In
-	pinned       []string // the cluster's environments; see For
-	reserved     reservations
-	rules        []rule
-	sections     map[string]*rule   // cluster_sections, by SectionPath; nil if the field is absent
-	grants       map[string][]grant // by folder
-	owners       map[string]int     // fingerprint to index in Signers
-	revoked      map[string]int     // fingerprint of a signer's key to index in Revoked
-	selfRevoked  map[string]bool    // fingerprints of keys that are revoked by their own key blocks
-	suspended    map[string]bool    // fingerprints; see WaitingPolicy.Suspended
-	keyring      *Keyring
-	nearLimits   limit.Warnings
-	namesCombine bool   // the file has the field combine_approvals, which needs RulesRelease5
-	newField     string // a field of the file that needs RulesChanges, or ""
+	environment   string   // selects the rules and grants; see In
+	pinned        []string // the cluster's environments; see For
+	reserved      reservations
+	rules         []rule
+	sections      map[string]*rule   // cluster_sections, by SectionPath; nil if the field is absent
+	grants        map[string][]grant // by folder
+	owners        map[string]int     // fingerprint to index in Signers
+	revoked       map[string]int     // fingerprint of a signer's key to index in Revoked
+	selfRevoked   map[string]bool    // fingerprints of keys that are revoked by their own key blocks
+	suspended     map[string]bool    // fingerprints; see WaitingPolicy.Suspended
+	keyring       *Keyring
+	nearLimits    limit.Warnings
+	release5Field string // a field of the file that needs RulesRelease5, or ""
+	newField      string // a field of the file that needs RulesChanges, or ""
 }
 
 // rule defines who may approve the paths that match its patterns, and how many approvals they need.

@@ -37,7 +37,9 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		{"images", "pinned", &r.trust.ImagesPinned},
 		{"unsigned_commits", "wait", &r.trust.UnsignedWait},
 	}
-	r.trust.namesCombine = top["combine_approvals"] != nil
+	if top["combine_approvals"] != nil {
+		r.trust.release5Field = "combine_approvals"
+	}
 	if top["unsigned_commits"] != nil {
 		r.trust.newField = "unsigned_commits"
 	}
@@ -235,6 +237,9 @@ func (r *trustReader) allowEntry(n *yaml.Node) error {
 		}
 		if strings.HasPrefix(privilege, portPrivilege) {
 			r.trust.newField = "allow with the privilege " + privilege
+		}
+		if privilege == commandSecretsPrivilege {
+			r.trust.release5Field = "allow with the privilege " + privilege
 		}
 	}
 	r.trust.grants[deployment] = append(r.trust.grants[deployment], grant{environments: environments, privileges: privileges})

@@ -127,7 +127,7 @@ func fieldPaths(typ reflect.Type, prefix string) (paths []string) {
 		for elem.Kind() == reflect.Pointer || elem.Kind() == reflect.Slice {
 			elem = elem.Elem()
 		}
-		if slices.Contains([]string{"SecretValues", "SecretSources", "Secrets.Value"}, prefix+f.Name) {
+		if slices.Contains([]string{"SecretValues", "SecretFields", "SecretSources", "Secrets.Value"}, prefix+f.Name) {
 			continue // the agent resolves them, and SecretText is recursive
 		}
 		if elem.Kind() == reflect.Struct && elem != reflect.TypeFor[netip.Addr]() {
