@@ -142,6 +142,8 @@ type Service struct {
 	HealthcheckDefaults HealthcheckDefaults `json:"-"`
 	// Relabel maps the target of a bind mount to its SELinux option, "z" or "Z".
 	Relabel map[string]string `json:",omitempty"`
+	// Expose lists the ports of the field expose, sorted. They are not hashed, because released versions ignored the field.
+	Expose []PortRange `json:",omitempty"`
 	// PathBackups has an element for each bind mount with x-jaco-backup. Only Name, Backup and HostPath are set.
 	PathBackups []Volume `json:",omitempty"`
 }
@@ -320,6 +322,12 @@ type Port struct {
 	Host      uint16 // 0 lets the engine choose
 	Container uint16
 	Protocol  string // "tcp" or "udp"
+}
+
+// PortRange is a range of container ports. First equals Last for a single port.
+type PortRange struct {
+	First, Last uint16
+	Protocol    string // "tcp", "udp" or "sctp"
 }
 
 // Attachment joins a container to a network of its deployment.
