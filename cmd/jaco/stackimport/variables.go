@@ -1,7 +1,6 @@
 package stackimport
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -146,7 +145,7 @@ func (d *deployment) convertEnv(file string, values map[string]string, needsPlai
 	secrets, inGit := map[string]string{}, d.git.has(file)
 	for _, variable := range slices.Sorted(maps.Keys(values)) {
 		if value := values[variable]; d.mustEncrypt(variable, value, inGit) {
-			secrets[variable] = quoteSecret(value)
+			secrets[variable] = value
 		} else {
 			fmt.Fprintf(&plain, "%s=%s\n", variable, quotePlain(value))
 		}
@@ -155,15 +154,7 @@ func (d *deployment) convertEnv(file string, values map[string]string, needsPlai
 	if plain.Len() > 0 || len(secrets) == 0 || needsPlain {
 		d.out[name], names = File{Data: []byte(plain.String()), Private: plain.Len() > 0 && !inGit}, []string{name}
 	}
-	if len(secrets) > 0 {
-		stem := strings.TrimSuffix(path.Base(name), ".env")
-		if stem == "" {
-			stem = "secrets"
-		}
-		encrypted := d.unusedName(path.Join(path.Dir(name), strings.TrimPrefix(stem, ".")+".sops.env"))
-		d.secrets[encrypted], _ = json.Marshal(secrets) // a map of strings always encodes
-		names = append(names, encrypted)
-	}
+	names = append(names, d.addEncryptedVariables(name, secrets)...)
 	d.converted[file] = names
 	return names
 }
@@ -191,18 +182,6 @@ func quotePlain(value string) string {
 		return value
 	}
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "\n", `\n`, "\r", `\r`).Replace(value) + `"`
-}
-
-// quoteSecret formats a value for an encrypted env file. JACO removes the quotes, and with them the decrypted
-// file is also valid for Docker Compose.
-func quoteSecret(value string) string {
-	switch {
-	case bareValue.MatchString(value):
-		return value
-	case strings.ContainsAny(value, "'\n"):
-		return `"` + value + `"`
-	}
-	return "'" + value + "'"
 }
 
 // convertSecrets encrypts the files of the secrets that the services use.
