@@ -29,6 +29,8 @@ type Deployment struct {
 	SharedTags map[string]string `json:"-"`
 	// Replaces names a Compose project or Swarm stack. No replica starts on a node until that project is gone from it.
 	Replaces string `json:",omitempty"`
+	// AlsoReplaces holds the other projects if jaco.yaml lists several. Read both fields with ReplacedProjects.
+	AlsoReplaces []string `json:",omitempty"`
 
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
