@@ -105,11 +105,11 @@ func TestImport(t *testing.T) {
 		},
 		"secret in a command": {
 			files: map[string]string{"shop/compose.yaml": "services: {db: {image: db, command: 'db -p ${PASSWORD}'}}", "shop/.env": "PASSWORD=" + password},
-			want:  "write $$PASSWORD in a shell command", not: "== deployments",
+			want:  "{shop command-secrets}",
 		},
 		"variable in a password option": {
 			files: map[string]string{"shop/compose.yaml": "services: {db: {image: db, command: 'db --requirepass ${REDIS}'}}", "shop/.env": "REDIS=" + password},
-			want:  "write $$REDIS in a shell command", not: "== deployments",
+			want:  "{shop command-secrets}",
 		},
 		"logins under ordinary names": {
 			files: map[string]string{"shop/compose.yaml": "services: {db: {image: db}}", "shop/.env": "SMTP_HOST=me:" + password + "@mail\nADMIN_USER=me:" + password},
