@@ -177,6 +177,10 @@ func TestCompareWithRunning(t *testing.T) {
 			containers: []string{`{"HostConfig": {"PortBindings": {"80/tcp": [{}]}}, "NetworkSettings": {"Ports": {"80/tcp": [{"HostPort": "32768"}]}}}`},
 			want:       []string{"random host ports, which change: 32768:80/tcp"},
 		},
+		"ports on the host network": {
+			service: "network_mode: host", containers: []string{`{"HostConfig": {"NetworkMode": "host", "PortBindings": {"80/tcp": [{"HostPort": "80"}]}}}`},
+			not: append(silent, "container_name"),
+		},
 		"fixed addresses": {
 			service:    "mac_address: '02:00:00:00:00:01'",
 			containers: []string{`{"NetworkSettings": {"Networks": {"shop_default": {"IPAMConfig": {"IPv4Address": "172.18.0.2"}}}}}`},

@@ -62,7 +62,7 @@ func describe(config container.Config, host container.HostConfig) fields {
 		f["Labels."+name] = "=" + value
 	}
 	for port, bindings := range host.PortBindings {
-		if len(bindings) > 0 {
+		if len(bindings) > 0 && host.NetworkMode != "host" { // the engine ignores them there
 			f["PortBindings."+port.String()] = describeBindings(bindings)
 		}
 	}

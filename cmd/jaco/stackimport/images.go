@@ -98,6 +98,9 @@ func (d *deployment) keepImage(service *types.ServiceConfig, c *Container) {
 		d.failf("%s no longer names the image of container %s; to keep that image, run docker tag %.12s %[1]s, or upgrade first with docker compose up -d",
 			service.Image, c.Name, strings.TrimPrefix(c.Inspect.Image, "sha256:"))
 	case !moved && (digest == "" || service.Build != nil):
-		d.todof("image %s may exist only on this host; push it to a registry, or service %s cannot start on another or a rebuilt node", service.Image, service.Name)
+		line := "image " + service.Image + " may exist only on this host; push it to a registry, or it cannot start on another or a rebuilt node"
+		if !slices.Contains(d.todo, line) {
+			d.todo = append(d.todo, line)
+		}
 	}
 }
