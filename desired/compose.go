@@ -87,6 +87,7 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 		return nil
 	}
 	rep := c.fileReport(names[0])
+	m.noteOverriddenExtensions(tree)
 	removeReset(tree)
 	services := tree.child("services")
 	if services != nil && services.shape == mapping {
@@ -157,6 +158,9 @@ func (m *composer) project(names []string, p project) *value {
 			for _, e := range services.entries {
 				m.extend(services, serviceName{name: e.key}, p, nil)
 			}
+		}
+		if isIncluded := len(p.via) > 1; isIncluded || len(names) > 1 || m.rep.trace.complete {
+			m.rep.trace.definitions = append(m.rep.trace.definitions, m.outline(tree)...)
 		}
 		if all == nil {
 			all = tree

@@ -76,6 +76,8 @@ type report struct {
 	budget           *budget            // nil if the work is not counted
 	strict           bool               // see Options.Strict
 	legacy           bool               // see Options.Legacy
+	// trace is used only in the report of a whole folder.
+	trace overrideTrace
 	// onExpect receives the arguments of expect. Only the generator of the JSON Schemas sets it.
 	onExpect func(name string, s yamlschema.Schema)
 }

@@ -104,6 +104,9 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 		r.Dangers = append(r.Dangers, "the old files are invalid, so the effect is shown as if the deployment were new; read the whole deployment")
 	}
 	r.Dangers = append(r.Dangers, dangers(before, after)...)
+	if before != nil && after != nil {
+		r.addCancelledEdits(c)
+	}
 	for _, change := range desired.Diff(before, after) {
 		for _, value := range change.Values(before, after) {
 			r.Changes = append(r.Changes, Change{change.Service, change.Kind, value})
@@ -114,6 +117,16 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 		file := folderOf(c) + "/" + name
 		if _, used := oldFiles.read[name]; !used && !slices.ContainsFunc(c.Files, func(f signing.FileChange) bool { return f.Path == file }) {
 			r.Files = append(r.Files, File{Path: Printable(file), Note: "unchanged, but used for the first time", Diff: hunks(nil, newFiles.read[name])})
+		}
+	}
+}
+
+// addCancelledEdits adds the lines that have no effect because a later file overrides them.
+func (r *Review) addCancelledEdits(c *signing.Comparison) {
+	before, after := signing.NewTreeFS(c.Source, c.From.Tree), signing.NewTreeFS(c.Source, c.To.Tree)
+	for _, note := range desired.CancelledEdits(before, after, c.Unit, folderOf(c), desired.Options{Environment: c.To.Environment}) {
+		if !slices.Contains(r.Dangers, note.String()) {
+			r.Dangers = append(r.Dangers, note.String())
 		}
 	}
 }

@@ -114,6 +114,41 @@ func checkMoves(ctx context.Context, check RequirementChecker, view *verified.Vi
 	return problems, slices.Compact(warnings)
 }
 
+// checkNewNodes returns a warning for each requirement that a node lacks, if a replica would move there without a
+// volume. The parameter volumes holds the volume records before the change.
+func checkNewNodes(ctx context.Context, check RequirementChecker, view *verified.View, replicas []Replica, volumes []cluster.Volume) (warnings []string) {
+	if check == nil {
+		return nil
+	}
+	known := map[nodeRequirement]bool{}
+	for _, r := range moveRequirements(view, volumes) {
+		known[r.nodeRequirement] = true // checkMoves reports them
+	}
+	var asked []nodeRequirement
+	for _, r := range replicas {
+		a := view.Deployments[r.Deployment]
+		if r.From == "" || r.To == "" || r.From == r.To || a == nil || a.Desired == nil || a.Desired.Service(r.Service) == nil {
+			continue
+		}
+		for _, needed := range view.Requirements(verified.MovingService{Accepted: a, Spec: a.Desired.Service(r.Service)}) {
+			if onNode := (nodeRequirement{r.To, needed}); !known[onNode] {
+				asked, known[onNode] = append(asked, onNode), true
+			}
+		}
+	}
+	results := check.checkAll(ctx, asked)
+	for _, r := range asked {
+		switch results[r] {
+		case verified.Present:
+		case verified.Absent:
+			warnings = append(warnings, view.DisplayName(r.Deployment)+": "+r.Problem(r.node))
+		default:
+			warnings = append(warnings, r.notChecked(view))
+		}
+	}
+	return warnings
+}
+
 // checkDestinations asks the real nodes whether they can take the services that a view moves to them, and makes the
 // simulated nodes report the same. It returns warnings.
 func (w *simulation) checkDestinations(ctx context.Context, check RequirementChecker, view *verified.View) (warnings []string) {

@@ -110,3 +110,20 @@ func TestPlanChecksTheNewHostPath(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanChecksTheNewNodeOfAServiceWithoutVolumes(t *testing.T) {
+	f := newHostFleet(t)
+	f.write("deployments/blog/compose.yaml", `services: {web: {image: "web:1", volumes: ["/srv/web.conf:/web.conf:ro"]}}`)
+	f.write("deployments/blog/jaco.yaml", "services: [{name: web, placement: hosts, hosts: [node-1]}]\n")
+	f.push()
+	f.settle()
+	f.edit("deployments/blog/jaco.yaml", "node-1", "node-2")
+	f.lacks("node-2 /srv/web.conf")
+	if p := f.plan(); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "service web needs host path /srv/web.conf, which does not exist on node node-2") {
+		t.Errorf("the warnings are %q", p.Warnings)
+	}
+	f.lacks()
+	if p := f.plan(); len(p.Warnings) > 0 || len(p.Replicas) != 1 {
+		t.Errorf("after the copy, the warnings are %q, and the replicas %q", p.Warnings, planned(p))
+	}
+}

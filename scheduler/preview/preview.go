@@ -556,6 +556,7 @@ func (p *planner) addDeployments() {
 				}
 			}
 		}
+		p.warnOfCancelledEdits(name)
 		p.plan.Deployments = append(p.plan.Deployments, d)
 		p.addVolumes(name, before, after)
 		p.separateData(name, before, after)
@@ -597,6 +598,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view), w.filled)...)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
+	p.plan.Warnings = append(p.plan.Warnings, checkNewNodes(ctx, p.CheckRequirements, view, p.plan.Replicas, unchanged.Volumes)...)
 	for key, reason := range w.reasons() {
 		record, _ := w.state.Service(key.Deployment, key.Service)
 		stillBlocked := p.next[key.Deployment] != nil && record.Code() == cluster.ServiceVolumeUnavailable

@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // warn adds a warning to the plan.
@@ -39,6 +40,23 @@ func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) 
 					p.displayName(name), s.Name, desired.ShortImage(old), desired.ShortImage(s.Container.Image))
 				break
 			}
+		}
+	}
+}
+
+// warnOfCancelledEdits warns about the edits of a deployment that have no effect because a later file overrides them.
+func (p *planner) warnOfCancelledEdits(name string) {
+	next, oldTree := p.next[name], p.Units[name].Tree
+	if next == nil || p.old[name] == nil {
+		return
+	}
+	if a := p.accepted(name); a != nil {
+		oldTree = a.Tree // a later commit may have been refused
+	}
+	before, after := signing.NewTreeFS(p.source, oldTree), signing.NewTreeFS(p.source, p.after.Units[name].Tree)
+	for _, note := range desired.CancelledEdits(before, after, name, next.Path(), desired.Options{Environment: next.Environment, Legacy: next.Legacy}) {
+		if !slices.Contains(p.plan.Warnings, note.String()) {
+			p.warn(note.String())
 		}
 	}
 }
