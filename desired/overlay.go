@@ -11,7 +11,7 @@ import (
 type overlay struct {
 	files       *value // nil selects the first existing name in composeFiles
 	environment *value // a file or a list of files; nil selects defaultEnvironment
-	replaces    *value // see Deployment.Replaces
+	replaces    *value // a project or a list of projects; see Deployment.ReplacedProjects
 	profiles    *value // nil selects the profiles in the environment file
 	services    []*overlayService
 	routes      []*overlayRoute
@@ -112,18 +112,12 @@ func (o *overlay) read(tree *value, folder string, rep *report) {
 			}
 		},
 		"environment": func(e entry, name string) {
-			var ok bool
-			if rep.expect(name, yamlschema.Of(yamlschema.String, yamlschema.Array)); e.value.shape == list {
-				ok = rep.texts(e.value, name)
-			} else {
-				_, ok = rep.text(e.value, name)
-			}
-			if ok {
+			if rep.textOrTexts(e.value, name) {
 				o.environment = e.value
 			}
 		},
 		"replaces": func(e entry, name string) {
-			if _, ok := rep.text(e.value, name); ok {
+			if rep.textOrTexts(e.value, name) {
 				o.replaces = e.value
 			}
 		},
@@ -135,6 +129,15 @@ func (o *overlay) read(tree *value, folder string, rep *report) {
 		"services": func(e entry, name string) { o.readServices(e.value, name, rep) },
 		"routes":   func(e entry, name string) { o.readRoutes(e.value, name, rep) },
 	})
+}
+
+// textOrTexts reports whether v is a string or a list of strings, and adds a problem if it is neither.
+func (r *report) textOrTexts(v *value, name string) bool {
+	if r.expect(name, yamlschema.Of(yamlschema.String, yamlschema.Array)); v.shape == list {
+		return r.texts(v, name)
+	}
+	_, ok := r.text(v, name)
+	return ok
 }
 
 func (o *overlay) readServices(v *value, name string, rep *report) {
@@ -225,19 +228,6 @@ func (b *builder) checkOverlayServices() {
 		if _, ok := b.project.Services[s.name]; !ok {
 			b.failOverlayf(s.at, "the compose file has no service %s", quoted(s.name))
 		}
-	}
-}
-
-// readReplaces sets d.Replaces.
-func (b *builder) readReplaces(d *Deployment) {
-	switch v := b.overlay.replaces; {
-	case v == nil:
-	case b.legacy:
-		b.overlayReport(b.overlay, v).addf(v.line, "replaces", "%s", needsUpgrade)
-	case len(v.text) > maxEngineName || !objectName.MatchString(v.text):
-		b.overlayReport(b.overlay, v).addf(v.line, "replaces", "%s is not the name of a Compose project or a Swarm stack", quoted(v.text))
-	default:
-		d.Replaces = v.text
 	}
 }
 

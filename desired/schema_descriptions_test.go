@@ -145,7 +145,7 @@ var overlayDescriptions = map[string]string{
 	"":            "JACO's settings for one deployment. They override the compose file.",
 	"deployment":  "The name of the deployment's folder. Any other value is an error.",
 	"environment": "The file or files with the values for ${VAR}. A *.sops.env file is encrypted. The default is .env.",
-	"replaces":    "A Compose project or Swarm stack. Replicas wait for the cutover from it.",
+	"replaces":    "A Compose project or Swarm stack, or a list of them. Replicas wait for the cutover.",
 	"files":       "The compose files, instead of the default file. Later files override earlier files.",
 	"profiles":    "The active compose profiles. They override COMPOSE_PROFILES.",
 
