@@ -32,7 +32,7 @@ var risks = []struct {
 	{regexp.MustCompile(`^(cap:|devices|security_opt|runtime:|annotation:|(network_mode|pid|ipc|uts|userns_mode):host)`), "weakens isolation"},
 	{regexp.MustCompile(`^(bind:|volume-driver:|host-gateway|logging:)`), "reaches the node"},
 	{regexp.MustCompile(`^(volume|network|auth|domain):`), "uses a shared name"},
-	{regexp.MustCompile(`^env-secrets$`), "Docker stores secrets on disk"},
+	{regexp.MustCompile(`^(env|command)-secrets$`), "Docker stores secrets on disk"},
 	{regexp.MustCompile(``), ""},
 }
 
