@@ -119,15 +119,16 @@ type layerFinder struct {
 func (f *layerFinder) overriddenByOverlay(over *overlay) (all []override) {
 	winners := map[string]*value{} // by definition.id
 	for _, s := range over.services {
-		for field, v := range map[string]*value{"deploy\nreplicas": s.replicas, "scale": s.replicas, "deploy\nmode": s.placement, "networks": s.networks} {
-			winners["\nservices\n"+s.name+"\n"+field] = v
-		}
+		winners[definitionID("services", s.name, "deploy", "replicas")] = s.replicas
+		winners[definitionID("services", s.name, "scale")] = s.replicas
+		winners[definitionID("services", s.name, "deploy", "mode")] = s.placement
+		winners[definitionID("services", s.name, "networks")] = s.networks
 	}
 	for _, d := range f.c.rep.trace.definitions {
 		v := winners[d.id]
 		isOverridden := v != nil && !d.group && v.text != d.content
 		if networks := winners[d.parent.id]; networks != nil && networks.shape == list {
-			v, isOverridden = networks, !slices.Contains(sortedTexts(networks), strings.TrimPrefix(d.id, d.parent.id+"\n"))
+			v, isOverridden = networks, !slices.Contains(sortedTexts(networks), strings.TrimPrefix(d.id, d.parent.id+definitionID()))
 		}
 		if isOverridden {
 			all = append(all, override{d, &definition{file: path.Join(f.c.prefix, over.origins[v]), line: v.line}})

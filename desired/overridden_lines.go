@@ -30,6 +30,9 @@ type definition struct {
 	extension *definition
 }
 
+// definitionID returns the id of the setting of a compose file that the given keys lead to.
+func definitionID(keys ...string) string { return "\n" + strings.Join(keys, "\n") }
+
 // position returns "file:line", or only the file if the definition is a whole file.
 func (d *definition) position() string {
 	if d.line == 0 {
@@ -131,7 +134,7 @@ type outliner struct {
 // define adds a definition without content.
 func (o *outliner) define(parent *definition, key, field string, v *value) *definition {
 	d := &definition{
-		id: parent.id + "\n" + key, field: field, parent: parent, extension: parent.extension,
+		id: parent.id + definitionID(key), field: field, parent: parent, extension: parent.extension,
 		file: (*o.rep.sources)[v.line>>lineBits].file, line: v.line & lineMask, reset: v.tag == resetTag,
 	}
 	o.definitions = append(o.definitions, d)

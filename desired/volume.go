@@ -36,7 +36,9 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.project.Volumes)) {
+		known := len(*b.rep.problems)
 		v := b.volume(name, b.project.Volumes[name])
+		b.nameConflictingFiles(name, (*b.rep.problems)[known:])
 		b.checkFromPath(d, &v, used[name])
 		if used[name] {
 			b.checkHome(d, v)

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -73,9 +74,36 @@ func (c *compilation) volumesDeclaredOutside(file string, tree *value) (files ma
 		if files == nil {
 			files = map[string]SettingsFile{}
 		}
-		files[e.key] = SettingsFile{Path: last, Merged: e.value.tag != overrideTag}
+		files[e.key] = SettingsFile{Path: last, Merged: e.value.tag != overrideTag && c.hasInheritedSettings(e.key, last)}
 	}
 	return files
+}
+
+// hasInheritedSettings reports whether a compose file other than the given file has a setting of a volume that a
+// remedy may have to remove.
+func (c *compilation) hasInheritedSettings(volume, file string) bool {
+	return slices.ContainsFunc(c.rep.trace.definitions, func(d *definition) bool {
+		key, found := strings.CutPrefix(d.id, definitionID("volumes", volume, ""))
+		return found && d.file != file && slices.Contains(dataSettings, key)
+	})
+}
+
+// dataSettings are the keys of a volume that select its data. Many of them exclude each other.
+var dataSettings = []string{"external", "name", "driver_opts", "x-jaco-from", "x-jaco-home", "x-jaco-node", "x-jaco-restore"}
+
+// nameConflictingFiles extends the problems of a volume with the other compose files that select its data.
+func (b *builder) nameConflictingFiles(volume string, problems Problems) {
+	for i := range problems {
+		keys := map[string][]string{} // by file
+		for _, key := range dataSettings {
+			if e := b.tree.child("volumes").child(volume).get(key); e != nil && b.sourceOf(e.line).file != problems[i].File {
+				keys[b.sourceOf(e.line).file] = append(keys[b.sourceOf(e.line).file], key)
+			}
+		}
+		for _, file := range slices.Sorted(maps.Keys(keys)) {
+			problems[i].Message += sanitize(fmt.Sprintf(" (%s sets %s)", file, strings.Join(keys[file], ", ")))
+		}
+	}
 }
 
 // isOverrideFile reports whether a compose file belongs to the environment, and has no default name.
