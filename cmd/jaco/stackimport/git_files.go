@@ -14,8 +14,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// gitFiles maps the absolute paths of the files in a repository's HEAD commit to their object IDs.
+// gitFiles maps the absolute paths of the files in a repository's HEAD commit to their object IDs. It maps the files
+// and folders that git ignores to ignoredByGit.
 type gitFiles map[string]string
+
+const ignoredByGit = "ignored"
 
 // readGit lists the files below dir. The result is empty if dir is not in a repository.
 func readGit(ctx context.Context, dir string) gitFiles {
@@ -29,7 +32,23 @@ func readGit(ctx context.Context, dir string) gitFiles {
 			files[filepath.Join(dir, name)] = header[strings.LastIndexByte(header, ' ')+1:]
 		}
 	}
+	out, _ = exec.CommandContext(ctx, "git", "-C", dir, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory").Output()
+	for name := range strings.SplitSeq(string(out), "\x00") {
+		if name != "" {
+			files[filepath.Join(dir, name)] = ignoredByGit
+		}
+	}
 	return files
+}
+
+// withholds reports whether a repository keeps a file's content out: it ignores the file, or has other content for it.
+func (g gitFiles) withholds(file string) bool {
+	for at := file; at != filepath.Dir(at); at = filepath.Dir(at) {
+		if g[at] != "" {
+			return !g.has(file)
+		}
+	}
+	return false
 }
 
 // has reports whether a file's content is in a repository already, so that it may be copied to another. It compares

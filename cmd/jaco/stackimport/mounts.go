@@ -72,16 +72,22 @@ func (d *deployment) keepVolume(name, engine string) {
 	d.override.Volumes[name] = replace[existing]{v}
 }
 
-// keepPath handles a bind mount with a relative source. Committed files are copied if no service can write to them. Anything else stays in
-// place, and is mounted by its absolute path. The parameter actual is the source in the service's container, or "".
+// keepPath handles a bind mount with a relative source. Small files are copied if no service can write to them. Anything else stays in
+// place, and is mounted by its absolute path. Compose replaces a mount as a whole, so the override repeats its options. The parameter actual is the source in the service's container, or "".
 func (d *deployment) keepPath(service string, v *types.ServiceVolumeConfig, actual string) {
 	source := cmp.Or(actual, v.Source)
 	if _, err := os.Stat(source); errors.Is(err, fs.ErrNotExist) && actual == "" {
 		d.todof("%s does not exist on this machine, so service %s gets an empty volume in its place", source, service)
 		return
 	}
-	if !d.isWritten(v.Source) && sameFile(source, v.Source) && d.copyCommitted(v.Source) {
-		return
+	if !d.isWritten(v.Source) && sameFile(source, v.Source) {
+		err := d.copyMounted(v.Source)
+		if err == nil {
+			return
+		}
+		if line := fmt.Sprintf("%s stays on this node, because %v; copy it to any node that you move its services to", source, err); !slices.Contains(d.todo, line) {
+			d.todo = append(d.todo, line)
+		}
 	}
 	options := &bindOptions{}
 	if v.Bind != nil { // Docker relabels only a path that it may create
@@ -98,36 +104,6 @@ func (d *deployment) isWritten(source string) bool {
 			return v.Type == types.VolumeTypeBind && !v.ReadOnly && desired.PathsOverlap(filepath.ToSlash(v.Source), filepath.ToSlash(source))
 		})
 	})
-}
-
-// maxCopiedBytes limits the files of one mount that are copied into the repository.
-const maxCopiedBytes = desired.MaxFileBytes
-
-// copyCommitted copies a file or a folder, if all of its content is committed to git. It reports whether it did.
-func (d *deployment) copyCommitted(root string) bool {
-	files, size := map[string]File{}, int64(0)
-	err := filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		name, inside := d.inside(file)
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		_, rewritten := d.converted[file]
-		if size += info.Size(); !inside || root == d.dir || !d.git.has(file) || !info.Mode().IsRegular() || rewritten || d.isSecretFile(file) || size > maxCopiedBytes {
-			return fs.ErrInvalid
-		}
-		data, err := os.ReadFile(file)
-		files[name] = File{Data: data, Executable: info.Mode()&0o100 != 0}
-		return err
-	})
-	if err != nil || len(files) == 0 {
-		return false
-	}
-	maps.Copy(d.out, files)
-	return true
 }
 
 // isSecretFile reports whether a file is the source of a secret.

@@ -86,6 +86,7 @@ type secretSource struct {
 }
 
 // replace is a value that replaces the value of an earlier compose file, where Compose would merge the two.
+// See replaceByKey for mappings.
 type replace[T []string | existing | secretSource] struct{ value T }
 
 // MarshalYAML implements yaml.Marshaler.
@@ -122,11 +123,12 @@ func (d *deployment) writeSettings() error {
 		d.override.Name = d.project
 	}
 	if !reflect.DeepEqual(d.override, newOverride()) {
-		text, err := encode(d.override)
+		text, err := d.override.text(declaredKeys(d.sources.compose))
 		if err != nil {
 			return fmt.Errorf("encode %s: %w", overrideFile, err)
 		}
-		const header = "# Settings that keep this stack's data and secrets. They are merged into the compose files.\n"
+		const header = "# Settings that keep this stack's data and secrets. They override the compose files.\n" +
+			"# To change a mount that is listed here, edit it here, or delete it here and edit the compose file.\n"
 		d.out[overrideFile] = File{Data: []byte(header + strings.ReplaceAll(text, "$", "$$"))}
 		d.settings.Files = append(d.settings.Files, overrideFile)
 	}
@@ -141,7 +143,17 @@ func (d *deployment) writeSettings() error {
 	return nil
 }
 
-func encode[T override | settings](document T) (string, error) {
+// text returns the YAML of an override for compose files with the given declarations.
+func (o *override) text(declared map[string]declarations) (string, error) {
+	document := new(yaml.Node)
+	if err := document.Encode(o); err != nil {
+		return "", err
+	}
+	replaceByKey(document, declared)
+	return encode(document)
+}
+
+func encode[T *yaml.Node | settings](document T) (string, error) {
 	var out bytes.Buffer
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(2)
