@@ -28,7 +28,7 @@ func readDotenv(data []byte) (values, meta branch, err error) {
 			return nil, nil, fmt.Errorf("%w: a line without =", ErrMalformed)
 		}
 		if seen[key] {
-			return nil, nil, fmt.Errorf("%w: duplicate variable name", ErrMalformed)
+			return nil, nil, fmt.Errorf("%w: variable %q is set twice; remove one of its lines with `sops edit`", ErrMalformed, key[:min(len(key), maxName)])
 		}
 		seen[key] = true
 		value = strings.ReplaceAll(value, `\n`, "\n")

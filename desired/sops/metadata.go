@@ -26,6 +26,7 @@ type metadata struct {
 	// onlyEncrypted excludes unencrypted values from the MAC.
 	onlyEncrypted bool
 	encrypts      func(path []string) bool
+	rule          string // the name of the setting that encrypts applies
 }
 
 // readMetadata parses the metadata of any format. Dotenv metadata must be unflattened first.
@@ -73,6 +74,10 @@ func readMetadata(raw branch) (metadata, error) {
 	}
 	var err error
 	m.encrypts, err = readRule(rules)
+	m.rule = "unencrypted_suffix"
+	for name := range rules { // readRule leaves at most one
+		m.rule = name
+	}
 	return m, err
 }
 

@@ -37,11 +37,11 @@ func (p *Plaintext) Bytes() ([]byte, error) {
 	return []byte(value), nil
 }
 
-// Variables returns the values of a dotenv file by name. It strips a pair of quotes that encloses a
-// whole value. Values are otherwise literal.
+// Variables returns the top-level values by name. In a dotenv file, it strips a pair of quotes that
+// encloses a whole value. Values are otherwise literal.
 func (p *Plaintext) Variables() (map[string]string, error) {
-	if p.format != Dotenv {
-		return nil, fmt.Errorf("%w: only *.sops.env holds variables", ErrUnsupported)
+	if p.format == Binary {
+		return nil, fmt.Errorf("%w: a single-value file holds no variables", ErrUnsupported)
 	}
 	out := make(map[string]string, len(p.root))
 	for _, it := range p.root {
@@ -52,7 +52,8 @@ func (p *Plaintext) Variables() (map[string]string, error) {
 		if strings.ContainsRune(value, 0) {
 			return nil, fmt.Errorf("%w: a value contains a NUL character, which is not allowed in a variable", ErrMalformed)
 		}
-		if n := len(value); n >= 2 && (value[0] == '"' || value[0] == '\'') && value[n-1] == value[0] {
+		n := len(value)
+		if isQuoted := n >= 2 && (value[0] == '"' || value[0] == '\'') && value[n-1] == value[0]; isQuoted && p.format == Dotenv {
 			value = value[1 : n-1]
 		}
 		out[it.key] = value
@@ -76,5 +77,5 @@ func plainText(v any) (string, error) {
 	case time.Time:
 		return v.Format(time.RFC3339), nil
 	}
-	return "", fmt.Errorf("%w: a mapping or list in a dotenv file", ErrMalformed)
+	return "", fmt.Errorf("%w: a mapping or list as the value of a variable", ErrUnsupported)
 }
