@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 
 	"github.com/jaco-sh/jaco/desired/sops"
 )
@@ -39,6 +40,7 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 		c.fileReport(name).addf(0, "", "%s", err)
 		return none, nil, false
 	}
+	_, checked := c.encrypted[layer]
 	parsed, err := c.parseEncrypted(layer, data)
 	switch {
 	case errors.Is(err, sops.ErrNotEncrypted):
@@ -50,8 +52,34 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 		c.fileReport(name).addf(0, "", "%s", err)
 		return none, nil, false
 	}
+	if !checked {
+		if warning := UnencryptedWarning(parsed); warning != "" {
+			c.fileReport(name).warnf(0, "", "%s", warning)
+		}
+	}
 	file.Data = string(data)
 	return file, parsed, true
+}
+
+// UnencryptedWarning returns a warning that names the values of a SOPS file that are in plaintext, or "".
+func UnencryptedWarning(file *sops.File) string {
+	paths, setting := file.Unencrypted()
+	if len(paths) == 0 {
+		return ""
+	}
+	remedy := "remove " + setting + " from .sops.yaml, and run `sops decrypt --in-place` and `sops encrypt --in-place` on the file"
+	if setting == "unencrypted_suffix" {
+		remedy = "remove the suffix from their names with `sops edit`"
+	}
+	return sanitize(fmt.Sprintf("has values that are not encrypted (%s), because of the SOPS setting %s; %s; then change those secrets, which stay in the git history",
+		truncate(strings.Join(paths, ", "), 2*maxQuoted), setting, remedy))
+}
+
+// warnOfCiphertext warns if a config is an encrypted file, because JACO decrypts only secrets and env files.
+func (b *builder) warnOfCiphertext(name string, steps []string) {
+	if isEncrypted(name) {
+		b.warnf(steps, "the container gets %s still encrypted; to decrypt it, declare it under secrets", quoted(name))
+	}
 }
 
 // parsedSecret is the result of sops.Parse.
@@ -85,9 +113,17 @@ func (c *compilation) readEncryptedEnv(name string, at place, rep *report) (Encr
 	if name = path.Clean(name); !ok {
 		return file, nil, false
 	}
-	if parsed.Format() != sops.Dotenv {
-		rep.addf(at.line, at.name, "%s is not a dotenv file: an encrypted env_file must be named *.sops.env", quoted(name))
+	switch format := parsed.Format(); {
+	case format == sops.Binary:
+		rep.addf(at.line, at.name, "%s holds a single value: a file of variables must be named *.sops.env, *.sops.yaml or *.sops.json", quoted(name))
 		return file, nil, false
+	case format != sops.Dotenv && c.legacy:
+		rep.addf(at.line, at.name, "%s: YAML or JSON as a file of variables %s", quoted(name), needsUpgrade)
+		return file, nil, false
+	case format != sops.Dotenv:
+		for _, key := range parsed.NonStringKeys() {
+			c.fileReport(name).addf(0, "", "the value of %s is not a string; in `sops edit`, write the intended value in quotes", quoted(key))
+		}
 	}
 	names := parsed.Keys()
 	if !c.budget.spend(len(names), itemCost) {
@@ -100,8 +136,18 @@ func (c *compilation) readEncryptedEnv(name string, at place, rep *report) (Encr
 	}
 	for _, key := range names {
 		if !variableName.MatchString(key) {
-			c.fileReport(name).addf(0, "", "%s is not a valid variable name", quoted(key))
+			c.fileReport(name).addf(0, "", "%s", invalidNameMessage(key))
 		}
 	}
 	return file, parsed, true
+}
+
+// invalidNameMessage describes a key that is not a variable name. SOPS takes all text before the first = of
+// a line as the key, so the key may be a part of a multi-line value, which must not be printed.
+func invalidNameMessage(key string) string {
+	if variableName.MatchString(strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(key), "export "))) {
+		return quoted(key) + " is not a valid variable name; in `sops edit`, write NAME=value without `export` and spaces"
+	}
+	return "a line does not start with a valid variable name; in `sops edit`, write each variable as NAME=value on one line, " +
+		"and move values of several lines to a *.sops.yaml file"
 }

@@ -121,6 +121,10 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 	if !ok {
 		return secret
 	}
+	if config.Format == rawFormat && parsed.Format() == sops.Dotenv {
+		b.warnf(steps, `format: raw has no effect on an encrypted file, so quotes around a value are removed and \n is a line break; `+
+			"remove the format, and use a *.sops.yaml file for literal values")
+	}
 	return SecretEnvironment{File: file, Names: slices.Sorted(slices.Values(parsed.Keys()))}
 }
 

@@ -159,7 +159,7 @@ func TestSecretsAreRefused(t *testing.T) {
 			"something is already mounted at \"/run/secrets/db\"",
 		}},
 		"the root":         {head + "    secrets: [{source: db, target: /}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"is not a valid file path in the container"}},
-		"variables":        {head + "    env_file: [all.sops.yaml]\n", []string{"\"all.sops.yaml\" is not a dotenv file: an encrypted env_file must be named *.sops.env"}},
+		"variables":        {head + "    env_file: [all.sops.yaml]\n", []string{"all.sops.yaml: the value of ", "is not a string"}},
 		"another name":     {head + "    env_file: [hidden.env]\n", []string{"hidden.env: encrypted with SOPS, but would be read as a plain env file"}},
 		"env not allowed":  {head + "    env_file: [db.sops.env]\n", []string{"compose.yaml:4: services.web.env_file[0]: refused: an encrypted env_file exposes its secrets in Docker's container configuration"}},
 		"a name of spaces": {head + "    env_file: [spaces.sops.env]\n", []string{"spaces.sops.env: \"export NAME_unencrypted\" is not a valid variable name"}},
