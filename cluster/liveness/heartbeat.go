@@ -145,6 +145,15 @@ type LeaderStatus struct {
 	// IgnoredTags is set if the leader polls the repository. Older versions send a text under the key
 	// "ignored_tags".
 	IgnoredTags IgnoredTags `json:"ignored_tag_list,omitzero"`
+	// EncryptedFiles holds, by deployment, the warnings that require decrypting its files.
+	EncryptedFiles map[string][]FileWarning `json:"encrypted_files,omitempty"`
+}
+
+// FileWarning is a warning about a file in the repository.
+type FileWarning struct {
+	File    string `json:"file"`
+	Field   string `json:"field"`
+	Message string `json:"message"`
 }
 
 // LastHeartbeat is the latest heartbeat that the leader received from a node.

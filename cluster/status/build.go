@@ -269,13 +269,14 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		if accepted.RolledBack(recorded) {
 			running = accepted.RollbackTarget(recorded)
 		}
+		state.Ignored = append(state.Ignored, encryptedFileWarnings(in, name)...)
 		if running.Desired != nil {
 			for i := range running.Desired.Services {
 				services[running.Desired.Services[i].Name] = &running.Desired.Services[i]
 			}
 			for _, n := range running.Desired.Notes(accepted.Allowed) {
 				if !isRestoreNote(running.Desired, &n) {
-					state.Ignored = append(state.Ignored, IgnoredField{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
+					state.Ignored = append(state.Ignored, IgnoredField{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Warning: n.Warning})
 				}
 			}
 		}

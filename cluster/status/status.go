@@ -177,7 +177,8 @@ type Deployment struct {
 	Health   HealthAxis `json:"health"`
 	Reason   string     `json:"reason"`
 	Services []Service  `json:"services"`
-	// Ignored lists the fields in the deployment's files that are parsed but have no effect.
+	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
+	// warnings about those files.
 	Ignored []IgnoredField `json:"ignored"`
 	// IgnoredTags lists the approval tags that do not count for the waiting change.
 	IgnoredTags []IgnoredTag `json:"ignored_tags,omitempty"`
@@ -199,12 +200,14 @@ type Deployment struct {
 	Actions []Action `json:"actions,omitempty"`
 }
 
-// IgnoredField describes a field that has no effect.
+// IgnoredField describes a field that has no effect, or an unexpected effect.
 type IgnoredField struct {
 	File    string `json:"file"` // path in the repository
 	Line    int    `json:"line"` // 0 if the message is about the whole file
 	Field   string `json:"field"`
 	Message string `json:"message"` // why the field is ignored, and what to use instead
+	// Warning is set if the cause can lose data, change or expose a secret, or run something else.
+	Warning bool `json:"warning,omitempty"`
 }
 
 // Service is one service of a deployment.

@@ -336,7 +336,7 @@ func indent(s string) string {
 // maxIgnoredShown is how many ignored fields the overview lists per deployment.
 const maxIgnoredShown = 3
 
-// renderIgnored prints the fields that JACO ignores. If a service is given, it prints only that
+// renderIgnored prints the ignored fields and the warnings about files. If a service is given, it prints only that
 // service's fields. Except in wide output, it prints at most maxIgnoredShown fields per deployment.
 func renderIgnored(out io.Writer, deployments []status.Deployment, service string, wide bool) {
 	prefix := "\n"
@@ -350,7 +350,11 @@ func renderIgnored(out io.Writer, deployments []status.Deployment, service strin
 				fmt.Fprintf(out, "Ignored  %d more in %s: run `jaco status %s` to list them\n", len(d.Ignored)-maxIgnoredShown, d.DisplayName(), d.DisplayName())
 				break
 			}
-			fmt.Fprintf(out, "%sIgnored  %s\n", prefix, ignoredLine(f.File, f.Line, f.Field, f.Message))
+			label := "Ignored"
+			if f.Warning {
+				label = "Warning"
+			}
+			fmt.Fprintf(out, "%s%s  %s\n", prefix, label, ignoredLine(f.File, f.Line, f.Field, f.Message))
 			prefix = ""
 		}
 	}

@@ -44,10 +44,12 @@ func (m *member) queryLeader(leader string, query liveness.StatusQuery) *livenes
 
 // answer returns the parts of the leader's soft state that the query selects.
 func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
-	if !query.Brief {
-		return t.status()
-	}
 	m := t.member
+	if !query.Brief {
+		status := t.status()
+		status.EncryptedFiles = m.secrets.Differences.Find(m.state.Read(), m.verifier.View(), m.secrets.DeriveUnitKey)
+		return status
+	}
 	brief := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Diverged: t.lastDiverged()}
 	if query.Alerts {
 		brief.Nodes = m.alerts.get("", func() (map[string]liveness.LastHeartbeat, int) {

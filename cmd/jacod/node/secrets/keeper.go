@@ -49,6 +49,7 @@ type Keeper struct {
 	Deps
 	// Units provides the keys of the deployments.
 	Units         *UnitKeys
+	Differences   DifferenceFinder
 	undecryptable undecryptableValues
 
 	mu           sync.Mutex        // guards the fields below

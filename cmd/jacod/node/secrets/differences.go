@@ -1,0 +1,88 @@
+package secrets
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// Limits that keep the leader's status small.
+const (
+	maxDifferences              = 500
+	maxDifferencesPerDeployment = 20
+)
+
+// DifferenceFinder finds the encrypted files that give a container other values than their plain form
+// would. It runs on the leader when the status is requested, and decrypts each revision once. It keeps
+// only the warnings. The zero value is ready to use.
+type DifferenceFinder struct {
+	mu    sync.Mutex // guards known
+	known map[string]checkedRevision
+}
+
+// checkedRevision holds the warnings of one revision of a deployment.
+type checkedRevision struct {
+	revision *desired.Deployment
+	notes    []desired.Note
+}
+
+// Find returns the warnings of the revisions that run, by deployment. The function derive returns a
+// deployment's key.
+func (f *DifferenceFinder) Find(
+	s *cluster.Snapshot, view *verified.View, derive func(unit string) (*identity.UnitKey, error),
+) map[string][]liveness.FileWarning {
+	if view == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.known == nil {
+		f.known = map[string]checkedRevision{}
+	}
+	maps.DeleteFunc(f.known, func(name string, _ checkedRevision) bool { return view.Deployments[name] == nil })
+	found, count := map[string][]liveness.FileWarning{}, 0
+	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
+		running := view.Deployments[name]
+		if status, _ := s.DeploymentStatus(name); running.RolledBack(status) {
+			running = running.RollbackTarget(status)
+		}
+		notes := f.check(name, running.Desired, derive)
+		for _, n := range notes[:min(len(notes), maxDifferencesPerDeployment, maxDifferences-count)] {
+			found[name] = append(found[name], liveness.FileWarning{File: n.File, Field: n.Field, Message: n.Message})
+			count++
+		}
+	}
+	return found
+}
+
+// check returns the warnings of a revision, which may be nil. It caches them unless the key is unavailable.
+func (f *DifferenceFinder) check(name string, revision *desired.Deployment, derive func(unit string) (*identity.UnitKey, error)) []desired.Note {
+	if revision == nil {
+		return nil
+	}
+	if known := f.known[name]; known.revision == revision {
+		return known.notes
+	}
+	deriveOnce, complete := sync.OnceValues(func() (*identity.UnitKey, error) { return derive(name) }), true
+	notes := revision.EncryptedDifferences(func(file *desired.EncryptedFile) *sops.Plaintext {
+		key, err := deriveOnce()
+		if err != nil {
+			complete = false
+			return nil
+		}
+		plain, _ := agent.Decrypt(key, name, file) // the replica reports the error
+		return plain
+	})
+	if complete {
+		f.known[name] = checkedRevision{revision, notes}
+	}
+	return notes
+}
