@@ -40,6 +40,8 @@ type Plan struct {
 	// Settled is set if the simulation reached the end of the rollout.
 	Settled  bool     `json:"settled"`
 	Warnings []string `json:"warnings"`
+	// RecipientWarnings holds the Warnings of an offline plan about files that may lack their deployment's recipient.
+	RecipientWarnings []string `json:"-"`
 }
 
 // Refusal is one reason why a change would be refused.

@@ -36,14 +36,15 @@ type Key struct {
 // checkSecrets refuses the new revisions that have a secret which the cluster cannot decrypt. The
 // cluster would accept such a revision, but its replicas would never start.
 func (p *planner) checkSecrets(ctx context.Context) {
+	shared := sharedRecipients{}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
-		p.warnPlaintextFiles(name)
 		files := recipientsByFile(p.next[name])
+		p.warnPlaintextFiles(name, files)
 		if len(files) == 0 {
 			continue
 		}
 		if p.Key == nil {
-			p.checkSecretsOffline(name, files)
+			p.checkSecretsOffline(name, files, shared)
 			continue
 		}
 		key, ok := p.key(ctx, name)
@@ -58,7 +59,30 @@ func (p *planner) checkSecrets(ctx context.Context) {
 			p.refuseSecret(name, file, key.Recipient)
 		}
 	}
+	p.plan.RecipientWarnings = shared.warnings()
+	for _, warning := range p.plan.RecipientWarnings {
+		p.warn(warning)
+	}
 	p.checkClusterValues(ctx)
+}
+
+// sharedRecipients maps a comma-separated list of recipients that several deployments use to the files with that list.
+type sharedRecipients map[string][]sharedFile
+
+// sharedFile is an encrypted file, and another deployment that has a file with the same recipients.
+type sharedFile struct{ path, other string }
+
+// warnings returns one warning for each list of recipients.
+func (s sharedRecipients) warnings() (warnings []string) {
+	for _, list := range slices.Sorted(maps.Keys(s)) {
+		files, subject := s[list], s[list][0].path+" has"
+		if len(files) > 1 {
+			subject = fmt.Sprintf("%s and %d more have", files[0].path, len(files)-1)
+		}
+		warnings = append(warnings, fmt.Sprintf("%s the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
+			"Run the plan without --offline to check that the cluster can decrypt each file.", subject, files[0].other))
+	}
+	return warnings
 }
 
 // key returns the key of a unit. If the key is unavailable, it adds a warning and returns false.
@@ -71,18 +95,18 @@ func (p *planner) key(ctx context.Context, unit string) (Key, bool) {
 }
 
 // checkSecretsOffline refuses a file that has no age recipient. The deployment's own recipient is
-// unknown offline, so a file with the same recipients as another deployment's file only causes a
-// warning.
-func (p *planner) checkSecretsOffline(name string, files map[string][]string) {
+// unknown offline, so a file with the same recipients as another deployment's file is only added to
+// shared.
+func (p *planner) checkSecretsOffline(name string, files map[string][]string, shared sharedRecipients) {
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if len(files[file]) == 0 {
 			p.refuseSecret(name, file, fmt.Sprintf(`"$(jaco status recipient %s)"`, p.next[name].Reference()))
 			continue
 		}
-		users := p.recipientUsers()[strings.Join(files[file], ",")]
+		list := strings.Join(files[file], ",")
+		users := p.recipientUsers()[list]
 		if i := slices.IndexFunc(users, func(other string) bool { return other != name && !p.usesSecret(other, file) }); i >= 0 {
-			p.warnf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
-				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name)
+			shared[list] = append(shared[list], sharedFile{file, users[i]})
 		}
 	}
 }
@@ -148,9 +172,9 @@ func recipientsByFile(d *desired.Deployment) map[string][]string {
 	return files
 }
 
-// warnPlaintextFiles warns of files that are named like encrypted files but are not encrypted. The
-// compiler has already refused such a file if a service uses it as a secret.
-func (p *planner) warnPlaintextFiles(name string) {
+// warnPlaintextFiles warns of files that are named like encrypted files but are not, or only partly,
+// encrypted. It skips the files that the deployment uses, which the compiler has already checked.
+func (p *planner) warnPlaintextFiles(name string, used map[string][]string) {
 	u, changed := p.changed[name]
 	if !changed {
 		return
@@ -161,12 +185,20 @@ func (p *planner) warnPlaintextFiles(name string) {
 		if _, ok := sops.FormatOf(relative); !ok || strings.HasPrefix(path.Base(relative), ".sops.") {
 			continue
 		}
+		if _, isUsed := used[file]; isUsed {
+			continue
+		}
 		data, err := fs.ReadFile(folder, relative)
 		if err != nil {
 			continue // the change removes the file
 		}
-		if _, err := sops.Parse(relative, data); errors.Is(err, sops.ErrNotEncrypted) {
+		switch parsed, err := sops.Parse(relative, data); {
+		case errors.Is(err, sops.ErrNotEncrypted):
 			p.warn(file + " is not encrypted, although its name suggests it; do not commit secrets in plaintext")
+		case err == nil:
+			if warning := desired.UnencryptedWarning(parsed); warning != "" {
+				p.warn(desired.Note{File: file, Message: warning}.String())
+			}
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,38 @@ func TestSecrets(t *testing.T) {
 			})
 			wantMessages(t, plan, test.refused, test.warning)
 		})
+	}
+}
+
+func TestSharedRecipientsAreReportedOnce(t *testing.T) {
+	data, err := os.ReadFile("../../desired/sops/testdata/other-recipient/db.sops.env")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := []string{"trust.yaml", trust1}
+	for _, name := range []string{"blog", "shop"} {
+		files = append(files, "deployments/"+name+"/db.sops.env", string(data), "deployments/"+name+"/compose.yaml",
+			"services: {web: {image: \"web:1\", secrets: [db]}}\nsecrets: {db: {file: db.sops.env}}\n")
+	}
+	plan := offline(t, fileTree(t, "trust.yaml", trust1), fileTree(t, files...), nil)
+	wantMessages(t, plan, "", "deployments/blog/db.sops.env and 1 more have the same recipients")
+	if len(plan.Warnings) != 1 || !slices.Equal(plan.Warnings, plan.RecipientWarnings) {
+		t.Errorf("warnings %q, of which about recipients %q; want one", plan.Warnings, plan.RecipientWarnings)
+	}
+}
+
+func TestUnencryptedValues(t *testing.T) {
+	data, err := os.ReadFile("../../desired/sops/testdata/other-recipient/db.sops.env")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, compose := range []string{one, "services: {web: {image: \"web:1\", secrets: [db]}}\nsecrets: {db: {file: db.sops.env}}\n"} {
+		after := fileTree(t, "trust.yaml", trust1, "deployments/shop/compose.yaml", compose, "deployments/shop/db.sops.env", "PIN_unencrypted=1234\n"+string(data))
+		plan := offline(t, fileTree(t, "trust.yaml", trust1), after, nil)
+		wantMessages(t, plan, "", "deployments/shop/db.sops.env: has values that are not encrypted (PIN_unencrypted")
+		if len(plan.Warnings) != 1 || strings.Contains(plan.Warnings[0], "1234") {
+			t.Errorf("warnings %q, want one without the value", plan.Warnings)
+		}
 	}
 }
 
