@@ -1,52 +1,122 @@
 package main
 
 import (
-	"bytes"
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
+	"time"
+
+	"filippo.io/age"
+	"filippo.io/age/agessh"
+	"filippo.io/age/armor"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// encrypter encrypts files with the program sops. The plaintext is never written to a file.
+const recipientHint = "Pass your public key with --age, such as the output of age-keygen -y or the content of ~/.ssh/id_ed25519.pub."
+
+// encrypter writes SOPS files. It does not need the program sops.
 type encrypter struct {
 	client     *rpc.Client // nil for --offline
-	recipients []string
+	recipients []string    // the people's keys; an entry may be a comma-separated list
+	// used holds, by deployment, the recipients of the files that encrypt has returned.
+	used map[string][]string
 }
 
+// encrypt implements stackimport.Options.Encrypt.
 func (e *encrypter) encrypt(ctx context.Context, deployment, file string, plaintext []byte) ([]byte, error) {
-	if len(e.recipients) == 0 {
-		return nil, withHint(errors.New("the stack has secrets, and you could not read them again without a key of your own"),
-			"Pass your public key with --age, such as the output of age-keygen -y or the content of ~/.ssh/id_ed25519.pub.")
+	recipients, err := e.recipientsOf(ctx, deployment)
+	if err != nil {
+		return nil, err
 	}
-	recipients := slices.Clone(e.recipients)
+	format, _ := sops.FormatOf(file)
+	var values map[string]string
+	if format == sops.Binary {
+		values = sops.SingleValue(plaintext)
+	} else if json.Unmarshal(plaintext, &values) != nil { // its error may quote a value
+		return nil, fmt.Errorf("encrypt %s: the variables are not a JSON object", file)
+	}
+	envelope := sops.Envelope{DataKey: make([]byte, sops.KeyBytes), Modified: time.Now(), Random: rand.Reader}
+	_, _ = rand.Read(envelope.DataKey) // never fails
+	for _, recipient := range recipients {
+		armored, err := wrapDataKey(envelope.DataKey, recipient)
+		if err != nil {
+			return nil, fmt.Errorf("encrypt %s: %w", file, err)
+		}
+		envelope.Keys = append(envelope.Keys, sops.WrappedKey{Recipient: recipient, Armored: armored})
+	}
+	data, err := sops.Encrypt(format, values, envelope)
+	if err != nil {
+		return nil, fmt.Errorf("encrypt %s: %w", file, err)
+	}
+	return data, nil
+}
+
+// recipientsOf returns the deployment's own recipient, unless the import is offline, and the people's keys.
+func (e *encrypter) recipientsOf(ctx context.Context, deployment string) ([]string, error) {
+	if known := e.used[deployment]; known != nil {
+		return known, nil
+	}
+	if len(e.recipients) == 0 {
+		return nil, withHint(errors.New("the stack has secrets, and you could not read them again without a key of your own"), recipientHint)
+	}
+	var recipients []string
 	if e.client != nil {
-		recipient, err := e.client.Recipient(ctx, deployment)
+		own, err := e.client.Recipient(ctx, deployment)
 		if err != nil {
 			return nil, err
 		}
-		recipients = append(recipients, recipient)
+		recipients = append(recipients, own)
 	}
-	input, output := "binary", "binary"
-	if strings.HasSuffix(file, ".env") {
-		input, output = "json", "dotenv"
+	for key := range strings.SplitSeq(strings.Join(e.recipients, ","), ",") {
+		fields := strings.Fields(key)
+		key = strings.Join(fields[:min(len(fields), 2)], " ") // drop the comment of an SSH key
+		if _, err := parseRecipient(key); err != nil {
+			return nil, withHint(err, recipientHint)
+		}
+		if !slices.Contains(recipients, key) {
+			recipients = append(recipients, key)
+		}
 	}
-	// An empty configuration keeps a .sops.yaml from exempting values, or from matching no rule.
-	sops := exec.CommandContext(ctx, "sops", "--config", os.DevNull, "--encrypt", "--age", strings.Join(recipients, ","),
-		"--input-type", input, "--output-type", output, "/dev/stdin")
-	var stderr bytes.Buffer
-	sops.Stdin, sops.Stderr = bytes.NewReader(plaintext), &stderr
-	data, err := sops.Output()
-	if errors.Is(err, exec.ErrNotFound) {
-		return nil, withHint(errors.New("the stack has secrets, but sops is not installed"), "Install it from https://getsops.io.")
+	if e.used == nil {
+		e.used = map[string][]string{}
 	}
+	e.used[deployment] = recipients
+	return recipients, nil
+}
+
+// errRecipient does not quote the key, which could be a private key passed by mistake.
+var errRecipient = errors.New("cannot encrypt to a key of --age: it must be a public age key, an ssh-ed25519 key, or an ssh-rsa key of at least 2048 bits")
+
+// parseRecipient parses a public age or SSH key.
+func parseRecipient(key string) (age.Recipient, error) {
+	if recipient, err := agessh.ParseRecipient(key); err == nil {
+		return recipient, nil
+	}
+	if recipients, err := age.ParseRecipients(strings.NewReader(key)); err == nil && len(recipients) == 1 {
+		return recipients[0], nil
+	}
+	return nil, errRecipient
+}
+
+// wrapDataKey returns a file's data key as an armored age file.
+func wrapDataKey(dataKey []byte, key string) (string, error) {
+	recipient, err := parseRecipient(key)
 	if err != nil {
-		return nil, fmt.Errorf("encrypt %s with sops: %w: %s", file, err, strings.TrimSpace(stderr.String()))
+		return "", err
 	}
-	return data, nil
+	var out strings.Builder
+	armored := armor.NewWriter(&out)
+	w, err := age.Encrypt(armored, recipient)
+	if err != nil {
+		return "", err
+	}
+	_, err = w.Write(dataKey)
+	err = errors.Join(err, w.Close(), armored.Close())
+	return out.String(), err
 }

@@ -60,8 +60,8 @@ func importFiles(t *testing.T, files map[string]string) (*Result, string) {
 		Getenv: func(string) (string, bool) { return "", false },
 		Encrypt: func(ctx context.Context, _, file string, plaintext []byte) ([]byte, error) {
 			types := []string{"--input-type=binary", "--output-type=binary", "/dev/stdin"}
-			if strings.HasSuffix(file, ".env") {
-				types[0], types[1] = "--input-type=json", "--output-type=dotenv"
+			if output := map[string]string{".env": "dotenv", ".yaml": "yaml", ".json": "json"}[filepath.Ext(file)]; output != "" {
+				types[0], types[1] = "--input-type=json", "--output-type="+output
 			}
 			cmd := exec.CommandContext(ctx, sops, append([]string{"--encrypt", "--age", recipient}, types...)...)
 			cmd.Stdin = bytes.NewReader(plaintext)
