@@ -75,13 +75,6 @@ func UnencryptedWarning(file *sops.File) string {
 		truncate(strings.Join(paths, ", "), 2*maxQuoted), setting, remedy))
 }
 
-// warnOfCiphertext warns if a config is an encrypted file, because JACO decrypts only secrets and env files.
-func (b *builder) warnOfCiphertext(name string, steps []string) {
-	if isEncrypted(name) {
-		b.warnf(steps, "the container gets %s still encrypted; to decrypt it, declare it under secrets", quoted(name))
-	}
-}
-
 // parsedSecret is the result of sops.Parse.
 type parsedSecret struct {
 	file *sops.File

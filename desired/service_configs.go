@@ -26,7 +26,9 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 		case declared.File != "":
 			file.Data, _ = b.referencedFile(declared.File, append(at, "file"))
 			source = b.resolvePathAt(declared.File, append(at, "file"))
-			b.warnOfCiphertext(declared.File, append(at, "file"))
+			if isEncrypted(declared.File) {
+				b.warnf(append(at, "file"), "the container gets %s still encrypted; to decrypt it, declare it under secrets", quoted(declared.File))
+			}
 		case declared.Environment != "":
 			file.Data, source = b.variable(declared.Environment, append(at, "environment")), "environment"
 			b.refuseSecret(file.Data, append(at, "environment")...)
