@@ -121,7 +121,7 @@ func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.Conta
 // open returns a replica's secret variables and files.
 func (k *secretKeeper) open(ctx context.Context, a action) (env map[string]string, files []SecretFile, err error) {
 	c := &a.service.Container
-	if len(c.Secrets)+len(c.SecretEnvironment)+len(c.SecretValues) == 0 {
+	if len(c.Secrets)+len(c.SecretEnvironment)+len(c.SecretValues)+len(c.SecretSources) == 0 {
 		return nil, nil, nil
 	}
 	key, err := k.keys.Key(ctx, a.replica.Deployment)
