@@ -181,6 +181,9 @@ type PrefetchStatus struct {
 	Unknown []string `json:"unknown,omitempty"`
 	// Here lists the images that are ready for replicas that are moving to this node, sorted.
 	Here []string `json:"here,omitempty"`
+	// Unmet maps each DEPLOYMENT/SERVICE that is moving to this node to the host path, device or network that
+	// the node lacks for it, or to "" while the node checks.
+	Unmet map[string]string `json:"unmet,omitempty"`
 	// Retry is the raft index of the newest waiting retry tag for which the node has checked its
 	// images, or 0.
 	Retry uint64 `json:"retry,omitempty"`
@@ -196,7 +199,7 @@ func (b *PrefetchStatus) Same(other *PrefetchStatus) bool {
 		return b == other
 	}
 	return b.Claim == other.Claim && b.Retry == other.Retry && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) &&
-		slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here)
+		slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here) && maps.Equal(b.Unmet, other.Unmet)
 }
 
 // UpgradeStatus is a node's progress in upgrading to the version of jacod that cluster.yaml names.
