@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // MergedConfig returns a deployment's compose files as one YAML document, like `docker compose config`:
@@ -95,8 +97,10 @@ func configNode(v *value) *yaml.Node {
 		n.Kind = yaml.SequenceNode
 		for i, item := range v.items {
 			n.Content = append(n.Content, configNode(item))
-			if flag := n.Content[max(i-1, 0)].Value; i > 0 && strings.HasPrefix(flag, "-") && !strings.Contains(flag, "=") && secretField.MatchString(flag) {
-				n.Content[i] = textNode(hidden) // the value of an option such as --password
+			flag := n.Content[max(i-1, 0)].Value
+			followsOption := i > 0 && strings.HasPrefix(flag, "-") && !strings.Contains(flag, "=")
+			if followsOption && secretguess.Hide(flag, item.text) == secretguess.Hidden {
+				n.Content[i] = textNode(secretguess.Hidden) // the value of an option such as --password
 			}
 		}
 	case isText:

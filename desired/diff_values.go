@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // FieldChange is the old and the new value of one field of a service. A value is empty if the field is
@@ -75,21 +77,14 @@ var privateFields = []string{
 	"environment", "labels", "annotations", "command", "entrypoint", "healthcheck", "post_start", "pre_stop", "logging", "volume", "routes", "x-jaco-backup",
 }
 
-// Patterns for text that looks like a secret.
-var (
-	secretField = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|credential|private|salt|webhook|dsn|auth(orization)?$`)
-	secretValue = regexp.MustCompile(`(?i)((?:pass|passwd|password|pwd|secret|token|key|authorization)\b(?:, value:|[=:])? *(?:bearer |basic )?)[^\s,\]}]+|(://[^\s/:@]*:)[^\s/]+(@)|(\w:)[^\s/]+(@(?:tcp|unix)\()|(hooks\.slack\.com/)\S+`)
-)
-
-const hidden = "(hidden)"
-
 // HideSecrets replaces the parts of a plaintext value that look like a password or a key. It replaces the
 // whole value of a variable or label whose name suggests a secret.
 func HideSecrets(field, value string) string {
-	if section, name, _ := strings.Cut(field, "."); value != "" && section != "routes" && secretField.MatchString(name) {
-		return hidden
+	section, name, _ := strings.Cut(field, ".")
+	if section == "routes" { // the name is a domain
+		name = ""
 	}
-	return secretValue.ReplaceAllString(value, "${1}${2}${4}${6}"+hidden+"${3}${5}")
+	return secretguess.Hide(name, value)
 }
 
 // fieldText returns the value of a field that Diff names, or "" if the service or the field is missing.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // reservedLabelPrefix starts the labels by which JACO identifies its containers.
@@ -138,7 +140,7 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 		if len(encrypted) > 0 {
 			b.checkHiddenSecret(svc.Name, name, ok, encrypted)
 		}
-		if _, inFile := env[name]; !ok && isSecretName(name) && len(b.expander.secrets.sources) > 0 {
+		if _, inFile := env[name]; !ok && secretguess.IsRequiredName(name) && len(b.expander.secrets.sources) > 0 {
 			b.failf([]string{"services", svc.Name, "environment", name}, "has no value; add the secret to the encrypted file, or remove this entry")
 		} else if !ok && (inFile || isSecretName(name)) {
 			b.warnf([]string{"services", svc.Name, "environment", name}, "has no value, because no file for ${VAR} sets it")

@@ -3,9 +3,10 @@ package desired
 import (
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // defaultEnvironment is the optional file that supplies ${VAR} values, as in Docker Compose.
@@ -123,22 +124,12 @@ func (b *builder) warnOfProjectName(d *Deployment) {
 	}
 }
 
-var (
-	secretVariable = regexp.MustCompile(`(?i)(passw(or)?d|passphrase|secret|apikey)|(^|[_.-])(pass|pw|[a-z]*_pwd|token|salt|credentials?|dsn)($|[_.-])|[_.-]key$`)
-	// harmlessName matches the variables that describe a secret, but do not hold it.
-	harmlessName  = regexp.MustCompile(`(?i)[_.-](file|path|dir|url|uri|endpoint|name|id|type|length|ttl|timeout|lifetime|expiry|enabled?)$|public_?key`)
-	harmlessValue = regexp.MustCompile(`(?i)^(|true|false|yes|no|on|off|[0-9]|/run/secrets/.*)$`)
-	passwordInURL = regexp.MustCompile(`://[^\s/:@]*:[^\s/@]+@`)
-)
-
 // LooksSecret reports whether the name or the value of a variable suggests a password, token or key.
 func LooksSecret(name, value string) bool {
-	return isSecretName(name) && !harmlessValue.MatchString(value) || passwordInURL.MatchString(value)
+	return secretguess.Rate(name, value) >= secretguess.Likely
 }
 
-func isSecretName(name string) bool {
-	return secretVariable.MatchString(name) && !harmlessName.MatchString(name)
-}
+func isSecretName(name string) bool { return secretguess.IsSecretName(name) }
 
 // reportUnset reports the variables without a value in a field of a compose file. The parameter template is the
 // field's text before the expansion.

@@ -2,112 +2,185 @@ package stackimport
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/desired"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
-// The functions in this file guess which texts are secret. They cannot find every secret, so the import also
-// lists what it writes in plaintext.
-
-var (
-	// randomText matches a value that could be a generated key, and passwordHash a line of htpasswd.
-	randomText   = regexp.MustCompile(`^[A-Za-z0-9+/=_!@#%^&*$-]{16,}$`)
-	passwordHash = regexp.MustCompile(`:(\$+(2[abxy]|apr1|[156])\$|\{SHA\})`)
-	// login matches user:password@host.
-	login = regexp.MustCompile(`^[\w.-]+:[^\s/@]+@`)
-	// ordinaryName and ordinaryValue match the variables that are clearly not secret.
-	ordinaryName = regexp.MustCompile(`(?i)(^|_)(tz|timezone|p?[ug]id|umask|port|host|hostname|domain|dir|path|pwd|home|version|tag|level|env|lang|db|database|name|` +
-		`user|username)$`)
-	ordinaryValue = regexp.MustCompile(`(?i)^(|true|false|yes|no|on|off|[0-9]{1,3})$|\{\{`)
-)
+// This file decides which values are encrypted. The guesses can be wrong, so Options.Plain and Options.Secret overrule
+// them, and the import lists what it writes in plaintext.
 
 // looksSecret reports whether the name or the value of a variable suggests a secret.
 func looksSecret(name, value string) bool {
-	random := randomText.MatchString(value) && value[0] != '/' && strings.ContainsAny(value, "0123456789") && !ordinaryName.MatchString(name)
-	return desired.LooksSecret(name, value) || isLogin(name, value) || passwordHash.MatchString(value) || random
+	return secretguess.Rate(name, value) >= secretguess.Possible
 }
 
-// loginName matches the variables whose value may be a user and a password, or a shared key.
-var loginName = regexp.MustCompile(`(?i)(^|_)(user|auth|cookie)$`)
+// treatment is what the import does with a variable.
+type treatment int
 
-// isLogin reports whether a variable seems to hold credentials, although its name does not say so.
-func isLogin(name, value string) bool {
-	m := loginName.FindStringSubmatch(name)
-	return m != nil && (strings.ContainsAny(value, ":/") && !strings.Contains(value, "//") && !numericUser.MatchString(value) ||
-		strings.EqualFold(m[2], "cookie") && !ordinaryValue.MatchString(value)) || login.MatchString(value) && !strings.Contains(value, "@sha256:")
-}
-
-// secretOption matches the options that are followed by a password.
-const secretOption = `(?i:--?[\w.-]*(?:password|requirepass|token|secret)[= ]+|\b(?:mysql|mariadb)\S* .*\B-p|\b(?:redis|valkey)-cli .*\B-a +)["']?`
-
-var (
-	numericUser    = regexp.MustCompile(`^\d+:\d+$`)
-	secretLiteral  = regexp.MustCompile(secretOption + `[^\s"'$/-]`)
-	secretVariable = regexp.MustCompile(secretOption + `\$\{?(\w+)`)
-	withDefault    = regexp.MustCompile(`\$\{(\w+):?-([^${}]+)\}`)
-	commentedOut   = regexp.MustCompile(`^\s*#[\s-]*["']?([\w.]+)(?:=|: +)["']?([^\s"'$]+)["']?\s*$`)
+const (
+	writePlain    treatment = iota
+	writeDoubtful           // in plaintext, with a note
+	writeEncrypted
+	refuseSecret // the variable is a secret, but a field that uses it must be readable
 )
 
-// isSecretArgument reports whether a command passes a variable to an option such as --password.
-func isSecretArgument(command, variable string) bool {
-	return slices.ContainsFunc(secretVariable.FindAllStringSubmatch(command, -1), func(m []string) bool { return m[1] == variable })
+// chooseTreatment decides whether a variable is encrypted. A variable of a file that is not in git is encrypted unless it
+// is clearly ordinary, or a field that uses it must be readable.
+func chooseTreatment(o *Options, name, value string, inGit bool, u fieldUse) treatment {
+	rating, chosen := secretguess.Rate(name, value), slices.Contains(o.Secret, name)
+	switch {
+	case chosen && u.readable != "":
+		return refuseSecret
+	case chosen:
+		return writeEncrypted
+	case slices.Contains(o.Plain, name), strings.HasPrefix(name, "COMPOSE_"), value == "":
+		return writePlain
+	case u.readable == "" && (u.password || rating >= secretguess.Likely):
+		return writeEncrypted
+	case u.readable != "" && isEvidentSecret(rating, u) && !inGit && !o.AllowPlaintext:
+		return refuseSecret
+	}
+	isDoubtful := rating >= secretguess.Possible || rating == secretguess.Unknown && !inGit
+	switch {
+	case !isDoubtful:
+		return writePlain
+	case u.readable == "" && !u.dropped:
+		return writeEncrypted
+	case rating >= secretguess.Possible || u.freeText:
+		return writeDoubtful
+	}
+	return writePlain
 }
 
-// isLiteralSecret reports whether a value of a compose file seems to contain a secret, which may be a variable's default.
-func isLiteralSecret(steps []string, value string) bool {
-	if len(steps) == 0 {
+// isEvidentSecret reports whether more than its name shows that a variable is a secret.
+func isEvidentSecret(rating secretguess.Rating, u fieldUse) bool {
+	return rating == secretguess.Certain || u.password && rating > secretguess.Ordinary || u.secretKey && rating == secretguess.Likely
+}
+
+// checkOverrules returns an error if a name is both plain and secret.
+func checkOverrules(o *Options) error {
+	for _, name := range o.Plain {
+		if slices.Contains(o.Secret, name) {
+			return fmt.Errorf("both --plain and --secret name %s; remove it from one of them", name)
+		}
+	}
+	return nil
+}
+
+// unknownOverrules returns a note for each name in Options.Plain and Options.Secret that no stack has.
+func unknownOverrules(o *Options, stacks []*stack) (notes []string) {
+	note := func(flag string, names []string) {
+		for _, name := range names {
+			if !slices.ContainsFunc(stacks, func(s *stack) bool { return s.hasName(name) }) {
+				notes = append(notes, fmt.Sprintf("%s %s has no effect, because no stack has that variable; check its spelling", flag, name))
+			}
+		}
+	}
+	note("--plain", o.Plain)
+	note("--secret", o.Secret)
+	return notes
+}
+
+// hasName reports whether the stack has a variable, label or literal with the given name.
+func (s *stack) hasName(name string) bool {
+	if s.model == nil {
 		return false
 	}
-	if slices.ContainsFunc(withDefault.FindAllStringSubmatch(value, -1), func(m []string) bool { return desired.LooksSecret(m[1], m[2]) }) {
-		return true
+	_, isSet := s.variables[name]
+	_, isUsed := s.sources.uses[name]
+	isLiteral := slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.sources.literals))...), func(l literal) bool { return l.name == name })
+	inService := slices.ContainsFunc(slices.Collect(maps.Values(s.model.Services)), func(service types.ServiceConfig) bool {
+		return service.Environment[name] != nil || service.Labels[name] != ""
+	})
+	return isSet || isUsed || isLiteral || inService
+}
+
+// literal is a text in a compose file that seems to be a secret.
+type literal struct {
+	name  string // for Options.Plain: a variable, a label, or a field such as db.command
+	place string
+}
+
+var (
+	withDefault  = regexp.MustCompile(`\$\{(\w+):?-([^${}]+)\}`)
+	commentedOut = regexp.MustCompile(`^\s*#[\s-]*["']?([\w.]+)(?:=|: +)["']?([^\s"'$]+)["']?\s*$`)
+)
+
+// secretLiterals returns the secrets that one value of a compose file seems to contain, also as a variable's default.
+func secretLiterals(steps []string, value string) (found []literal) {
+	if len(steps) == 0 {
+		return nil
+	}
+	place, key := strings.Join(steps, "."), literalKey(steps)
+	for _, m := range withDefault.FindAllStringSubmatch(value, -1) {
+		if secretguess.Rate(m[1], m[2]) >= secretguess.Likely {
+			found = append(found, literal{name: m[1], place: place})
+		}
 	}
 	value = withDefault.ReplaceAllString(value, "$2")
-	if strings.Contains(strings.ReplaceAll(value, "$$", ""), "$") {
-		return secretLiteral.MatchString(value)
+	isSecret := secretguess.HasPasswordArgument(value) || !hasVariable(value) && secretguess.Rate(key, value) >= secretguess.Likely
+	if len(found) > 0 || !isSecret {
+		return found
 	}
-	key := ""
-	if len(steps) > 1 && slices.Contains([]string{"environment", "labels", "args"}, steps[len(steps)-2]) || strings.HasPrefix(steps[0], "x-") {
-		key = steps[len(steps)-1]
+	if key == "" {
+		key = strings.TrimPrefix(place, "services.")
 	}
-	return desired.LooksSecret(key, value) || key != "" && isLogin(key, value) || secretLiteral.MatchString(value)
+	return []literal{{name: key, place: place}}
+}
+
+// literalKey returns the name of the variable, label or extension field that the keys lead to, or "".
+func literalKey(steps []string) string {
+	isNamed := len(steps) > 1 && slices.Contains([]string{"environment", "labels", "args"}, steps[len(steps)-2])
+	if isNamed || len(steps) > 0 && strings.HasPrefix(steps[0], "x-") {
+		return steps[len(steps)-1]
+	}
+	return ""
+}
+
+func hasVariable(value string) bool {
+	return strings.Contains(strings.ReplaceAll(value, "$$", ""), "$")
 }
 
 // secretComments returns the comments of a compose file that seem to set a secret.
 func secretComments(data []byte) (found []literal) {
 	for i, line := range strings.Split(string(data), "\n") {
-		if m := commentedOut.FindStringSubmatch(line); m != nil && desired.LooksSecret(m[1], m[2]) {
+		if m := commentedOut.FindStringSubmatch(line); m != nil && secretguess.Rate(m[1], m[2]) >= secretguess.Likely {
 			found = append(found, literal{name: m[1], place: fmt.Sprintf("the comment in line %d", i+1)})
 		}
 	}
 	return found
 }
 
-// literal is a text in a compose file that seems to be a secret.
-type literal struct {
-	name  string // of the variable, label or field
-	place string
-}
-
-// secretLiterals returns the secrets that one value of a compose file seems to contain.
-func secretLiterals(steps []string, value string) []literal {
-	if !isLiteralSecret(steps, value) {
-		return nil
-	}
-	return []literal{{name: steps[len(steps)-1], place: strings.Join(steps, ".")}}
-}
-
-// checkLiterals reports the secrets that a compose file seems to contain.
+// checkLiterals reports the secrets that are written in a compose file, which is copied unchanged.
 func (d *deployment) checkLiterals(file string) {
-	var places []string
+	walkValues(d.sources.compose[file], func(steps []string, value string) {
+		if key := literalKey(steps); slices.Contains(d.options.Secret, key) && value != "" && !hasVariable(value) {
+			d.failf("--secret names %s, but its value is written in %s; move the value to .env, and write ${%[1]s} in its place", key, file)
+		}
+	})
+	var names, places []string
 	for _, l := range d.sources.literals[file] {
-		places = append(places, l.place)
+		if !slices.Contains(d.options.Plain, l.name) {
+			names, places = append(names, l.name), append(places, l.place)
+		}
 	}
-	if len(places) > 0 && !d.options.AllowPlaintext && !d.git.has(file) {
-		d.failf("%s may have a secret in %s; pass it as ${VAR}, or pass --allow-plaintext", file, strings.Join(places, ", "))
-	} else if len(places) > 0 {
-		d.todof("%s may be a secret in plaintext; move it to an encrypted variable", strings.Join(places, ", "))
+	where := strings.Join(slices.Compact(places), ", ")
+	switch {
+	case len(names) == 0:
+	case d.options.AllowPlaintext || d.git.has(file):
+		d.todof("%s may be a secret in plaintext; move it to an encrypted variable", where)
+	default:
+		d.failf("%s may have a secret in %s; move it to .env and write ${NAME} in its place, or pass %s", file, where, plainFlag(names...))
 	}
+}
+
+// plainFlag returns the flag that accepts the given names in plaintext.
+func plainFlag(names ...string) string {
+	return "--plain " + strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ",")
 }

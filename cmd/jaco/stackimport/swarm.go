@@ -18,6 +18,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // swarmFile is the path under which a generated compose file is loaded.
@@ -113,7 +115,7 @@ func (c *swarmConverter) addService(spec *swarm.ServiceSpec) {
 	s.Labels, s.Environment, s.Deploy = userLabels(in.Labels), types.MappingWithEquals{}, deployConfig(spec)
 	for _, entry := range in.Env {
 		name, value, _ := strings.Cut(entry, "=")
-		if looksSecret(name, value) || !ordinaryName.MatchString(name) && !ordinaryValue.MatchString(value) {
+		if secretguess.Rate(name, value) != secretguess.Ordinary {
 			value = variableMark + "{" + c.variable(name, value) + "}"
 		}
 		s.Environment[name] = &value

@@ -13,29 +13,17 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
 
-	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // variablesOverride holds the settings that give a service its converted variables.
 type variablesOverride struct {
 	EnvFile *replace[[]string] `yaml:"env_file,omitempty"`
-}
-
-// mustEncrypt decides whether a variable is encrypted. A variable of a file that is not in git is encrypted unless it is clearly
-// ordinary, or the compose files need it in a field that must be readable.
-func (d *deployment) mustEncrypt(name, value string, inGit bool) bool {
-	switch u := d.sources.uses[name]; {
-	case strings.HasPrefix(name, "COMPOSE_"):
-		return false
-	case u.secret:
-		return true
-	case u.structural:
-		return desired.LooksSecret(name, value)
-	case u.text, inGit:
-		return looksSecret(name, value)
-	}
-	return looksSecret(name, value) || strings.ContainsAny(value, "\r\n") || !ordinaryName.MatchString(name) && !ordinaryValue.MatchString(value)
+	// Environment removes the entries that have no value.
+	Environment map[string]*yaml.Node `yaml:"environment,omitempty"`
 }
 
 func (d *deployment) lookup(name string) (string, bool) {
@@ -46,6 +34,7 @@ func (d *deployment) lookup(name string) (string, bool) {
 // convertVariables converts the files for ${VAR}, and each env_file.
 func (d *deployment) convertVariables() {
 	var list []string
+	uses := d.readFieldUses()
 	rest := maps.Clone(d.variables) // those of the shell or of a Swarm stack
 	for _, file := range d.sources.envFiles {
 		if slices.Contains(d.envFiles, file) {
@@ -53,7 +42,7 @@ func (d *deployment) convertVariables() {
 		}
 		values := d.readEnv(file, "", d.lookup)
 		maps.DeleteFunc(values, func(name, _ string) bool { _, overridden := d.variables[name]; return overridden })
-		names := d.convertEnv(file, values, true)
+		names := d.splitEnv(file, d.usedVariables(file, values, uses), uses, true)
 		list = append(list, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isEncrypted(name) })...)
 	}
 	for _, file := range d.envFiles {
@@ -62,11 +51,11 @@ func (d *deployment) convertVariables() {
 			values[name] = d.variables[name]
 			delete(rest, name)
 		}
-		list = append(list, d.convertEnv(file, values, false)...)
+		list = append(list, d.splitEnv(file, d.usedVariables(file, values, uses), uses, false)...)
 	}
 	encrypted := slices.ContainsFunc(list, isEncrypted)
 	for name, value := range rest {
-		encrypted = encrypted || d.mustEncrypt(name, value, false)
+		encrypted = encrypted || chooseTreatment(d.options, name, value, false, uses[name]) == writeEncrypted
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.sources.uses)) {
 		if _, set := d.variables[name]; set || !d.sources.uses[name].required || name == consts.ComposeProjectName || d.isIncluded(name) {
@@ -80,12 +69,72 @@ func (d *deployment) convertVariables() {
 		}
 	}
 	if len(rest) > 0 {
-		list = append(list, d.convertEnv(filepath.Join(d.dir, d.unusedName("variables.env")), rest, false)...)
+		list = append(list, d.splitEnv(filepath.Join(d.dir, d.unusedName("variables.env")), rest, uses, false)...)
 	}
 	if !slices.Equal(list, []string{".env"}) {
 		d.settings.Environment = slices.Compact(list)
 	}
-	d.convertEnvFiles()
+	d.convertEnvFiles(encrypted)
+}
+
+// usedVariables returns the values of a file for ${VAR}. If other stacks may share the file, it returns only those that
+// the deployment uses, because the others may be their secrets.
+func (d *deployment) usedVariables(file string, values map[string]string, uses map[string]fieldUse) map[string]string {
+	if !d.mayBeShared(file) {
+		return values
+	}
+	for _, service := range d.services() {
+		if slices.ContainsFunc(service.EnvFiles, func(f types.EnvFile) bool { return f.Path == file }) {
+			return values
+		}
+	}
+	maps.DeleteFunc(values, func(name, _ string) bool {
+		_, inComposeFile := d.sources.uses[name]
+		_, inField := uses[name]
+		return !inComposeFile && !inField && !strings.HasPrefix(name, "COMPOSE_")
+	})
+	return values
+}
+
+// mayBeShared reports whether an env file is a link, is outside of the stack's folder, or is beside the compose file of
+// another stack. That stack need not be part of this import.
+func (d *deployment) mayBeShared(file string) bool {
+	_, isInside := d.inside(file)
+	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() || !isInside {
+		return true
+	}
+	entries, _ := os.ReadDir(filepath.Dir(file)) // an unreadable folder shows no other stack
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		other := filepath.Join(filepath.Dir(file), e.Name())
+		if extension := path.Ext(other); extension != ".yaml" && extension != ".yml" || d.sources.compose[other] != nil {
+			return false
+		}
+		data, _ := os.ReadFile(other)
+		return composeSection.Match(data)
+	})
+}
+
+// composeSection matches a line that only a compose file has.
+var composeSection = regexp.MustCompile(`(?m)^\W*(services|include)\W?:`)
+
+// removeUnsetSecrets removes the entries of a service's environment that have no value, if JACO would take them for
+// missing secrets. The parameter inFiles holds the variables of the service's env files.
+func (d *deployment) removeUnsetSecrets(service *types.ServiceConfig, inFiles map[string]string) {
+	entries := map[string]*yaml.Node{}
+	for name, value := range service.Environment {
+		if value != nil || !secretguess.IsRequiredName(name) {
+			continue
+		}
+		entries[name] = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!reset", Value: "null"}
+		if _, hidesValue := inFiles[name]; hidesValue { // without the entry, the container would get that value
+			entries[name] = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str"}
+		}
+	}
+	if len(entries) > 0 {
+		d.override.service(service.Name).variablesOverride.Environment = entries
+		d.todof("service %s gets no value for %s; before you set one, remove its entry from %s",
+			service.Name, strings.Join(slices.Sorted(maps.Keys(entries)), ", "), overrideFile)
+	}
 }
 
 // isIncluded reports whether the env file of an included project sets a variable.
@@ -97,8 +146,8 @@ func (d *deployment) isIncluded(name string) bool {
 	})
 }
 
-// convertEnvFiles converts the env_file entries of the services.
-func (d *deployment) convertEnvFiles() {
+// convertEnvFiles converts the env_file entries of the services. The flag is set if a file for ${VAR} is encrypted.
+func (d *deployment) convertEnvFiles(hasEncryptedVariables bool) {
 	for _, service := range d.services() {
 		var names, original []string
 		earlier := map[string]string{}
@@ -120,6 +169,9 @@ func (d *deployment) convertEnvFiles() {
 		if !slices.Equal(names, original) || len(original) < len(service.EnvFiles) {
 			d.override.service(service.Name).EnvFile = &replace[[]string]{names}
 		}
+		if hasEncryptedVariables {
+			d.removeUnsetSecrets(&service, earlier)
+		}
 	}
 }
 
@@ -131,9 +183,14 @@ func (d *deployment) readEnv(file, format string, lookup func(string) (string, b
 	return values
 }
 
-// convertEnv splits an env file into a plain and an encrypted file, and returns the names of those that it needs. The
-// plain file is regenerated, because comments may hold old passwords.
+// convertEnv is splitEnv for an env_file, whose variables only the container reads.
 func (d *deployment) convertEnv(file string, values map[string]string, needsPlain bool) []string {
+	return d.splitEnv(file, values, nil, needsPlain)
+}
+
+// splitEnv splits an env file into a plain and an encrypted file, and returns the names of those that it needs. The
+// plain file is regenerated, because comments may hold old passwords.
+func (d *deployment) splitEnv(file string, values map[string]string, uses map[string]fieldUse, needsPlain bool) []string {
 	if names, done := d.converted[file]; done {
 		return names
 	}
@@ -142,13 +199,28 @@ func (d *deployment) convertEnv(file string, values map[string]string, needsPlai
 		name = d.unusedName(strings.ReplaceAll(filepath.Base(filepath.Dir(file))+"-"+filepath.Base(file), ".sops.", "."))
 	}
 	var plain strings.Builder
+	var doubtful []string
 	secrets, inGit := map[string]string{}, d.git.has(file)
 	for _, variable := range slices.Sorted(maps.Keys(values)) {
-		if value := values[variable]; d.mustEncrypt(variable, value, inGit) {
+		switch value := values[variable]; chooseTreatment(d.options, variable, value, inGit, uses[variable]) {
+		case writeEncrypted:
 			secrets[variable] = value
-		} else {
+		case refuseSecret:
+			remedy := "pass " + plainFlag(variable)
+			if slices.Contains(d.options.Secret, variable) {
+				remedy = "remove it from --secret"
+			}
+			d.failf("%s is a secret, but %s cannot hold an encrypted variable; take it out of that field, or %s", variable, uses[variable].readable, remedy)
+		case writeDoubtful:
+			doubtful = append(doubtful, variable)
+			fallthrough
+		case writePlain:
 			fmt.Fprintf(&plain, "%s=%s\n", variable, quotePlain(value))
 		}
+	}
+	if len(doubtful) > 0 {
+		d.todof("%s has %s in plaintext, for fields that must be readable; take any secret out of those fields before you commit, or confirm with %s",
+			name, strings.Join(doubtful, ", "), plainFlag(doubtful...))
 	}
 	var names []string
 	if plain.Len() > 0 || len(secrets) == 0 || needsPlain {
