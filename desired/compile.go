@@ -283,6 +283,7 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	b.applyJobDefaults(&s, svc)
 	b.applyTemplates(&s, svc)
 	b.noteScrapeLabels(&s)
+	s.Expose = exposedPorts(svc.Expose)
 	s.PathBackups = b.readMountBackups(svc, &s)
 	s.HealthcheckDefaults, s.Relabel = healthcheckDefaults(svc.HealthCheck), b.relabelOptions(svc, s.Container.Mounts)
 	return s

@@ -184,12 +184,15 @@ var uncloudExtensions = map[string]string{
 // problem is downgraded to a note. walkLenient reports whether the field stays in the tree.
 func (c *checker) walkLenient(e entry, path, name string) bool {
 	before, broken := len(*c.rep.problems), c.broken
-	if isList := path == "services.*.links"; e.value.shape == mapping || isList != (e.value.shape == list) {
+	if isList := path == "services.*.links" || path == exposeField; e.value.shape == mapping || isList != (e.value.shape == list) {
 		c.rep.notef(e.line, name, "ignored: not a valid value")
 		return false
 	}
 	c.walk(e.value, path, name)
 	if len(*c.rep.problems) == before {
+		if path == exposeField {
+			dropInvalidPorts(e.value, name, c.rep)
+		}
 		return true
 	}
 	first := (*c.rep.problems)[before]
