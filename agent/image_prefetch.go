@@ -20,6 +20,7 @@ import (
 // until the image of its replacement is present.
 type prefetcher struct {
 	wanted   map[imageKey]*prefetch
+	checks   arrivalChecks
 	lastBeat *liveness.PrefetchStatus
 }
 
@@ -128,6 +129,8 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 		}
 	}
 	beat := &liveness.PrefetchStatus{Claim: in.view.Claim, Accepted: max(in.view.ClaimIndex, liveness.AcceptedNone)}
+	l.prefetches.checks = l.prefetches.checks.update(ctx, l.exec, in)
+	beat.Unmet = l.prefetches.checks.unmet()
 	for _, q := range in.retries {
 		beat.Retry = max(beat.Retry, q.CreateIndex)
 	}

@@ -48,8 +48,13 @@ func CheckRequirement(ctx context.Context, e engine.Engine, r verified.Requireme
 // checkDestination returns an error if a service that moves with a volume could not start on the volume's new node. The
 // error names everything that is missing. Images are not checked here, because the leader waits for their prefetch.
 func checkDestination(ctx context.Context, e engine.Engine, view *verified.View, v *cluster.Volume) error {
+	return checkServices(ctx, e, view, view.MovingServices(v.DockerName, v.Node), v.Node)
+}
+
+// checkServices returns an error that names everything that the engine's node lacks for the given services.
+func checkServices(ctx context.Context, e engine.Engine, view *verified.View, services []verified.MovingService, node string) error {
 	var problems []string
-	for _, m := range view.MovingServices(v.DockerName, v.Node) {
+	for _, m := range services {
 		if err := checkDisks(ctx, e, m); err != nil {
 			problems = append(problems, fmt.Sprintf("service %s: %v", m.Spec.Name, err))
 			continue // the paths on that disk would be reported as missing
@@ -60,7 +65,7 @@ func checkDestination(ctx context.Context, e engine.Engine, view *verified.View,
 				return err
 			}
 			if presence == verified.Absent {
-				problems = append(problems, r.Problem(v.Node))
+				problems = append(problems, r.Problem(node))
 			}
 		}
 	}

@@ -64,6 +64,9 @@ func (ic *imageChecker) targetImageWait(s *service, to string) string {
 	}
 	image := s.spec.Container.Image
 	beat, heard := ic.reports()[to]
+	if why, _ := requirementWait(beat, s, to); why != "" {
+		return why
+	}
 	switch {
 	case heard && beat == nil || heard && slices.Contains(beat.Here, image):
 		return ""

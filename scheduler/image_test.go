@@ -167,6 +167,12 @@ func TestPrefetchBeforeNodeChange(t *testing.T) {
 			if why := m.services["shop/db"].Reason; old.Stop || why != "node n2 is pulling image "+image {
 				t.Errorf("during the pull, the old replica is %+v: %s", old, why)
 			}
+			const problem = "service db needs host path /srv/init.sql"
+			m.images["n2"] = &liveness.PrefetchStatus{Claim: 9, Here: []string{image}, Unmet: map[string]string{"shop/db": problem}}
+			m.plan()
+			if why := m.services["shop/db"].Reason; old.Stop || why != problem {
+				t.Errorf("without its host path on the new node, the old replica is %+v: %s", old, why)
+			}
 			m.images["n2"] = &liveness.PrefetchStatus{Claim: 9, Here: []string{image}}
 			m.settled(t)
 			r := m.get(t, "shop", "db", 1)

@@ -68,6 +68,9 @@ func (ic *imageChecker) prefetchWait(s *service, to string) (why string, trouble
 	if beat == nil {
 		beat = new(liveness.PrefetchStatus)
 	}
+	if why, trouble := requirementWait(beat, s, to); why != "" {
+		return why, trouble
+	}
 	text, missing := beat.Missing[image]
 	switch {
 	case slices.Contains(beat.Here, image):
@@ -82,6 +85,19 @@ func (ic *imageChecker) prefetchWait(s *service, to string) (why string, trouble
 		ic.out.wakeAt(ic.in.Now.Add(prefetchAckTimeout - since))
 	}
 	return pullingText(to, image), false
+}
+
+// requirementWait returns a reason to wait unless the target node has the host paths, devices and networks of s.
+// The result trouble is false while the node checks. The node's report may be nil.
+func requirementWait(beat *liveness.PrefetchStatus, s *service, to string) (why string, trouble bool) {
+	if beat == nil {
+		return "", false
+	}
+	problem, unmet := beat.Unmet[s.key.Deployment+"/"+s.key.Service]
+	if unmet && problem == "" {
+		return "node " + to + " is checking the service's host paths, devices and networks", false
+	}
+	return problem, unmet
 }
 
 // reports returns Input.Images, and records that the plan depends on its entries.
