@@ -22,6 +22,8 @@ volumes:
   pgdata:
 `
 
+const importCommand = `jaco bootstrap import --age "$(cat ~/.ssh/id_ed25519.pub)"`
+
 // runImport runs an import, and then the printed commands.
 func (h *host) runImport() string {
 	out := h.pushImport()
@@ -31,7 +33,7 @@ func (h *host) runImport() string {
 
 // pushImport is runImport without the cutover. It returns the import's output.
 func (h *host) pushImport() string {
-	out := h.Run(stage.GuideCommands(h.t, "start/import.md")[0])
+	out := h.Run(importCommand)
 	h.t.Log(out)
 	_, rest, _ := strings.Cut(out, "run these commands there:\n")
 	printed, _, _ := strings.Cut(rest, "  sh cutover.sh\n")
@@ -49,7 +51,7 @@ func TestCutoverKeepsTheOldContainers(t *testing.T) {
 	h.Write(map[string]string{"old/db/compose.yaml": file, "old/db/.env": "DB_PASSWORD=s3cr3t\n", "old/db/state": ""})
 	h.Run("cd ~/old/db && git init -q && git add state && git -c user.name=a -c user.email=a@example.com commit -qm state && docker compose up -d --wait")
 
-	h.Run(stage.GuideCommands(t, "start/import.md")[0] + " --offline")
+	h.Run(importCommand + " --offline")
 	h.Run("git commit -qS -m grants trust.yaml && git add deployments && git commit -qS -m import && git push -q")
 	rig.Eventually(t, settleTime, "the check to name the secret", func(context.Context) (bool, string) {
 		out := h.Run("! jaco bootstrap import --check db")
@@ -73,7 +75,6 @@ func TestCutoverKeepsTheOldContainers(t *testing.T) {
 
 	h.Run("rm -r deployments/db && echo '*.env' >> .git/info/exclude && git rm -rq --cached deployments/db")
 	h.runImport()
-	h.Run("sh cutover.sh")
 	_, db := h.RunningContainer("db", "db")
 	if rows, state := h.SQL("db", "SELECT count(*) FROM rows"), h.Run("docker cp "+db+":/state - | tar xO"); rows != "1" || !strings.Contains(state, "written") {
 		t.Errorf("the database has %s rows, and the mounted file has %q", rows, state)
@@ -116,8 +117,9 @@ func TestAdoptedVolume(t *testing.T) {
 		t.Helper()
 		h.Run(fmt.Sprintf("sed -i -E %q deployments/crm-prod/*jaco.yaml && git add -A && git commit -qS -m edit && git push -q && jaco status --wait", script))
 	}
-	h.Run(fmt.Sprintf("rm cutover.sh && mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
-	edit("s/external: true, //; s/x-jaco-home: [a-z0-9-]+/x-jaco-node: " + second.Name() + ", x-jaco-backup: {schedule: '0 3 * * *', pause: true}/; /^services:$/{N;/name: db/{N;N;d}}")
+	h.Run(fmt.Sprintf("rm -f cutover.sh && mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
+	h.Run(`echo "    {x-jaco-node: ` + second.Name() + `, x-jaco-backup: {schedule: '0 3 * * *', pause: true}}" >> deployments/crm-prod/compose.yaml`)
+	edit("s/external: true, //; s/, x-jaco-home: [a-z0-9-]+//; /^services:$/{N;/name: db/{N;N;d}}")
 	h.Run("git tag -s -m now backup/crm-prod/first && git push -q origin backup/crm-prod/first")
 	rig.Eventually(t, settleTime, "the move and the first backup", func(context.Context) (bool, string) {
 		backups := h.node.Status().Backups

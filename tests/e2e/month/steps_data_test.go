@@ -56,11 +56,12 @@ func convertFolder(m *month) {
 	readFolder := func() string {
 		return m.alice.Run("cd " + m.databaseFolder() + " && find . -printf '%p %U:%G %m %s %T@\\n' | sort | cksum && find . -type f | sort | xargs cat | cksum")
 	}
-	m.openYAML(m.shop.file("compose.jaco.yaml")).cut("services")
 	compose := m.openYAML(m.shop.file("compose.yaml"))
 	compose.set("services.db.volumes", `["data:/data"]`)
-	compose.set("volumes.data", "x-jaco-from: "+m.databaseFolder())
-	compose.set("volumes.data.x-jaco-backup", databaseBackup)
+	compose.set("volumes.data", "x-jaco-backup:"+strings.ReplaceAll(databaseBackup, "\n", "\n  "))
+	winner := m.mustPrint("jaco status plan", `services\.db\.volumes\[/data\]: this change has no effect, because ([^:]+):`)[1]
+	m.openYAML(winner).cut("services.db")
+	compose.set("volumes.data.x-jaco-from", m.databaseFolder())
 	m.shop.pushApproved("Keep the database in a volume")
 	m.shop.waitForRollout()
 	before := readFolder()
