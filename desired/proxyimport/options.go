@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -32,6 +33,7 @@ type proxyOptions struct {
 	headers, requestHeaders map[string]string
 	compress, sticky        bool
 	rateLimit               string // as in jaco.yaml
+	maxBody                 uint64 // in bytes; 0 is unlimited
 	redirectTo              string // the domain to which all requests are redirected
 	redirectFrom            []string
 }
@@ -118,6 +120,15 @@ func (r *proxyRoute) limitRate(requests int, period time.Duration, burst int) {
 	}
 }
 
+// limitBody limits the size of a request's body, and reports whether the size is valid.
+func (r *proxyRoute) limitBody(bytes string) bool {
+	size, err := strconv.ParseUint(bytes, 10, 63)
+	if size != 0 {
+		r.maxBody = min(size, cmp.Or(r.maxBody, size))
+	}
+	return err == nil
+}
+
 // redirect makes the route redirect all requests to a domain.
 func (r *proxyRoute) redirect(domain string) {
 	domain = r.rules.Domain(domain)
@@ -133,19 +144,28 @@ func (r *proxyRoute) checkForwardAuth(d *Deployment) {
 	if r.forward == nil {
 		return
 	}
-	named := slices.DeleteFunc(slices.Clone(d.Services), func(s Service) bool {
-		return s.Name != r.forward.service && !slices.Contains(s.Aliases, r.forward.service)
-	})
+	auth := d.serviceAt(r.forward.service)
 	switch forward := *r.forward; { // a copy, because routes can share it
-	case len(named) != 1 || !named[0].Reachable:
-		r.block("an auth service that is not a reachable service of this deployment")
-	case named[0].Stack == r.stack:
-		forward.service, r.forward = named[0].Name, &forward
+	case !auth.Reachable:
+		r.blockLogin("an auth service that is not a reachable service of this deployment")
+	case auth.Stack == r.stack:
+		forward.service, r.forward = auth.Name, &forward
 	default:
-		forward.service, r.forward = named[0].Name+"."+named[0].Stack, &forward
+		forward.service, r.forward = auth.Name+"."+auth.Stack, &forward
 	}
 	if r.strip || len(r.requestHeaders) > 0 { // the auth service of a route sees the original request
 		r.block("forward auth together with a change of the request")
+	}
+}
+
+// checkHeaders blocks the route if jaco.yaml would refuse its headers. It then forgets them, so that
+// the next middleware is checked separately.
+func (r *proxyRoute) checkHeaders() {
+	probe := proxyRoute{domain: "example.com", service: "web", port: "80"}
+	probe.headers, probe.requestHeaders = r.headers, r.requestHeaders
+	if field := r.rules.RefusedField(probe.yaml()); field != "" {
+		r.block("the value for " + field)
+		r.headers, r.requestHeaders = nil, nil
 	}
 }
 
@@ -160,7 +180,9 @@ func (r *proxyRoute) checkSyntax() {
 		r.tls = tlsInternal
 		field = r.rules.RefusedField(r.yaml())
 	}
-	if field != "" {
+	if strings.HasPrefix(field, "auth") {
+		r.blockLogin("the value for " + field)
+	} else if field != "" {
 		r.block("the value for " + field)
 	}
 	if len(suggestion(r.yaml())) > r.rules.MaxNoteBytes {
@@ -182,7 +204,7 @@ func (o *proxyOptions) login() string {
 	}
 }
 
-// hasGuardsOf reports whether o has the rate limit and all header changes of other.
+// hasGuardsOf reports whether o has the limits and all header changes of other.
 func (o *proxyOptions) hasGuardsOf(other *proxyOptions) bool {
 	contains := func(have, want map[string]string) bool {
 		for name, value := range want {
@@ -192,7 +214,8 @@ func (o *proxyOptions) hasGuardsOf(other *proxyOptions) bool {
 		}
 		return true
 	}
-	return (other.rateLimit == "" || other.rateLimit == o.rateLimit) && contains(o.headers, other.headers) && contains(o.requestHeaders, other.requestHeaders)
+	hasLimits := (other.rateLimit == "" || other.rateLimit == o.rateLimit) && (other.maxBody == 0 || other.maxBody == o.maxBody)
+	return hasLimits && contains(o.headers, other.headers) && contains(o.requestHeaders, other.requestHeaders)
 }
 
 // fields returns the options as fields of a route in jaco.yaml, each with a leading comma.
@@ -210,6 +233,7 @@ func (o *proxyOptions) fields() string {
 	add("compress", o.compress, "true")
 	add("sticky", o.sticky, "true")
 	add("rate_limit", o.rateLimit != "", o.rateLimit)
+	add("max_body", o.maxBody != 0, strconv.FormatUint(o.maxBody, 10))
 	return text.String()
 }
 

@@ -38,6 +38,12 @@ type Deployment struct {
 	Traefik *Traefik
 	// Obstacle, if set, describes a setting that may restrict every route.
 	Obstacle string
+	// DomainObstacles describes, by domain, a setting that may restrict the routes of that domain.
+	DomainObstacles map[string]string
+	// DropMiddlewares names the middlewares of Traefik that the routes may lose.
+	DropMiddlewares []string
+
+	wholeHost bool // set by Translate: the services and the proxy's configuration are complete
 }
 
 // Service is the part of a service that another proxy reads.
@@ -53,6 +59,10 @@ type Service struct {
 	LikelyPort         string   // the port on which the service most likely listens; "" means 80
 	HTTPOnOneAddress   bool     // container port 80 or 443 is published on a single host address
 	Reachable          bool     // the ingress can connect to the service
+	// NetworkMode is network_mode of the compose file. Only Translate reads this field and the fields below.
+	NetworkMode    string
+	OnProxyNetwork bool   // the service shares a network with the proxy
+	DefaultRule    string // the rule that Traefik gives to a router without one, or ""
 }
 
 // Rules describes the routes that jaco.yaml accepts, and the form of a note.
@@ -98,6 +108,7 @@ type proxyRoute struct {
 	allow       []netip.Prefix // nil allows all clients
 	priority    int            // the proxy uses the matching route with the highest priority
 	proxyOptions
+	hostDetails
 	loginText string // the result of login, which every pair of routes compares
 	// obstacle names the first setting that cannot be translated. It never includes a label's
 	// value, which may hold credentials.
@@ -154,21 +165,39 @@ func prefixesInside(prefixes, outer []netip.Prefix) []netip.Prefix {
 // protects. Paths are compared as text, not by segment, because in the other proxies the prefix
 // /admin also matches /admin.php.
 func (r *proxyRoute) exposes(other *proxyRoute) bool {
-	stricter := other.obstacle != "" || other.allow != nil && (r.allow == nil || len(prefixesInside(r.allow, other.allow)) < len(r.allow)) ||
-		other.loginText != "" && other.loginText != r.loginText || other.redirectTo != "" && other.redirectTo != r.redirectTo
-	matches := func(pattern, domain string) bool {
-		return pattern == domain || strings.HasPrefix(pattern, "*.") && strings.HasSuffix(domain, pattern[1:])
-	}
-	if r.redirectTo != "" || other.domain != "" && !matches(r.domain, other.domain) && !matches(other.domain, r.domain) {
+	if r.redirectTo != "" || other.unpublished || !other.mayMatch(r.domain) {
 		return false
 	}
+	stricter := other.isStricterThan(r)
 	own, others := strings.ToLower(r.path), strings.ToLower(other.path)
 	takesPrecedence := r.proxy == other.proxy && r.priority > other.priority
 	if strings.HasPrefix(own, others) && !takesPrecedence { // the other proxy uses the other route
 		return stricter || !r.hasGuardsOf(&other.proxyOptions)
 	}
-	protectsItself := other.complete && other.endsInSlash && other.obstacle == "" && other.domain == r.domain
+	if r.complete && other.domain == "" && r.shadows(other) {
+		return false
+	}
+	// Translate writes a restricted path with a final *, unless the original matches whole segments.
+	protectsItself := other.complete && other.obstacle == "" && other.domain == r.domain && (other.endsInSlash || own != others)
 	return stricter && strings.HasPrefix(others, own) && !protectsItself
+}
+
+// isStricterThan reports whether r may refuse a request that the other route admits.
+func (r *proxyRoute) isStricterThan(other *proxyRoute) bool {
+	unknown := r.obstacle != "" && (!r.conditional || !r.hasTargetOf(other))
+	fewerClients := r.allow != nil && (other.allow == nil || len(prefixesInside(other.allow, r.allow)) < len(other.allow))
+	return unknown || fewerClients || r.loginText != "" && r.loginText != other.loginText || r.redirectTo != "" && r.redirectTo != other.redirectTo
+}
+
+// mayMatch reports whether the route can receive requests for a domain, which may be a wildcard.
+func (r *proxyRoute) mayMatch(domain string) bool {
+	matches := func(pattern, domain string) bool {
+		return pattern == domain || strings.HasPrefix(pattern, "*.") && strings.HasSuffix(domain, pattern[1:])
+	}
+	if r.domain != "" {
+		return matches(r.domain, domain) || matches(domain, r.domain)
+	}
+	return r.hostPattern == nil || strings.HasPrefix(domain, "*") || r.hostPattern.MatchString(domain)
 }
 
 // address returns the domain and path for a message.
@@ -213,11 +242,13 @@ func proxyRoutes(d *Deployment, rules *Rules) []proxyRoute {
 	}
 	for i := range routes {
 		r := &routes[i]
+		written := strings.ToLower(r.domain)
 		r.domain = rules.Domain(r.domain)
 		r.port = cmp.Or(r.port, d.service(r.stack, r.service).LikelyPort, "80")
-		r.block(cmp.Or(obstacles[r.proxy], d.Obstacle))
-		if d.Traefik != nil && r.service != "" && !d.service(r.stack, r.service).Reachable {
-			r.block("a service without a network of its own")
+		r.block(cmp.Or(obstacles[r.proxy], d.Obstacle, d.DomainObstacles[r.domain]))
+		if d.wholeHost {
+			r.keepInvalidDomain(written)
+			r.resolveTarget(d)
 		}
 		r.checkForwardAuth(d)
 		r.loginText = r.login()
@@ -268,10 +299,10 @@ func Suggest(d *Deployment, rules *Rules) (notes []Note) {
 		return []Note{{[]string{"services"}, message}}
 	}
 	chosen, refusals := chooseRoutes(routes, d.RoutedDomains)
-	for r, reason := range refusals {
+	for r, cause := range refusals {
 		if chosen[r.address()] == nil {
 			notes = append(notes, r.notef("ignored, and no route is suggested for %s: %s; keep the other proxy in front of the service",
-				r.address(), reason))
+				r.address(), r.refusal(cause)))
 		}
 	}
 	for _, r := range foldRedirects(chosen) {
@@ -286,20 +317,28 @@ func (r *proxyRoute) notef(format string, args ...any) Note {
 	return Note{[]string{"services", r.service, r.field}, fmt.Sprintf(format, args...)}
 }
 
-// chooseRoutes returns one route for each address that can be translated, and the reasons for the routes
-// that cannot.
-func chooseRoutes(routes []proxyRoute, routedDomains []string) (chosen map[string]*proxyRoute, refusals map[*proxyRoute]string) {
-	chosen, refusals = map[string]*proxyRoute{}, map[*proxyRoute]string{}
+// refusal returns why r is not translated. The cause is r itself, or a route that r would expose.
+func (r *proxyRoute) refusal(cause *proxyRoute) string {
+	if cause != r {
+		return "cannot translate the protection of " + cause.address() + ", which this route would bypass"
+	}
+	return cmp.Or(r.reason, "cannot translate "+r.obstacle+", which may restrict access")
+}
+
+// chooseRoutes returns one route for each address that can be translated. It maps each route that cannot be
+// translated to the cause; see refusal.
+func chooseRoutes(routes []proxyRoute, routedDomains []string) (chosen map[string]*proxyRoute, refusals map[*proxyRoute]*proxyRoute) {
+	chosen, refusals = map[string]*proxyRoute{}, map[*proxyRoute]*proxyRoute{}
 	for i := range routes {
 		r := &routes[i]
 		exposed := slices.IndexFunc(routes, func(other proxyRoute) bool { return r.exposes(&other) })
 		switch rival := chosen[r.address()]; {
 		case r.service == "" || r.domain != "" && slices.Contains(routedDomains, r.domain):
 		case r.obstacle != "":
-			refusals[r] = "cannot translate " + r.obstacle + ", which may restrict access"
+			refusals[r] = r
 		case r.domain == "":
 		case exposed >= 0:
-			refusals[r] = "cannot translate the protection of " + routes[exposed].address() + ", which this route would bypass"
+			refusals[r] = &routes[exposed]
 		case rival == nil || cmp.Or(cmp.Compare(r.priority, rival.priority), cmp.Compare(len(r.yaml()), len(rival.yaml()))) > 0:
 			chosen[r.address()] = r
 		}

@@ -1,6 +1,7 @@
 package proxyimport
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -51,7 +52,7 @@ type traefikLabels struct {
 // readTraefikLabels groups a service's Traefik labels by router and service. Middleware definitions
 // are added to the given map, because the whole deployment shares them.
 func readTraefikLabels(labels map[string]string, middlewares traefikObjects, t *Traefik, rules *Rules) traefikLabels {
-	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}, disabled: !t.exposesByDefault()}
+	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}, disabled: !t.ExposesByDefault()}
 	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
 	for _, written := range slices.Sorted(maps.Keys(labels)) {
 		key, value := strings.ToLower(written), labels[written]
@@ -76,6 +77,9 @@ func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
 	labels := make([]traefikLabels, len(services))
 	for i, s := range services {
 		labels[i] = readTraefikLabels(s.Labels, middlewares, d.Traefik, rules)
+		if s.DefaultRule != "" {
+			labels[i].applyDefaultRule(&s)
+		}
 		settings := strings.Join(s.Arguments, " ")
 		for name, value := range s.Environment {
 			if strings.HasPrefix(name, "TRAEFIK_") {
@@ -86,8 +90,8 @@ func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
 			entryPoint = "the entry point settings of service " + s.Name
 		}
 	}
-	if d.Traefik != nil { // its own routers lead to no container, but may protect a path of another route
-		labels, services = append(labels, traefikLabels{routers: d.Traefik.fileObjects(middlewares)}), append(slices.Clone(services), Service{})
+	if d.Traefik != nil { // the routers in its files belong to no container
+		labels, services = append(labels, d.Traefik.fileObjects(middlewares)), append(slices.Clone(services), Service{})
 		readUsersFiles(middlewares, d.Traefik)
 	}
 	for i, l := range labels {
@@ -95,17 +99,53 @@ func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
 			if l.disabled || len(routes) > rules.MaxRoutes {
 				break
 			}
-			for _, r := range parseTraefikRule(l.routers[name]["rule"], rules) {
-				r.rules, r.proxy, r.stack, r.service, r.field = rules, proxyTraefik, services[i].Stack, services[i].Name, "labels"
-				r.applyTraefikRouter(l.routers[name], middlewares, d.Traefik)
-				r.applyTraefikService(l.routers[name]["service"], l.services)
+			router, owner := l.routers[name], i
+			if d.wholeHost && isRejectedRule(router["rule"]) {
+				continue
+			}
+			if d.wholeHost {
+				owner = ownerOfService(router["service"], labels, i)
+			}
+			for _, r := range parseTraefikRule(router["rule"], rules) {
+				r.rules, r.proxy, r.stack, r.service, r.field = rules, proxyTraefik, services[owner].Stack, services[owner].Name, "labels"
+				condition := r.obstacle
+				r.obstacle = ""
+				r.applyTraefikRouter(router, middlewares, d)
+				r.applyTraefikService(router["service"], labels[owner].services, d)
 				r.block(l.unknown)
 				r.block(entryPoint)
+				r.conditional = d.wholeHost && condition != "" && r.obstacle == ""
+				r.obstacle = cmp.Or(condition, r.obstacle)
 				routes = append(routes, r)
 			}
 		}
 	}
 	return routes
+}
+
+// ownerOfService returns the index of the labels that define a Traefik service. It returns own, which is the
+// index of the router's labels, unless exactly one other entry defines the service.
+func ownerOfService(reference string, labels []traefikLabels, own int) int {
+	var owners []int
+	for i, l := range labels {
+		if !l.disabled && l.services[traefikName(reference)] != nil {
+			owners = append(owners, i)
+		}
+	}
+	if len(owners) == 1 {
+		return owners[0]
+	}
+	return own
+}
+
+// applyDefaultRule gives a rule to the routers without one. A container without any router gets a router.
+func (l *traefikLabels) applyDefaultRule(s *Service) {
+	if len(l.routers) == 0 && !s.HasTraefikStreams() {
+		l.routers["default"] = map[string]string{}
+	}
+	for _, router := range l.routers {
+		router["rule"] = cmp.Or(router["rule"], s.DefaultRule)
+	}
 }
 
 // readUsersFiles adds the lines of each middleware's usersfile to its users. If the file cannot be read, the
@@ -122,16 +162,17 @@ func readUsersFiles(middlewares traefikObjects, t *Traefik) {
 	}
 }
 
-func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects, t *Traefik) {
+func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects, d *Deployment) {
+	t := d.Traefik
 	r.priority = len(options["rule"])
 	if t != nil {
-		r.applyEntryPoints(t, options, middlewares)
+		r.applyEntryPoints(d, options, middlewares)
 	}
 	for _, option := range slices.Sorted(maps.Keys(options)) {
 		switch value := options[option]; {
 		case option == "service", traefikHarmlessRouter.MatchString(option), t != nil && (option == "entrypoints" || option == "tls.options"):
 		case option == "middlewares":
-			r.applyTraefikMiddlewares(commaList(value), middlewares)
+			r.applyTraefikMiddlewares(commaList(value), middlewares, d)
 		case option == "priority":
 			if priority, err := strconv.Atoi(value); err == nil && priority != 0 {
 				r.priority = priority
@@ -153,30 +194,48 @@ func traefikName(reference string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(reference), "@docker"), "@swarm")
 }
 
-func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefikObjects) {
+func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefikObjects, d *Deployment) {
 	for i := 0; i < len(names); i++ { // a chain appends to names
 		if len(names) > maxMiddlewares {
 			r.block("the chain of middlewares")
 			return
 		}
-		options := middlewares[traefikName(names[i])]
+		name := traefikName(names[i])
+		if slices.ContainsFunc(d.DropMiddlewares, func(dropped string) bool { return traefikName(dropped) == name }) {
+			r.dropped = append(slices.Clone(r.dropped), name)
+			continue
+		}
+		earlier, hadLogin := r.obstacle, r.login() != ""
+		r.obstacle = ""
+		options := middlewares[name]
 		if options == nil {
 			r.block("the middleware " + r.rules.Quote(names[i]) + " (defined elsewhere)")
 		}
 		for _, option := range slices.Sorted(maps.Keys(options)) {
 			if option == "chain.middlewares" {
 				names = append(names, commaList(options[option])...)
-			} else if !r.applyTraefikOption(traefikName(names[i]), option, options) {
+			} else if !r.applyTraefikOption(name, option, options) {
 				r.block("the option " + r.rules.Quote(option) + " of middleware " + r.rules.Quote(names[i]))
 			}
 		}
+		if d.wholeHost && hasSection(options, "headers") {
+			r.checkHeaders()
+		}
+		if r.obstacle != "" {
+			r.blockers = append(slices.Clone(r.blockers), Middleware{name, r.obstacle})
+		}
+		if !hadLogin && r.login() != "" {
+			r.loginMiddleware = name
+		}
+		r.obstacle = cmp.Or(earlier, r.obstacle)
 	}
 }
 
 // applyTraefikService sets the route's port from the Traefik service that the router names. If the
 // router names no service, the only Traefik service in the container's labels is used.
-func (r *proxyRoute) applyTraefikService(reference string, services traefikObjects) {
+func (r *proxyRoute) applyTraefikService(reference string, services traefikObjects, d *Deployment) {
 	options := services[traefikName(reference)]
+	r.dashboard = strings.HasSuffix(reference, "@internal") && reference != "noop@internal"
 	switch {
 	case reference == "noop@internal" && r.redirectTo != "":
 	case reference != "" && options == nil:
@@ -194,6 +253,9 @@ func (r *proxyRoute) applyTraefikService(reference string, services traefikObjec
 			r.port = value
 		case option == "loadbalancer.server.scheme" && (value == "http" || value == "https"):
 			r.https = value == "https"
+		case d.wholeHost && (option == "loadbalancer.server.url" || option == "loadbalancer.servers.url"):
+			r.setURL(value, d)
+		case d.Traefik != nil && option == "loadbalancer.serverstransport" && d.Traefik.isHarmlessTransport(value):
 		case traefikHarmlessService.MatchString(option):
 			r.sticky = r.sticky || strings.HasPrefix(option, "loadbalancer.sticky.cookie.") || strings.HasPrefix(option, "loadbalancer.sticky") && value != "false"
 		default:

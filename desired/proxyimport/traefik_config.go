@@ -26,8 +26,9 @@ type Traefik struct {
 const fileProvider = "@file"
 
 var (
-	traefikEntryPointOption = regexp.MustCompile(`^entrypoints\.([^.]+)\.(.+)$`)
-	traefikProvider         = regexp.MustCompile(`^providers\.([^.]+)`)
+	traefikEntryPointOption  = regexp.MustCompile(`^entrypoints\.([^.]+)\.(.+)$`)
+	traefikProvider          = regexp.MustCompile(`^providers\.([^.]+)`)
+	traefikHarmlessTransport = regexp.MustCompile(`^(insecureskipverify|disablehttp2|maxidleconnsperhost|forwardingtimeouts\..*)$`)
 )
 
 // entryPoints returns the options of each entry point.
@@ -81,22 +82,33 @@ func (t *Traefik) HasCertificateFiles() bool {
 	return hasSection(t.Dynamic, "tls.certificates") || hasSection(t.Dynamic, "tls.stores.default.defaultcertificate")
 }
 
-// exposesByDefault reports whether Traefik reads the routers of a container that has no label traefik.enable.
-func (t *Traefik) exposesByDefault() bool {
+// ExposesByDefault reports whether Traefik reads the routers of a container that has no label traefik.enable.
+func (t *Traefik) ExposesByDefault() bool {
 	return t == nil || !slices.ContainsFunc([]string{"docker", "swarm"}, func(provider string) bool {
 		return strings.EqualFold(t.Static["providers."+provider+".exposedbydefault"], "false")
 	})
 }
 
-// fileObjects adds the middlewares of the file provider to the given map, and returns its routers.
-func (t *Traefik) fileObjects(middlewares traefikObjects) (routers traefikObjects) {
-	routers = traefikObjects{}
+// isHarmlessTransport reports whether a servers transport exists, and neither verifies nor presents a certificate.
+func (t *Traefik) isHarmlessTransport(name string) bool {
+	prefix := "http.serverstransports." + strings.TrimSuffix(strings.ToLower(name), fileProvider) + "."
+	for key := range t.Dynamic {
+		if option, found := strings.CutPrefix(key, prefix); found && !traefikHarmlessTransport.MatchString(option) {
+			return false
+		}
+	}
+	return t.Dynamic[prefix+"insecureskipverify"] == "true"
+}
+
+// fileObjects adds the middlewares of the file provider to the given map, and returns its routers and services.
+func (t *Traefik) fileObjects(middlewares traefikObjects) traefikLabels {
+	routers, services := traefikObjects{}, traefikObjects{}
 	for key, value := range t.Dynamic {
 		m := traefikObject.FindStringSubmatch("traefik." + key)
 		if m == nil {
 			continue
 		}
-		if m[3] == "chain.middlewares" || m[3] == "middlewares" { // a name without a provider belongs to this provider
+		if m[3] == "chain.middlewares" || m[3] == "middlewares" || m[3] == "service" { // a name without a provider belongs to this provider
 			names := commaList(value)
 			for i, name := range names {
 				if !strings.Contains(name, "@") {
@@ -110,14 +122,17 @@ func (t *Traefik) fileObjects(middlewares traefikObjects) (routers traefikObject
 			middlewares.add(m[2]+fileProvider, m[3], value)
 		case "routers":
 			routers.add(m[2], m[3], value)
+		case "services":
+			services.add(m[2]+fileProvider, m[3], value)
 		}
 	}
-	return routers
+	return traefikLabels{routers: routers, services: services}
 }
 
 // applyEntryPoints applies the settings of the entry points on which a router listens. The route is
 // translated only if the host's port 80 or 443 leads to one of them.
-func (r *proxyRoute) applyEntryPoints(t *Traefik, router map[string]string, middlewares traefikObjects) {
+func (r *proxyRoute) applyEntryPoints(d *Deployment, router map[string]string, middlewares traefikObjects) {
+	t := d.Traefik
 	all, names := t.entryPoints(), commaList(strings.ToLower(router["entrypoints"]))
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(all))
@@ -140,12 +155,12 @@ func (r *proxyRoute) applyEntryPoints(t *Traefik, router map[string]string, midd
 			r.block("the TLS options " + r.rules.Quote(tls))
 		}
 	}
-	if !public {
-		r.block("an entry point that the host does not publish as port 80 or 443")
+	r.block(t.obstacle())
+	if r.unpublished = !public; r.unpublished {
+		r.refuse("the host does not publish its entry point as port 80 or 443 on all addresses")
 	}
 	r.plainHTTP = !encrypted
-	r.applyTraefikMiddlewares(slices.Compact(slices.Sorted(slices.Values(inherited))), middlewares)
-	r.block(t.obstacle())
+	r.applyTraefikMiddlewares(slices.Compact(slices.Sorted(slices.Values(inherited))), middlewares, d)
 }
 
 // hasSection reports whether the options enable the given section.

@@ -11,7 +11,7 @@ import (
 var (
 	// traefikHarmlessMiddleware matches the options that do not restrict access, and need no translation.
 	traefikHarmlessMiddleware = regexp.MustCompile(`^((compress|redirectscheme|retry)(\..*)?|ip(allow|white)list\.rejectstatuscode|` +
-		`headers\.(sslredirect|forcestsheader))$`)
+		`headers\.(ssl(temporary)?redirect|forcestsheader|hostsproxyheaders|sslproxyheaders\..*))$`)
 	// traefikDetail matches the options that only qualify another option of their middleware.
 	traefikDetail = regexp.MustCompile(`^(basicauth\.(realm|removeheader)|forwardauth\.(authresponseheaders|trustforwardheader|maxresponsebodysize)|` +
 		`ratelimit\.(period|burst)|redirectregex\.(replacement|permanent)|headers\.sts(includesubdomains|preload))$`)
@@ -36,6 +36,7 @@ var traefikSecurityHeaders = map[string]struct{ name, value string }{
 	"contentsecuritypolicy":           {name: "Content-Security-Policy"},
 	"contentsecuritypolicyreportonly": {name: "Content-Security-Policy-Report-Only"},
 	"referrerpolicy":                  {name: "Referrer-Policy"},
+	"featurepolicy":                   {name: "Feature-Policy"},
 	"permissionspolicy":               {name: "Permissions-Policy"},
 }
 
@@ -59,6 +60,10 @@ func (r *proxyRoute) applyTraefikOption(middleware, option string, options map[s
 		r.users = commaList(options["basicauth.users"])
 	case option == "forwardauth.address":
 		r.requireForwardAuth(value, commaList(options["forwardauth.authresponseheaders"]))
+	case option == "buffering.maxrequestbodybytes":
+		return r.limitBody(value)
+	case kind == "buffering":
+		return name == "memrequestbodybytes" || name == "memresponsebodybytes" || name == "retryexpression"
 	case option == "ratelimit.average":
 		return r.applyTraefikRateLimit(options)
 	case option == "redirectregex.regex":

@@ -13,6 +13,9 @@ const maxTraefikRule = 2048
 var (
 	traefikMatcher  = regexp.MustCompile("^(\\w+)\\(((?:\\s*(?:`[^`]*`|\"[^\"\\\\]*\")\\s*,?)+)\\s*\\)")
 	traefikArgument = regexp.MustCompile("`[^`]*`|\"[^\"]*\"")
+	// traefikVariable matches {name} or {name:pattern} in a rule of Traefik 2.
+	traefikVariable     = regexp.MustCompile(`\{[a-zA-Z_]\w*(?::([^{}]*))?\}`)
+	traefikOpenVariable = regexp.MustCompile(`\{[a-zA-Z_]`)
 )
 
 // parseTraefikRule returns one route for each alternative of a router's rule. An empty or
@@ -77,6 +80,8 @@ func bothConditions(a proxyRoute, b *proxyRoute) proxyRoute {
 	}
 	a.domain, a.path = cmp.Or(a.domain, b.domain), cmp.Or(a.path, b.path)
 	a.endsInSlash = a.endsInSlash || b.endsInSlash
+	a.hostPattern = cmp.Or(a.hostPattern, b.hostPattern)
+	a.exact = a.exact && b.obstacle == "" && b.path == "" || b.exact && a.obstacle == ""
 	if a.allow == nil {
 		a.allow = b.allow
 	}
@@ -107,6 +112,26 @@ func (p *ruleParser) operand() []proxyRoute {
 	return p.matcherRoutes(m[1], arguments)
 }
 
+// compileHostPattern compiles the argument of HostRegexp, in the syntax of Traefik 2 or 3. It returns nil if it cannot.
+func compileHostPattern(pattern string) *regexp.Regexp {
+	if traefikVariable.MatchString(pattern) {
+		pattern = traefikVariable.ReplaceAllStringFunc(pattern, func(variable string) string {
+			return "(?:" + cmp.Or(traefikVariable.FindStringSubmatch(variable)[1], "[^.]+") + ")"
+		})
+		pattern = "^" + pattern + "$"
+	}
+	if traefikOpenVariable.MatchString(pattern) { // a variable with nested braces
+		return nil
+	}
+	compiled, _ := regexp.Compile("(?i)" + pattern)
+	return compiled
+}
+
+// isRejectedRule reports whether Traefik rejects a rule because of an unclosed quote or an empty domain.
+func isRejectedRule(rule string) bool {
+	return strings.Count(rule, "`")%2 == 1 && !strings.Contains(rule, `"`) || rule == "Host(``)"
+}
+
 // matcherRoutes returns the alternatives of one matcher.
 func (p *ruleParser) matcherRoutes(matcher string, arguments []string) []proxyRoute {
 	routes := slices.Repeat([]proxyRoute{{rules: p.rules}}, len(arguments))
@@ -116,10 +141,12 @@ func (p *ruleParser) matcherRoutes(matcher string, arguments []string) []proxyRo
 			r.domain = cmp.Or(argument, "?")
 		case "hostregexp":
 			r.domain = "?" // not a domain, so it counts as unknown
+			r.hostPattern = compileHostPattern(argument)
 		case "pathprefix":
 			r.setPath(argument)
 		case "path":
 			r.setPath(argument)
+			r.exact = r.path != ""
 			r.block("the matcher Path")
 		case "clientip":
 			r.restrict(arguments)

@@ -1,40 +1,108 @@
 package proxyimport
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 )
 
+// Outcome is the result of translating a route.
+type Outcome int
+
+// The outcomes.
+const (
+	Translated  Outcome = iota
+	Unreachable         // no route serves the address
+	Merged              // another route serves the address, with its own settings
+	Dashboard           // the route leads to the proxy itself
+)
+
 // Route is a route of another proxy, and its translation if it has one.
 type Route struct {
-	Stack, Service string // "" for a router in Traefik's own files
+	Stack, Service string // "" if the route leads to no service
 	Domain         string // "" if it is unknown
 	Address        string // the domain and the path
+	Outcome        Outcome
 	// YAML is the entry for `routes` in jaco.yaml. If it is "", Obstacle is the reason.
 	YAML, Obstacle string
+	// Blockers lists the middlewares that prevent the translation, and Dropped the middlewares that it leaves out.
+	Blockers []Middleware
+	Dropped  []string
 	// Passwords names the secret that the route's login needs, and Users holds its htpasswd lines.
 	Passwords string
 	Users     []string
 }
 
+// Middleware is a middleware of Traefik that cannot be translated.
+type Middleware struct {
+	Name     string // as DropMiddlewares accepts it
+	Obstacle string
+}
+
+// hostRoutes returns the routes of several stacks that share their proxy.
+func hostRoutes(d *Deployment, rules *Rules) []proxyRoute {
+	host := *d
+	host.wholeHost = true
+	return proxyRoutes(&host, rules)
+}
+
+// Addresses returns the domains, each with its path, that the proxy serves. It leaves out wildcards.
+func Addresses(d *Deployment, rules *Rules) (addresses []string) {
+	for _, r := range hostRoutes(d, rules) {
+		if r.domain != "" && !strings.HasPrefix(r.domain, "*") {
+			addresses = append(addresses, r.address())
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(addresses)))
+}
+
 // Translate translates the routes of several stacks that share their proxy. Unlike Suggest, it produces
 // complete routes, so it leaves out a login whose users it cannot find.
 func Translate(d *Deployment, rules *Rules) ([]Route, error) {
-	routes := proxyRoutes(d, rules)
+	routes := hostRoutes(d, rules)
+	routes = slices.DeleteFunc(routes, func(r proxyRoute) bool { return r.plainHTTP && r.toHTTPS }) // the ingress redirects too
+	if len(routes) <= rules.MaxRoutes {
+		routes = append(routes, copyToDomains(routes, d)...)
+	}
 	if len(routes) > rules.MaxRoutes {
 		return nil, fmt.Errorf("the services configure more than %d routes", rules.MaxRoutes)
 	}
-	routes = slices.DeleteFunc(routes, func(r proxyRoute) bool { return r.plainHTTP && r.toHTTPS }) // the ingress redirects too
-	encrypted := map[string]bool{}                                                                  // by domain
 	for i := range routes {
 		r := &routes[i]
 		r.complete = r.proxy == proxyTraefik && r.service != "" && r.redirectTo == ""
-		if encrypted[r.domain] = encrypted[r.domain] || !r.plainHTTP; r.passwords != "" && len(r.users) == 0 {
-			r.block("the list of users for basic auth")
+		if r.passwords != "" && len(r.users) == 0 {
+			r.blockLogin("the list of users for basic auth")
 		}
+	}
+	widenExactPaths(routes)
+	chooseTLS(routes, d)
+	chosen, refusals := chooseCompleteRoutes(routes)
+	var all []Route
+	for i := range routes {
+		r := &routes[i]
+		if outranked := refusals[r] == nil && r.service != "" && r.domain != ""; !outranked && !r.copied {
+			all = append(all, r.untranslated(refusals[r], chosen))
+		}
+	}
+	for _, r := range foldRedirects(chosen) {
+		all = append(all, r.public(Unreachable, "it redirects to "+r.redirectTo+"; add it to redirect_from of that domain's route"))
+	}
+	for _, address := range slices.Sorted(maps.Keys(chosen)) {
+		for _, entry := range chosen[address].entries(routes) {
+			r := chosen[address].public(Translated, "")
+			r.YAML, r.Passwords, r.Users, r.Dropped = entry.yaml(), entry.passwords, entry.users, entry.dropped
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
+// chooseTLS sets the tls field, on which the routes of a domain must agree.
+func chooseTLS(routes []proxyRoute, d *Deployment) {
+	encrypted := map[string]bool{} // by domain
+	for i := range routes {
+		encrypted[routes[i].domain] = encrypted[routes[i].domain] || !routes[i].plainHTTP
 	}
 	for i := range routes {
 		if !encrypted[routes[i].domain] {
@@ -43,32 +111,50 @@ func Translate(d *Deployment, rules *Rules) ([]Route, error) {
 			routes[i].tls = tlsInternal
 		}
 	}
-	chosen, refusals := chooseRoutes(routes, nil)
-	var all []Route
-	for i := range routes {
-		switch r := &routes[i]; {
-		case chosen[r.address()] != nil:
-		case r.service == "":
-			all = append(all, r.public("it is defined outside of a container's labels"))
-		case r.obstacle == "" && refusals[r] != "":
-			all = append(all, r.public(refusals[r]+" (in the old proxy, a prefix such as /admin also matches /admin.php); if nothing else needs protection, the route is "+r.yaml()))
-		default:
-			all = append(all, r.public(cmp.Or(refusals[r], "its rule names no domain")))
-		}
-	}
-	for _, r := range foldRedirects(chosen) {
-		all = append(all, r.public("it redirects to "+r.redirectTo+"; add it to redirect_from of that domain's route"))
-	}
-	for _, address := range slices.Sorted(maps.Keys(chosen)) {
-		r := chosen[address].public("")
-		r.YAML, r.Passwords, r.Users = chosen[address].yaml(), chosen[address].passwords, chosen[address].users
-		all = append(all, r)
-	}
-	return slices.CompactFunc(all, func(a, b Route) bool { return a.Address == b.Address && a.Service == b.Service && a.YAML == b.YAML }), nil
 }
 
-func (r *proxyRoute) public(obstacle string) Route {
-	return Route{Stack: r.stack, Service: r.service, Domain: r.domain, Address: r.address(), Obstacle: obstacle}
+// chooseCompleteRoutes is like chooseRoutes. A refused route cannot protect its own path, so the choice is
+// repeated until it relies on no refused route.
+func chooseCompleteRoutes(routes []proxyRoute) (chosen map[string]*proxyRoute, refusals map[*proxyRoute]*proxyRoute) {
+	for changed := true; changed; {
+		changed = false
+		chosen, refusals = chooseRoutes(routes, nil)
+		for r := range refusals {
+			if r.complete && r.obstacle == "" && chosen[r.address()] == nil {
+				r.complete, changed = false, true
+			}
+		}
+	}
+	return chosen, refusals
+}
+
+// untranslated describes a route that is not written. The cause is nil, or as in refusal.
+func (r *proxyRoute) untranslated(cause *proxyRoute, chosen map[string]*proxyRoute) Route {
+	out := r.public(Unreachable, "")
+	switch {
+	case r.dashboard:
+		out.Outcome = Dashboard
+		return out
+	case cause == nil && r.obstacle != "": // the route has no service
+		out.Obstacle, out.Blockers = r.refusal(r), r.blockers
+	case cause != nil:
+		out.Obstacle, out.Blockers = r.refusal(cause), cause.blockers
+	case r.service == "":
+		out.Obstacle = "it leads to no service"
+	default:
+		out.Obstacle = "its rule names no domain"
+	}
+	for _, other := range chosen {
+		sameAccess := r.conditional && other.covers(r) && other.hasTargetOf(r) && !other.isStricterThan(r)
+		if other.domain == r.domain && (other.path == r.path || sameAccess) {
+			out.Outcome = Merged
+		}
+	}
+	return out
+}
+
+func (r *proxyRoute) public(outcome Outcome, obstacle string) Route {
+	return Route{Stack: r.stack, Service: r.service, Domain: r.domain, Address: r.address(), Outcome: outcome, Obstacle: obstacle}
 }
 
 // TraefikEnable is the label that turns Traefik on or off for a container.
