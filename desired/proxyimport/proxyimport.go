@@ -115,7 +115,9 @@ type proxyRoute struct {
 	obstacle string
 }
 
-func (r *proxyRoute) block(obstacle string) { r.obstacle = cmp.Or(r.obstacle, obstacle) }
+func (r *proxyRoute) block(obstacle string) {
+	r.obstacle, r.hasOwnObstacle = cmp.Or(r.obstacle, obstacle), r.hasOwnObstacle || obstacle != ""
+}
 
 // setPath sets the route's path prefix. If jaco.yaml cannot express the prefix, it marks the route
 // as untranslatable.

@@ -109,7 +109,7 @@ func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
 			for _, r := range parseTraefikRule(router["rule"], rules) {
 				r.rules, r.proxy, r.stack, r.service, r.field = rules, proxyTraefik, services[owner].Stack, services[owner].Name, "labels"
 				condition := r.obstacle
-				r.obstacle = ""
+				r.obstacle, r.hasOwnObstacle = "", condition != ""
 				r.applyTraefikRouter(router, middlewares, d)
 				r.applyTraefikService(router["service"], labels[owner].services, d)
 				r.block(l.unknown)
@@ -128,7 +128,7 @@ func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
 func ownerOfService(reference string, labels []traefikLabels, own int) int {
 	var owners []int
 	for i, l := range labels {
-		if !l.disabled && l.services[traefikName(reference)] != nil {
+		if !l.disabled && l.services[TraefikName(reference)] != nil {
 			owners = append(owners, i)
 		}
 	}
@@ -189,8 +189,8 @@ func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares t
 	}
 }
 
-// traefikName returns the name of an object that labels define, without its provider.
-func traefikName(reference string) string {
+// TraefikName returns the canonical name of an object. An object that labels define has no provider in that name.
+func TraefikName(reference string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(reference), "@docker"), "@swarm")
 }
 
@@ -200,12 +200,12 @@ func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefik
 			r.block("the chain of middlewares")
 			return
 		}
-		name := traefikName(names[i])
-		if slices.ContainsFunc(d.DropMiddlewares, func(dropped string) bool { return traefikName(dropped) == name }) {
+		name := TraefikName(names[i])
+		if slices.ContainsFunc(d.DropMiddlewares, func(dropped string) bool { return TraefikName(dropped) == name }) {
 			r.dropped = append(slices.Clone(r.dropped), name)
 			continue
 		}
-		earlier, hadLogin := r.obstacle, r.login() != ""
+		earlier, hadOwnObstacle, hadLogin := r.obstacle, r.hasOwnObstacle, r.login() != ""
 		r.obstacle = ""
 		options := middlewares[name]
 		if options == nil {
@@ -227,14 +227,14 @@ func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefik
 		if !hadLogin && r.login() != "" {
 			r.loginMiddleware = name
 		}
-		r.obstacle = cmp.Or(earlier, r.obstacle)
+		r.obstacle, r.hasOwnObstacle = cmp.Or(earlier, r.obstacle), hadOwnObstacle
 	}
 }
 
 // applyTraefikService sets the route's port from the Traefik service that the router names. If the
 // router names no service, the only Traefik service in the container's labels is used.
 func (r *proxyRoute) applyTraefikService(reference string, services traefikObjects, d *Deployment) {
-	options := services[traefikName(reference)]
+	options := services[TraefikName(reference)]
 	r.dashboard = strings.HasSuffix(reference, "@internal") && reference != "noop@internal"
 	switch {
 	case reference == "noop@internal" && r.redirectTo != "":

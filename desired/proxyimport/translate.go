@@ -131,14 +131,17 @@ func chooseCompleteRoutes(routes []proxyRoute) (chosen map[string]*proxyRoute, r
 // untranslated describes a route that is not written. The cause is nil, or as in refusal.
 func (r *proxyRoute) untranslated(cause *proxyRoute, chosen map[string]*proxyRoute) Route {
 	out := r.public(Unreachable, "")
+	if r.obstacle != "" { // chooseRoutes skips a route without a service
+		cause = r
+	}
 	switch {
 	case r.dashboard:
 		out.Outcome = Dashboard
 		return out
-	case cause == nil && r.obstacle != "": // the route has no service
-		out.Obstacle, out.Blockers = r.refusal(r), r.blockers
 	case cause != nil:
-		out.Obstacle, out.Blockers = r.refusal(cause), cause.blockers
+		if out.Obstacle = r.refusal(cause); !cause.hasOwnObstacle && cause.domain != "" {
+			out.Blockers = cause.blockers
+		}
 	case r.service == "":
 		out.Obstacle = "it leads to no service"
 	default:

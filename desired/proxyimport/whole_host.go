@@ -21,25 +21,28 @@ type hostDetails struct {
 	copied      bool           // the route has no domain, and copyToDomains has replaced it
 	reason      string         // if set, the whole explanation of the obstacle
 
-	blockers        []Middleware
-	dropped         []string
-	loginMiddleware string
+	blockers        []Middleware // the middlewares that cannot be translated
+	hasOwnObstacle  bool         // the route is blocked even without those middlewares
+	dropped         []string     // the middlewares of Deployment.DropMiddlewares that the route had
+	loginMiddleware string       // the middleware that adds the login
 }
 
 // refuse blocks the route for a reason other than an untranslatable setting.
 func (r *proxyRoute) refuse(reason string) {
 	if r.obstacle == "" {
-		r.obstacle, r.reason = reason, reason
+		r.reason = reason
 	}
+	r.block(reason)
 }
 
 // blockLogin blocks the route because of its login.
 func (r *proxyRoute) blockLogin(obstacle string) {
-	r.block(obstacle)
 	r.conditional = false
-	if r.loginMiddleware != "" {
-		r.blockers = append(slices.Clone(r.blockers), Middleware{r.loginMiddleware, obstacle})
+	if r.loginMiddleware == "" {
+		r.block(obstacle)
+		return
 	}
+	r.obstacle, r.blockers = cmp.Or(r.obstacle, obstacle), append(slices.Clone(r.blockers), Middleware{r.loginMiddleware, obstacle})
 }
 
 // keepInvalidDomain blocks a route whose domain jaco.yaml refuses. The route keeps that name, because
@@ -176,7 +179,7 @@ func widenExactPaths(routes []proxyRoute) {
 			continue
 		}
 		if below.hasTargetOf(r) && !below.isStricterThan(r) && r.hasGuardsOf(&below.proxyOptions) {
-			r.obstacle, r.conditional, r.endsInSlash = "", false, true
+			r.obstacle, r.hasOwnObstacle, r.conditional, r.endsInSlash = "", false, false, true
 			r.checkSyntax()
 		}
 	}

@@ -68,7 +68,7 @@ func importFiles(t *testing.T, files map[string]string) (*Result, string) {
 			return cmd.Output()
 		},
 	}))
-	text := fmt.Sprintln(result.Stacks, result.Grants, result.Todo)
+	text := fmt.Sprintln(result.Stacks, result.Grants, result.Todo, result.Losses)
 	for name, file := range result.Files {
 		text += fmt.Sprintf("== %s\n%s", name, file.Data)
 	}

@@ -2,15 +2,11 @@ package stackimport
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -31,163 +27,170 @@ type proxyOverride struct {
 	Labels   map[string]string  `yaml:"labels,omitempty"`
 }
 
+// proxyRules returns the rules of the translation, with limits for a whole host.
+func proxyRules() *proxyimport.Rules {
+	rules := desired.ProxyRules()
+	rules.MaxRoutes, rules.MaxNoteBytes = maxRoutes, desired.MaxFileBytes
+	return rules
+}
+
+// hostProxy is a proxy among the imported services.
+type hostProxy struct {
+	owner   *deployment
+	service *types.ServiceConfig
+}
+
 // translateRoutes replaces the host's proxy by routes. Only one program can listen on ports 80 and 443, so the
 // proxy is either replaced for all stacks, or kept for all.
 func (f *fleet) translateRoutes() {
-	in := &proxyimport.Deployment{}
-	var owner *deployment
-	var proxies []types.ServiceConfig
+	in := &proxyimport.Deployment{DropMiddlewares: f.DropMiddlewares}
+	var proxies []hostProxy
 	for _, d := range f.deployments {
 		for _, service := range d.services() {
-			in.Services = append(in.Services, d.proxied(&service))
 			if _, isProxy := proxyimport.IsProxy(service.Image); isProxy {
-				owner, proxies = d, append(proxies, service)
+				proxies = append(proxies, hostProxy{d, &service})
 			}
 		}
 	}
+	reader := &proxyReader{}
 	if len(proxies) == 1 {
-		owner.describeProxy(&proxies[0], in)
+		reader = proxies[0].read(in)
 	}
-	rules := desired.ProxyRules()
-	rules.MaxRoutes, rules.MaxNoteBytes = maxRoutes, desired.MaxFileBytes
+	for _, d := range f.deployments {
+		in.Services = append(in.Services, reader.services(d.stack)...)
+	}
+	rules := proxyRules()
 	routes, err := proxyimport.Translate(in, rules)
-	for _, r := range routes {
-		if r.Domain != "" {
-			f.addresses = append(f.addresses, r.Address)
-		}
+
+	staying, user := f.stayingProxied(reader, proxies)
+	everything := *in
+	everything.Services = slices.Concat(in.Services, staying)
+	f.addresses = proxyimport.Addresses(&everything, rules)
+
+	why := f.reasonToKeepProxy(proxies, user, err)
+	if why == "" && !slices.ContainsFunc(routes, func(r proxyimport.Route) bool { return r.YAML != "" }) {
+		why = withoutTranslation(routes)
+		f.todo = append(f.todo, blockingMiddlewares(routes)...)
 	}
-	if why := f.reasonToKeepProxy(proxies, routes, err); why != "" {
-		if len(routes) > 0 || err != nil {
-			f.todo = append(f.todo, "no routes were written, and the containers keep their proxy labels, because "+why)
+	if why != "" {
+		if len(proxies) > 0 || len(routes) > 0 || err != nil {
+			f.todo = append(f.todo, "the proxy is kept, because "+why)
+		}
+		for _, d := range f.deployments {
+			reader.fixDefaultRules(d)
+		}
+		if in.Traefik != nil && strings.Contains(in.Traefik.Static["providers.docker.constraints"], labelProject) {
+			f.losses = append(f.losses, Loss{Domain: "*", Text: "Traefik's constraints read the label " + labelProject + ", which changes; use another label"})
 		}
 		return
 	}
-	owner.replaceProxy(proxies[0].Name)
+	proxies[0].owner.replaceProxy(proxies[0].service.Name)
 	for _, d := range f.deployments {
 		d.addRoutes(routes)
 	}
-	for _, r := range routes {
-		if r.YAML == "" && r.Service != proxies[0].Name {
-			f.todo = append(f.todo, fmt.Sprintf("%s%s will be unreachable after the cutover: %s; write its route in %s, or import with --keep-proxy",
-				strings.TrimPrefix(r.Stack+": ", ": "), r.Address, r.Obstacle, desired.OverlayFile))
-		}
-	}
-	if in.Traefik != nil && in.Traefik.HasCertificateFiles() {
-		f.todo = append(f.todo, "Traefik serves certificates from files, but the routes order their own; to keep a certificate, name it in `tls` (docs/network/certificates.md)")
-	}
-	if in.Traefik != nil && slices.ContainsFunc(slices.Collect(maps.Keys(in.Traefik.Static)), func(key string) bool { return strings.Contains(key, ".dnschallenge") }) {
-		f.todo = append(f.todo, "Traefik gets certificates with the DNS challenge; if the domains are not public, configure it in cluster.yaml (docs/network/certificates.md)")
-	}
+	f.addresses = withoutDashboard(f.addresses, routes)
+	f.losses = slices.Concat(f.losses, routeLosses(routes), proxies[0].losses(in.Traefik, routes))
+	f.todo = slices.Concat(f.todo, traefikTodo(in.Traefik), unusedDrops(f.DropMiddlewares, routes))
 }
 
-// reasonToKeepProxy returns why the routes cannot replace the proxy, or "".
-func (f *fleet) reasonToKeepProxy(proxies []types.ServiceConfig, routes []proxyimport.Route, failed error) string {
-	for _, c := range f.staying() {
-		if c.Environment["VIRTUAL_HOST"] != "" || c.Labels[proxyimport.TraefikEnable] != "false" && slices.ContainsFunc(slices.Collect(maps.Keys(c.Labels)), proxyimport.IsLabel) {
-			return "container " + c.Name + " is not imported, and still needs the proxy"
-		}
-	}
+// reasonToKeepProxy returns why routes must not replace the proxy, or "". The parameter user names a container
+// or stack that is not imported and needs the proxy, or is "".
+func (f *fleet) reasonToKeepProxy(proxies []hostProxy, user string, failed error) string {
 	switch {
 	case f.KeepProxy:
 		return "of --keep-proxy"
 	case len(proxies) == 0:
-		return "the proxy is not among the imported stacks, so its own access rules are unknown"
+		return "it is not among the imported stacks, so its own access rules are unknown"
 	case len(proxies) > 1:
 		return "the stacks have several proxies"
+	case user != "":
+		return user + " is not part of this import, and still needs the proxy"
 	case failed != nil:
 		return failed.Error()
-	case len(routes) == 0:
-		return "no service has a route"
-	case !slices.ContainsFunc(routes, func(r proxyimport.Route) bool { return r.YAML != "" }):
-		return "none can be translated; for " + routes[0].Address + ": " + routes[0].Obstacle
 	}
 	return ""
 }
 
-// proxied returns the part of a service that a proxy reads.
-func (d *deployment) proxied(service *types.ServiceConfig) proxyimport.Service {
-	s := proxyimport.Service{
-		Stack: d.name, Name: service.Name, Image: service.Image, Aliases: []string{service.ContainerName, d.project + "_" + service.Name},
-		Arguments: slices.Concat(service.Entrypoint, service.Command), Labels: map[string]string{}, Environment: map[string]string{},
-		Reachable: service.NetworkMode == "" || service.NetworkMode == "bridge", LikelyPort: d.containerOf(service.Name).LowestPort,
-	}
-	maps.Copy(s.Labels, service.Labels)
-	if service.Deploy != nil {
-		maps.Copy(s.Labels, service.Deploy.Labels)
-	}
-	for name, value := range service.Environment {
-		if value != nil {
-			s.Environment[name] = *value
+// withoutTranslation explains why none of the routes is translated.
+func withoutTranslation(routes []proxyimport.Route) string {
+	for _, r := range routes {
+		if r.Outcome == proxyimport.Unreachable {
+			return "no route can be translated; for " + r.Address + ": " + r.Obstacle
 		}
 	}
-	for _, v := range service.Volumes {
-		s.MountTargets = append(s.MountTargets, v.Target)
-	}
-	for _, port := range service.Ports {
-		s.LikelyPort = cmp.Or(s.LikelyPort, strconv.Itoa(int(port.Target)))
-	}
-	for _, port := range service.Expose {
-		s.LikelyPort = cmp.Or(s.LikelyPort, strings.TrimSuffix(port, "/tcp"))
-	}
-	return s
+	return "no service has a route"
 }
 
-// describeProxy adds the proxy's own configuration to the input of the translation.
-func (d *deployment) describeProxy(proxy *types.ServiceConfig, in *proxyimport.Deployment) {
-	var public []string
-	for _, port := range proxy.Ports {
-		if (port.Published == "80" || port.Published == "443") && slices.Contains([]string{"", "0.0.0.0", "::"}, port.HostIP) {
-			public = append(public, strconv.Itoa(int(port.Target)))
+// proxySetting matches a label or variable of a proxy in the text of a compose file.
+var proxySetting = regexp.MustCompile(`(?im)^[^#\n]*(traefik\.(enable|http|tcp|udp)|\bcaddy(_\d+)?(\.reverse_proxy|=)|VIRTUAL_HOST)`)
+
+// stayingProxied returns the containers and services that are not imported, but have settings for a proxy. It also
+// names the first of them. If the proxy does not run on this machine, the files of the left-out stacks show what runs.
+func (f *fleet) stayingProxied(reader *proxyReader, proxies []hostProxy) (services []proxyimport.Service, first string) {
+	add := func(s proxyimport.Service, name string) {
+		hasLabels := s.Labels[proxyimport.TraefikEnable] != "false" && slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), proxyimport.IsLabel)
+		if hasLabels || s.Environment["VIRTUAL_HOST"] != "" || s.DefaultRule != "" {
+			services, first = append(services, s), cmp.Or(first, name)
 		}
 	}
-	if proxy.NetworkMode == "host" {
-		public = []string{"80", "443"}
+	for _, c := range f.staying() {
+		add(reader.container(&c), "container "+c.Name)
 	}
-	name, _ := proxyimport.IsProxy(proxy.Image)
-	if name == "traefik" {
-		in.Traefik = readTraefik(containerFiles{d, proxy}, d.proxied(proxy))
-		in.Traefik.PublicPorts = public
-		return
+	if len(proxies) > 0 {
+		for _, s := range deployedServices(f.Fleet) {
+			add(s, "deployment "+s.Stack)
+		}
 	}
-	if len(public) == 0 {
-		in.Obstacle = "a proxy that does not publish port 80 or 443 on all addresses"
+	if slices.ContainsFunc(proxies, func(p hostProxy) bool { return p.owner.containerOf(p.service.Name).Running }) {
+		return services, first
 	}
-	if slices.ContainsFunc(proxy.Volumes, func(v types.ServiceVolumeConfig) bool {
-		return strings.Contains(strings.ToLower(v.Target), "caddyfile")
-	}) ||
-		proxy.Environment["CADDY_DOCKER_CADDYFILE_PATH"] != nil {
-		in.Obstacle = "the proxy's own Caddyfile"
+	for _, s := range f.leftOut {
+		if s.model != nil {
+			for _, service := range reader.services(s) {
+				add(service, "stack "+s.name)
+			}
+		} else if s.sources != nil && slices.ContainsFunc(slices.Collect(maps.Values(s.sources.compose)), proxySetting.Match) {
+			first = cmp.Or(first, "stack "+s.name)
+		}
 	}
-	if name == "nginx-proxy" && (containerFiles{d, proxy}).mayHoldAuthority(nginxCertificates) {
-		in.Obstacle = "the client certificates that a file *ca.crt in " + nginxCertificates + " may require"
-	}
+	return services, first
 }
 
-// nginxCertificates is the folder in which nginx-proxy looks for ca.crt and DOMAIN.ca.crt.
-const nginxCertificates = "/etc/nginx/certs"
-
-// mayHoldAuthority reports whether a folder has a CA certificate, or cannot be read.
-func (c containerFiles) mayHoldAuthority(folder string) bool {
-	isAuthority := func(name string) bool { return strings.HasSuffix(name, "ca.crt") }
-	if slices.ContainsFunc(c.service.Volumes, func(v types.ServiceVolumeConfig) bool { return isAuthority(v.Target) && path.Dir(v.Target) == folder }) {
-		return true
+// deployedServices returns the services of the fleet's existing deployments that have no route. An earlier
+// import may have left them behind the proxy.
+func deployedServices(fleet fs.FS) (services []proxyimport.Service) {
+	entries, _ := fs.ReadDir(fleet, "deployments") // a new fleet has no such folder
+	for _, entry := range entries {
+		dir := path.Join("deployments", entry.Name())
+		folder, err := fs.Sub(fleet, dir)
+		if err != nil {
+			continue
+		}
+		compiled, err := desired.CompileWith(folder, entry.Name(), dir, desired.Options{Ungated: true})
+		if err != nil { // the plan reports it
+			continue
+		}
+		for _, s := range compiled.Services {
+			if !slices.ContainsFunc(compiled.Routes, func(r desired.Route) bool { return r.Service == s.Name }) {
+				services = append(services, proxyimport.Service{Stack: entry.Name(), Name: s.Name, Labels: s.Container.Labels, Environment: s.Container.Environment})
+			}
+		}
 	}
-	var entries []fs.DirEntry
-	dir, err := c.locate(folder)
-	if err == nil {
-		entries, err = os.ReadDir(dir)
-	}
-	return err != nil && !errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return isAuthority(e.Name()) })
+	return services
 }
 
 // replaceProxy leaves out the proxy, and the helper that gets certificates for nginx-proxy.
 func (d *deployment) replaceProxy(proxy string) {
 	for _, service := range d.services() {
-		if service.Name == proxy || strings.Contains(service.Image, "acme-companion") {
+		if service.Name == proxy || isACMECompanion(service.Image) {
 			d.replaced = append(d.replaced, service.Name)
 			d.override.service(service.Name).Profiles = &replace[[]string]{[]string{oldProxyProfile}}
 		}
 	}
+}
+
+func isACMECompanion(image string) bool {
+	return strings.Contains(image, "acme-companion") || strings.Contains(image, "letsencrypt-nginx-proxy-companion")
 }
 
 var bcryptUser = regexp.MustCompile(`^[^:]+:\$2[abxy]\$`)
@@ -214,16 +217,16 @@ func (d *deployment) addRoutes(all []proxyimport.Route) {
 		}
 		d.addSecret(r.Passwords, []byte(strings.Join(r.Users, "\n")+"\n"))
 		if slices.ContainsFunc(r.Users, func(user string) bool { return !bcryptUser.MatchString(user) }) {
-			d.todof("some users cannot log in to %s, because JACO accepts only bcrypt; replace their lines with the output of htpasswd -nB: sops edit deployments/%s/%s",
+			d.lossf("some users cannot log in to %s, because JACO accepts only bcrypt; replace their lines with the output of htpasswd -nB: sops edit deployments/%s/%s",
 				r.Address, d.name, d.override.Secrets[r.Passwords].value.File)
 		}
 	}
 	for _, service := range d.services() {
-		s := d.proxied(&service)
+		s := proxied(d.stack, &service)
 		if s.HasTraefikStreams() {
-			d.todof("the TCP or UDP routers of service %s will be gone after the cutover; publish its ports, or write a TCP route (docs/network/ingress.md)", s.Name)
-		} else if !routed[s.Name] && !remaining[s.Name] && s.Labels[proxyimport.TraefikEnable] == "true" {
-			d.todof("service %s has no router with a domain, so it gets no route", s.Name)
+			d.lossf("the TCP or UDP routers of service %s are removed; publish its ports, or write a TCP route (docs/network/ingress.md)", s.Name)
+		} else if !routed[s.Name] && !remaining[s.Name] && s.Labels[proxyimport.TraefikEnable] == "true" && s.NetworkMode == "" {
+			d.todof("service %s has no valid router with a domain, so it gets no route", s.Name)
 		}
 		usesTraefik := slices.ContainsFunc(slices.Collect(maps.Keys(service.Labels)), func(key string) bool { return strings.HasPrefix(key, "traefik.") })
 		if usesTraefik && s.Labels[proxyimport.TraefikEnable] != "false" && (!routed[s.Name] || remaining[s.Name] || s.HasTraefikStreams()) {

@@ -87,12 +87,16 @@ func readTraefik(files containerFiles, service proxyimport.Service) *proxyimport
 		data, err := files.read(name)
 		return string(data), err == nil
 	}
-	load := func(name string, into map[string]string) (found bool) {
+	load := func(name string, into map[string]string, isTemplate bool) (found bool) {
 		data, err := files.read(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			return false
 		}
-		if err != nil || path.Ext(name) == ".toml" || !flattenYAML(data, service.Environment, into) {
+		supported := err == nil && path.Ext(name) != ".toml"
+		if supported && isTemplate {
+			data, supported = expandTemplate(data, service.Environment)
+		}
+		if !supported || !flattenYAML(data, into) {
 			t.Unreadable = "Traefik's file " + name + " (only readable YAML without templates is supported)"
 		}
 		return true
@@ -102,7 +106,7 @@ func readTraefik(files containerFiles, service proxyimport.Service) *proxyimport
 		candidates = append(candidates, base+".toml", base+".yaml", base+".yml")
 	}
 	fromFile := map[string]string{}
-	if slices.ContainsFunc(candidates, func(name string) bool { return name != "" && load(name, fromFile) }) {
+	if slices.ContainsFunc(candidates, func(name string) bool { return name != "" && load(name, fromFile, false) }) {
 		t.Static = fromFile
 	} else if len(t.Static) == 0 {
 		for name, value := range service.Environment {
@@ -113,13 +117,13 @@ func readTraefik(files containerFiles, service proxyimport.Service) *proxyimport
 	}
 	names, err := files.configurationFiles(t.Static["providers.file.directory"])
 	if err != nil {
-		t.Unreadable = "Traefik's folder " + t.Static["providers.file.directory"] + ", which cannot be read"
+		t.Unreadable = "Traefik's folder " + t.Static["providers.file.directory"] + ", which cannot be read on this machine"
 	}
-	if name := t.Static["providers.file.filename"]; name != "" && !load(name, t.Dynamic) {
+	if name := t.Static["providers.file.filename"]; name != "" && !load(name, t.Dynamic, true) {
 		t.Unreadable = "Traefik's file " + name + ", which is missing"
 	}
 	for _, name := range names {
-		load(name, t.Dynamic)
+		load(name, t.Dynamic, true)
 	}
 	return t
 }
@@ -129,23 +133,37 @@ func (c containerFiles) configurationFiles(dir string) (names []string, err erro
 	if dir == "" {
 		return nil, nil
 	}
-	for _, v := range c.service.Volumes { // single files may be mounted in the folder
+	roots := []string{dir}
+	for _, v := range c.service.Volumes { // files and further folders may be mounted in the folder
 		if strings.HasPrefix(v.Target, path.Clean(dir)+"/") {
-			names = append(names, v.Target)
+			roots = append(roots, v.Target)
 		}
 	}
-	root, err := c.locate(dir)
-	if err == nil {
-		err = fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
-			if err == nil && !entry.IsDir() && slices.Contains([]string{".yml", ".yaml", ".toml"}, path.Ext(name)) {
-				names = append(names, path.Join(dir, name))
-			}
-			return err
-		})
+	for _, root := range roots {
+		found, err := c.filesBelow(root)
+		if onlyHoldsMounts := root == dir && len(roots) > 1 && errors.Is(err, fs.ErrNotExist); err != nil && !onlyHoldsMounts {
+			return nil, err
+		}
+		names = append(names, found...)
 	}
-	if errors.Is(err, fs.ErrNotExist) && len(names) > 0 {
-		err = nil
+	return slices.DeleteFunc(names, func(name string) bool { return !slices.Contains([]string{".yml", ".yaml", ".toml"}, path.Ext(name)) }), nil
+}
+
+// filesBelow lists the files in a folder and its subfolders, or the file itself.
+func (c containerFiles) filesBelow(name string) (names []string, err error) {
+	root, err := c.locate(name)
+	if err != nil {
+		return nil, err
 	}
+	if info, err := os.Stat(root); err == nil && !info.IsDir() {
+		return []string{name}, nil
+	}
+	err = fs.WalkDir(os.DirFS(root), ".", func(file string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			names = append(names, path.Join(name, file))
+		}
+		return err
+	})
 	return names, err
 }
 
@@ -172,12 +190,17 @@ func traefikFlags(arguments []string) map[string]string {
 
 var envTemplate = regexp.MustCompile("\\{\\{\\s*env\\s+[\"`](\\w+)[\"`]\\s*\\}\\}")
 
-// flattenYAML adds the values of a configuration file to a map, in the form of proxyimport.Traefik. It reports
-// false if the file is invalid, or has a template other than {{ env "NAME" }}.
-func flattenYAML(data []byte, environment, into map[string]string) bool {
+// expandTemplate replaces {{ env "NAME" }} in a file of the file provider. It reports false if the file has another template.
+func expandTemplate(data []byte, environment map[string]string) ([]byte, bool) {
 	text := envTemplate.ReplaceAllStringFunc(string(data), func(match string) string { return environment[envTemplate.FindStringSubmatch(match)[1]] })
+	return []byte(text), !strings.Contains(text, "{{")
+}
+
+// flattenYAML adds the values of a configuration file to a map, in the form of proxyimport.Traefik. It reports
+// false if the file is invalid.
+func flattenYAML(data []byte, into map[string]string) bool {
 	var document yaml.Node
-	if strings.Contains(text, "{{") || yaml.Unmarshal([]byte(text), &document) != nil {
+	if yaml.Unmarshal(data, &document) != nil {
 		return false
 	}
 	values, s := map[string]string{}, newSources(nil)
