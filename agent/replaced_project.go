@@ -10,63 +10,78 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // cutoverRetryDelay is the delay before checking again whether a replaced project is gone. It adds
 // to the downtime of the cutover.
 const cutoverRetryDelay = time.Second
 
-// cutoverGate holds back a deployment while the Compose project or Swarm stack that it replaces is on this node. The
-// old and the new containers would otherwise write to the same data. The zero value is ready to use.
+// cutoverGate holds back a deployment while a Compose project or Swarm stack that it replaces may run on this node.
+// The old and the new containers would otherwise write to the same data. The zero value is ready to use.
 type cutoverGate struct {
-	// seen holds the names of the Compose projects that had containers here. They need cluster.CutoverVolume to
-	// count as gone, because docker compose down may be followed by docker compose up.
-	seen sync.Map
+	// held holds the names of the Compose projects that the gate is waiting for. They need cluster.CutoverVolume
+	// even if their containers are gone, because docker compose down may be followed by docker compose up.
+	held sync.Map
 }
 
-// remedy returns what the operator must do before the project counts as gone, or "".
+// remedy returns what the operator must do before the project counts as gone, or "". A Compose project is gone if it
+// has never been here, or if none of its containers runs and cluster.CutoverVolume exists. Its stopped containers
+// may remain, as the way back.
 func (g *cutoverGate) remedy(ctx context.Context, eng engine.Engine, project string) (string, error) {
 	all, err := eng.ListAll(ctx)
 	if err != nil {
 		return "", err
 	}
-	i := slices.IndexFunc(all, func(c engine.Container) bool { name, _ := c.ComposeService(); return name == project })
-	if i >= 0 && all[i].Labels[engine.LabelStack] != "" {
+	old := slices.DeleteFunc(all, func(c engine.Container) bool { name, _ := c.ComposeService(); return name != project })
+	if len(old) > 0 && old[0].Labels[engine.LabelStack] != "" {
 		return "run docker stack rm " + project, nil
 	}
-	release := "run docker volume create " + cluster.CutoverVolume(project)
-	if i >= 0 {
-		g.seen.Store(project, true)
-		return "remove its containers, and " + release, nil
-	}
-	if _, seen := g.seen.Load(project); !seen {
+	if _, held := g.held.Load(project); !held && len(old) == 0 {
 		return "", nil
 	}
-	if err = eng.FindVolume(ctx, cluster.CutoverVolume(project)); errors.Is(err, engine.ErrNotFound) {
+	release := "run docker volume create " + cluster.CutoverVolume(project)
+	if len(old) > 0 {
+		release = "remove its containers, and " + release
+	}
+	err = eng.FindVolume(ctx, cluster.CutoverVolume(project))
+	if errors.Is(err, engine.ErrNotFound) || slices.ContainsFunc(old, mayRun) {
+		g.held.Store(project, true)
 		return release, nil
-	} else if err == nil {
-		g.seen.Delete(project)
+	}
+	if err == nil {
+		g.held.Delete(project)
 	}
 	return "", err
+}
+
+func mayRun(c engine.Container) bool {
+	return c.Status != engine.StatusExited && c.Status != engine.StatusCreated
+}
+
+// check returns a *retryAfterError while the gate holds back a deployment.
+func (g *cutoverGate) check(ctx context.Context, eng engine.Engine, timeout time.Duration, d *desired.Deployment) error {
+	for _, project := range d.ReplacedProjects() {
+		remedy, err := call(ctx, timeout, func(ctx context.Context) (string, error) { return g.remedy(ctx, eng, project) })
+		if err != nil {
+			return fmt.Errorf("look for the containers of project %s: %w", project, err)
+		}
+		if remedy != "" {
+			return &retryAfterError{at: time.Now().Add(cutoverRetryDelay), err: &blockedError{fmt.Errorf(
+				"%s from project %s; on this node, run cutover.sh, or %s", cluster.WaitsForCutover, project, remedy)}}
+		}
+	}
+	return nil
 }
 
 // checkReplacedProject returns a *retryAfterError while the cutoverGate holds a replica back. It reports an
 // unusable secret first, while the old containers still serve.
 func (x *executor) checkReplacedProject(ctx context.Context, a *action) error {
-	project := a.accepted.Desired.Replaces
-	if project == "" {
-		return nil
+	err := x.cutover.check(ctx, x.engine, x.cfg.CallTimeout, a.accepted.Desired)
+	if _, waits := errors.AsType[*retryAfterError](err); waits {
+		if _, _, err := x.secrets.open(ctx, *a); err != nil {
+			return err
+		}
 	}
-	remedy, err := call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (string, error) { return x.cutover.remedy(ctx, x.engine, project) })
-	if err != nil {
-		return fmt.Errorf("look for the containers of project %s: %w", project, err)
-	}
-	if remedy == "" {
-		return nil
-	}
-	if _, _, err := x.secrets.open(ctx, *a); err != nil {
-		return err
-	}
-	return &retryAfterError{at: time.Now().Add(cutoverRetryDelay), err: &blockedError{fmt.Errorf(
-		"%s from project %s; on this node, run cutover.sh, or %s", cluster.WaitsForCutover, project, remedy)}}
+	return err
 }

@@ -93,7 +93,10 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 		return err
 	}
 	defer unlock()
-	err = x.checkSoleWriter(ctx, a, spec, id)
+	// The container exists before this check, so the way back from a cutover either finds it or prevents its start.
+	if err = x.cutover.check(ctx, x.engine, x.cfg.CallTimeout, a.accepted.Desired); err == nil {
+		err = x.checkSoleWriter(ctx, a, spec, id)
+	}
 	for _, name := range volumes {
 		if err == nil { // a move may have changed the mark since the volume was prepared
 			err = x.markInUse(ctx, a.view, name, x.recordOf(name))
