@@ -48,8 +48,9 @@ type Server struct {
 
 	mu                  sync.Mutex // guards the fields below
 	backends            map[backendKey]*backend
-	swept               int  // len(backends) after the last sweep
-	configured          bool // Set has been called
+	swept               int   // len(backends) after the last sweep
+	configured          bool  // Set has been called
+	paused              error // see Pause
 	config              Config
 	plan                Plan          // derived from s.config
 	routeConflicts      error         // why some routes in s.config are not served
@@ -119,6 +120,16 @@ func (s *Server) Set(ctx context.Context, config Config) error {
 	return nil
 }
 
+// Pause closes all ports, until it is called with nil. The reason becomes the problem in Status.
+func (s *Server) Pause(reason error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if errorText(reason) != errorText(s.paused) {
+		s.paused = reason
+		wait.Wake(s.changed)
+	}
+}
+
 // sweepSlack decides when unused backends are removed: when the number of all backends exceeds
 // twice the number after the last sweep, plus sweepSlack. Sweeping on every Set would cost more
 // than building the routing table.
@@ -149,13 +160,16 @@ func (s *Server) Run(ctx context.Context) error {
 	loop := applier{server: s}
 	for {
 		s.mu.Lock()
-		plan, certificates, conflicts, configured := s.plan, s.config.Certificates, s.routeConflicts, s.configured
+		plan, certificates, problem, configured := s.plan, s.config.Certificates, s.routeConflicts, s.configured
+		if s.paused != nil {
+			plan, problem = Plan{}, s.paused
+		}
 		s.mu.Unlock()
 		err := loop.apply(ctx, plan, certificates)
 		if configured {
 			s.sockets.closeInherited()
 		}
-		s.setStatus(errors.Join(err, conflicts))
+		s.setStatus(errors.Join(err, problem))
 		var retry <-chan time.Time
 		switch {
 		case err != nil:

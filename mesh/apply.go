@@ -337,6 +337,9 @@ func (m *Mesh) setBridges(ctx context.Context, config bridge.Config) (bool, erro
 		s.bridges, s.upgradeAdvice = result.Ready, result.UpgradeAdvice()
 		s.subnets = subnets
 	})
+	if err == nil && m.deps.PauseIngress != nil {
+		m.deps.PauseIngress(result.IngressPaused)
+	}
 	m.journal.recordDrift(cluster.EventMeshRepaired, result.Repaired, err == nil)
 	return len(result.Repaired) > 0, err
 }

@@ -90,6 +90,8 @@ type Deps struct {
 	Forwards func(name string) bool
 	// IgnoresPings reports whether the kernel ignores ICMP echo requests. It is optional.
 	IgnoresPings func() bool
+	// PauseIngress receives bridge.Result.IngressPaused. It is optional.
+	PauseIngress func(paused bool)
 	// Keep persists the state that must survive a restart. It is never called concurrently.
 	Keep   func(Memory) error
 	Clock  func() time.Time

@@ -137,6 +137,8 @@ type Result struct {
 	Changed  bool // something was created, repaired or removed
 	// Repaired has one line for each external change since the previous Set.
 	Repaired []string
+	// IngressPaused is set while the engine has the marker PauseIngress.
+	IngressPaused bool
 }
 
 // UpgradeAdvice tells the operator how to replace the Outdated networks. It returns "" if there are none.

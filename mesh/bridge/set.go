@@ -243,6 +243,9 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 // create creates a network. It returns the reason for a failure, or "". The error is non-nil only
 // if the engine is unreachable or ctx is done.
 func (p *pass) create(ctx context.Context, n *Network) (reason string, err error) {
+	if p.isPaused(PauseNetworks) {
+		return PauseReason(PauseNetworks), nil
+	}
 	if reason := findConflict(n, p.present); reason != "" {
 		return reason, nil
 	}
@@ -344,6 +347,9 @@ func (p *pass) syncNetworks(ctx context.Context) (asked bool, err error) {
 	p.dirty.Store(false)
 	if err := p.observe(ctx); err != nil {
 		return true, err
+	}
+	if p.result.IngressPaused = p.isPaused(PauseIngress); p.result.IngressPaused {
+		p.next.unsettled = true
 	}
 	if err := p.removeUnwanted(ctx); err != nil {
 		return true, err

@@ -216,7 +216,8 @@ func (b *Bridges) watchHostFirewall(ctx context.Context, of string, watch func(c
 func eventFilters() client.Filters {
 	return client.Filters{}.
 		Add("type", string(events.NetworkEventType), string(events.ContainerEventType)).
-		Add("event", string(events.ActionDestroy), string(events.ActionConnect), string(events.ActionDisconnect), string(events.ActionStart))
+		Add("event", string(events.ActionCreate), string(events.ActionDestroy)).
+		Add("event", string(events.ActionConnect), string(events.ActionDisconnect), string(events.ActionStart))
 }
 
 // backlog is the number of network events that can queue up while a Set is running. Any further
@@ -264,7 +265,8 @@ func (b *Bridges) stream(ctx context.Context, changed func()) (answered bool) {
 			return true
 		case m := <-stream.Messages:
 			b.routes.handleEvent(&m)
-			if m.Type != events.NetworkEventType || m.Action == events.ActionConnect {
+			isOrdinaryCreate := m.Action == events.ActionCreate && !isPauseMarker(m.Actor.Attributes["name"])
+			if m.Type != events.NetworkEventType || m.Action == events.ActionConnect || isOrdinaryCreate {
 				continue
 			}
 			select {
@@ -295,12 +297,12 @@ func (b *Bridges) filterNetworkEvents(ctx context.Context, ofNetworks <-chan eve
 }
 
 // needsSet reports whether an engine event requires another Set. The destruction of a ready network
-// does. While some network is not ready or is waiting to be removed, every event does. needsSet
+// does, and so does a pause marker. While some network is not ready or is waiting to be removed, every event does. needsSet
 // waits for a running Set to finish.
 func (b *Bridges) needsSet(m events.Message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.last.unsettled {
+	if b.last.unsettled || isPauseMarker(m.Actor.Attributes["name"]) {
 		return true
 	}
 	for _, id := range b.last.ids {

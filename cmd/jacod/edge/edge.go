@@ -86,6 +86,7 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 	if err := e.openIngress(ctx, directory, config, portsOf(inherited)); err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	deps.PauseIngress = e.ingress.setPaused
 	e.mesh = mesh.New(deps, mesh.Config{
 		Local: local, PublicKey: key.Public(), Mode: likelyMode(local.Mode, local.Interface),
 		Version: config.Version, PID: os.Getpid(), Memory: store.memory(),

@@ -20,6 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/ingress"
 	"github.com/jaco-sh/jaco/ingress/storage"
+	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/firewall"
 )
 
@@ -109,6 +110,15 @@ func (e *nodeIngress) setLocked(ctx context.Context) error {
 	}
 	e.departures.Follow()
 	return nil
+}
+
+// setPaused closes or reopens the ports; see bridge.PauseIngress.
+func (e *nodeIngress) setPaused(paused bool) {
+	var reason error
+	if paused {
+		reason = errors.New(bridge.PauseReason(bridge.PauseIngress))
+	}
+	e.server.Pause(reason)
 }
 
 // run serves until ctx is done.
