@@ -147,6 +147,11 @@ func checkPorts(_ context.Context, host *Host, node *Node) []Finding {
 			free = append(free, name) // used by this node itself
 			continue
 		}
+		if port.Shared {
+			all = append(all, newFindings(check, port.Need, "", "%s: in use by %s, which can keep running; %s works once the port is free, "+
+				"for example after the cutover of an import (docs/start/import.md)", name, cmp.Or(owner, "another process"), port.For)...)
+			continue
+		}
 		text := name + ": address already in use by " + cmp.Or(owner, "another process (find it with sudo ss -tulnp)") +
 			", but needed for " + port.For + ": stop that process"
 		if port.Setting != "" {

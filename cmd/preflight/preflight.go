@@ -82,6 +82,8 @@ type Port struct {
 	Need     Level  // severity if another process uses the port
 	For      string // feature that needs the port
 	From     string // remote clients of the port; "" if there are none
+	// Shared is set if another process may keep the port until a cutover.
+	Shared bool
 }
 
 // Node describes the node's configuration and state, against which the machine is checked.

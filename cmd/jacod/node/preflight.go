@@ -75,6 +75,7 @@ func portsToCheck(config config.Config) []preflight.Port {
 		{Protocol: "tcp", Address: anyAddress(80)}, {Protocol: "tcp", Address: anyAddress(443)}, {Protocol: "udp", Address: anyAddress(443)},
 	} {
 		port.Need, port.For, port.From = preflight.Warning, "a route with a domain", clients
+		port.Shared = true
 		ports = append(ports, port)
 	}
 	return ports
