@@ -22,6 +22,8 @@ type scratch struct {
 	// dir belongs to this process, and the account can read it. Only the repository in it belongs
 	// to the account.
 	dir string
+	// gitDir is the repository in which git runs. It is the temporary one, except in SetUpClone.
+	gitDir string
 }
 
 // newScratch creates the repository. The caller must remove dir.
@@ -38,6 +40,7 @@ func newScratch(ctx context.Context, account *Account) (*scratch, error) {
 		return nil, err
 	}
 	s := &scratch{Account: account, dir: dir}
+	s.gitDir = s.repository()
 	err = os.Mkdir(s.repository(), 0o700)
 	if account.ids != nil {
 		err = errors.Join(err, os.Chmod(dir, 0o711), //nolint:gosec // the account must reach the repository
@@ -55,7 +58,7 @@ func newScratch(ctx context.Context, account *Account) (*scratch, error) {
 func (s *scratch) repository() string { return filepath.Join(s.dir, "repo.git") }
 
 func (s *scratch) git(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := s.command(ctx, s.dir, "git", append([]string{"--git-dir=" + s.repository()}, args...)...)
+	cmd := s.command(ctx, s.dir, "git", append([]string{"--git-dir=" + s.gitDir}, args...)...)
 	cmd.Env = append(cmd.Env, "GIT_DEFAULT_REF_FORMAT=files") // package gitsync cannot read reftables
 	return cmd
 }
