@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -41,7 +42,7 @@ func newBootstrap(global *globalFlags) *cobra.Command {
 	}
 	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global),
 		newRestore(global), newBackup(global), newCheck(global), newImages())
-	cmd.AddCommand(newContext(global), newImport(global))
+	cmd.AddCommand(newContext(global), newImport(global), newProbe(global))
 	return cmd
 }
 
@@ -187,6 +188,11 @@ func (f *initFlags) initCluster(cmd *cobra.Command, client *rpc.Client, request 
 	}
 	request.Branch = cmp.Or(request.Branch, "main")
 	options := scaffold.Options{Request: *request, Domain: f.domain, Account: account, Now: time.Now, Progress: cmd.OutOrStdout()}
+	if f.domain != "" && len(newProber(loopback).Listening(cmd.Context(), cutover.IngressPorts())) > 0 {
+		options.Domain = "" // the route could not be served, and would conflict with an imported proxy
+		fmt.Fprintf(cmd.OutOrStdout(), "Another program serves port 80 or 443, so the example gets no route for %s.\n"+
+			"To move the sites of a Compose host into JACO, follow docs/start/import.md.\n", sanitize(f.domain))
+	}
 	if len(f.signers) > 0 {
 		_, options.SignerFile, _ = strings.Cut(f.signers[0], "=")
 	}

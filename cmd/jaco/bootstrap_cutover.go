@@ -3,64 +3,38 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 )
 
 // cutoverFile is the script that import writes into the clone. It is not meant to be committed.
 const cutoverFile = "cutover.sh"
 
-const cutoverHeader = `#!/bin/sh
-# Removes the old containers, so that JACO starts the imported deployments. All volumes are kept.
-cd "$(dirname "$0")" || exit
-
-# A container that was created after the import may have other settings, and other unnamed volumes.
-unchanged() {
-  ids=$(docker ps --all --quiet --filter "label=com.docker.compose.project=$1") || exit
-  for id in $ids; do
-    case "$2" in *"$id"*) continue ;; esac
-    echo "Project $1 has changed since the import, so nothing was stopped. Remove the imported folders from deployments/, and import again." >&2
-    exit 1
-  done
-}
-`
-
-// cutoverScript returns a script that runs the cutover once nothing else keeps the deployments from starting.
-// It continues after a failed command, so that a second run can finish an interrupted one.
-func cutoverScript(global *globalFlags, result *stackimport.Result) string {
-	jaco := "jaco"
-	if global.changed("socket") {
-		jaco += " --socket " + status.ShellQuote(global.socket)
+// excludeCutoverScript keeps git from adding the script to a commit. It does nothing outside of a repository.
+func excludeCutoverScript(ctx context.Context, dir string) error {
+	out, err := exec.CommandContext(ctx, "git", "-C", dir, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude").Output()
+	if err != nil {
+		return nil //nolint:nilerr // the folder is not a clone
 	}
-	var deployments []string
-	for _, s := range result.Stacks {
-		if len(s.Problems) == 0 && !s.Replaced && s.Running {
-			deployments = append(deployments, s.Deployment)
-		}
+	file, line := strings.TrimSpace(string(out)), "\n/"+cutoverFile+"\n"
+	patterns, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.MkdirAll(filepath.Dir(file), 0o755)
 	}
-	lines := []string{
-		cutoverHeader,
-		"until " + jaco + " status plan --exit-code >/dev/null; do",
-		`  echo "Waiting until the cluster has accepted the files in this folder; see jaco status plan" >&2`, "  sleep 2", "done",
+	if err != nil || strings.Contains(string(patterns), line) {
+		return err
 	}
-	if len(deployments) > 0 {
-		lines = append(lines, "until "+jaco+" bootstrap import --check "+strings.Join(deployments, ",")+"; do sleep 2; done")
-	}
-	for _, project := range slices.Sorted(maps.Keys(result.Containers)) {
-		lines = append(lines, fmt.Sprintf("unchanged %s '%s'", status.ShellQuote(project), strings.Join(result.Containers[project], " ")))
-	}
-	lines = append(lines, result.Cutover...)
-	for _, name := range deployments { // other deployments may be unhealthy
-		lines = append(lines, jaco+" status "+status.ShellQuote(name)+" --wait || exit")
-	}
-	return strings.Join(append(lines, result.Cleanup...), "\n") + "\n"
+	return os.WriteFile(file, append(patterns, line...), 0o644) //nolint:gosec // git's own mode for this file
 }
 
 // checkCutover returns an error unless the named deployments wait only for the cutover, or run already.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -38,12 +38,12 @@ node. With PATH, import the compose files in these folders, or these files.
 The command only writes files: review, sign and push them yourself.
 
 Compose files are copied unchanged. Volumes and data folders stay in place.
-Secrets are encrypted with sops, to the cluster and to each --age recipient.
-Proxy labels become routes. The privileges are added to trust.yaml.
+Secrets are encrypted in the format of sops, to the cluster and to your SSH
+signing key. Proxy labels become routes. The privileges are added to trust.yaml.
 
-A stack that cannot be converted is left out, and the exit code is then 1.
+The exit code is 1 if a stack is left out, or if a domain would lose a route.
 The files of the other stacks are still written.`,
-		Example: "  jaco bootstrap import --into fleet --age age1…",
+		Example: "  jaco bootstrap import\n  jaco bootstrap import --into fleet --age age1… --plain PUBLIC_KEY /srv/shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.options.Paths = args
 			if len(flags.check) > 0 {
@@ -57,7 +57,7 @@ The files of the other stacks are still written.`,
 	}
 	cmd.Flags().StringVar(&flags.into, "into", ".", "the `clone` of the fleet repository")
 	cmd.Flags().StringVar(&flags.options.Node, "node", "", "the `name` of the node that runs the stacks (default: this node)")
-	cmd.Flags().StringArrayVar(&flags.recipients, "age", nil, "also encrypt secrets to this age or SSH public `key` (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.recipients, "age", nil, "encrypt secrets to this age or SSH public `key`, not to your signing key (repeatable)")
 	cmd.Flags().BoolVar(&flags.options.KeepProxy, "keep-proxy", false, "keep Traefik or another proxy, and write no routes")
 	cmd.Flags().BoolVar(&flags.options.AllowPlaintext, "allow-plaintext", false, "copy compose and config files that may hold secrets")
 	cmd.Flags().StringSliceVar(&flags.options.Plain, "plain", nil, "write these `variables` in plaintext, because they are not secret")
@@ -87,20 +87,50 @@ func (f *importFlags) run(cmd *cobra.Command, global *globalFlags, client *rpc.C
 	if o.Host, err = stackimport.ReadHost(ctx); err != nil {
 		return withHint(err, "Run the command as root, or as a member of the group docker.")
 	}
+	out := cmd.OutOrStdout()
+	f.setUpSigning(ctx, out, dir)
 	o.Fleet, o.Getenv, o.Encrypt = os.DirFS(dir), os.LookupEnv, (&encrypter{client: client, recipients: f.recipients}).encrypt
 	result, err := stackimport.Import(ctx, o)
 	if err != nil {
 		return fmt.Errorf("nothing was written: %w", err)
 	}
-	out := cmd.OutOrStdout()
-	left, err := printImportedStacks(out, result.Stacks)
-	if err == nil && len(result.Files) > 0 {
-		err = f.finish(ctx, out, global, dir, result)
+	report := importReport{Result: result, clone: dir}
+	if len(result.Files) > 0 {
+		if err := writeImport(ctx, global, dir, result); err != nil {
+			return err
+		}
+		if report.plan, err = f.plan(ctx, global, dir, result); err != nil {
+			return fmt.Errorf("the files are written, but the plan failed: %w", err)
+		}
 	}
-	if err == nil && left > 0 {
-		err = fmt.Errorf("%d of %d stacks %s left out", left, len(result.Stacks), cluster.OneOrMany(left, "was", "were"))
+	if err := report.print(out); err != nil {
+		return err
 	}
-	return err
+	if report.plan != nil && len(report.plan.Refused) > 0 {
+		return refusedError(report.plan)
+	}
+	return report.failure()
+}
+
+// setUpSigning lets the printed commands sign in the clone. Without --age, it makes the signing key a recipient of the secrets.
+func (f *importFlags) setUpSigning(ctx context.Context, out io.Writer, dir string) {
+	var signer scaffold.CloneSigner
+	account, err := scaffold.CurrentAccount()
+	if err == nil {
+		signer, err = scaffold.SetUpClone(ctx, account, dir)
+	}
+	if err != nil {
+		fmt.Fprintf(out, "git cannot sign commits in this clone yet: %s\n\n", sanitize(err.Error()))
+		return
+	}
+	if signer.Origin != "" {
+		fmt.Fprintf(out, "git now signs as %s in this clone, with the key from %s.\n", signer.Name, sanitize(signer.Origin))
+	}
+	canDecrypt := strings.HasPrefix(signer.PublicKey, "ssh-ed25519 ") || strings.HasPrefix(signer.PublicKey, "ssh-rsa ")
+	if len(f.recipients) == 0 && canDecrypt {
+		f.recipients = []string{signer.PublicKey}
+		fmt.Fprintf(out, "To edit the secrets, run sops on a computer that has the private SSH key of %s.\n\n", signer.Name)
+	}
 }
 
 // localNode returns the name of the node on this machine.
@@ -115,10 +145,17 @@ func localNode(ctx context.Context, global *globalFlags, client *rpc.Client) (st
 	return st.Cluster.Node, nil
 }
 
-// finish writes the files, and prints the plan and the next steps.
-func (f *importFlags) finish(ctx context.Context, out io.Writer, global *globalFlags, dir string, result *stackimport.Result) error {
+// writeImport writes the deployments and the cutover's script.
+func writeImport(ctx context.Context, global *globalFlags, dir string, result *stackimport.Result) error {
+	if global.changed("socket") {
+		result.Cutover.Socket = global.socket
+	}
+	script, err := result.Cutover.Script()
+	if err != nil {
+		return fmt.Errorf("generate %s: %w", cutoverFile, err)
+	}
 	maps.Copy(result.Files, stackimport.Unignore(ctx, dir, result.Files))
-	changes := []fileChange{{path: cutoverFile, data: []byte(cutoverScript(global, result))}}
+	changes := []fileChange{{path: cutoverFile, data: script}}
 	for _, name := range slices.Sorted(maps.Keys(result.Files)) {
 		changes = append(changes, fileChange{path: name, data: result.Files[name].Data, executable: result.Files[name].Executable})
 	}
@@ -129,100 +166,30 @@ func (f *importFlags) finish(ctx context.Context, out io.Writer, global *globalF
 	if err := writeChanges(dir, changes); err != nil {
 		return err
 	}
-	if err := printGrants(out, result); err != nil {
-		return err
-	}
+	return excludeCutoverScript(ctx, dir)
+}
+
+// plan returns the plan for the written files.
+func (f *importFlags) plan(ctx context.Context, global *globalFlags, dir string, result *stackimport.Result) (*preview.Plan, error) {
 	files, err := readTree(ctx, dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	plan, err := computePlan(ctx, global, dir, files, planFlags{offline: f.offline})
 	if err != nil {
-		return fmt.Errorf("the files are written, but the plan failed: %w", err)
+		return nil, err
 	}
 	trimImportPlan(plan.Plan)
-	fmt.Fprintln(out)
-	if err := renderPlan(out, plan.Plan, false); err != nil {
-		return err
-	}
-	if f.offline && slices.ContainsFunc(changes, func(c fileChange) bool { return strings.Contains(c.path, ".sops.") }) {
+	hasSecrets := slices.ContainsFunc(slices.Collect(maps.Keys(result.Files)), func(name string) bool { return strings.Contains(name, ".sops.") })
+	if f.offline && hasSecrets {
 		result.Todo = append(result.Todo, "the cluster cannot decrypt the secrets yet; jaco status plan prints the commands that add its recipients")
 	}
-	printNextSteps(out, dir, result)
-	return refusedError(plan.Plan)
+	return plan.Plan, nil
 }
 
-// trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also removes the
-// suggested routes, because the import has read the proxy's own access rules, which the plan does not know.
+// trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first.
 func trimImportPlan(plan *preview.Plan) {
 	plan.Refused = slices.DeleteFunc(plan.Refused, func(r preview.Refusal) bool {
 		return r.Reason == string(signing.ReasonTrust) && r.Unit != signing.TrustUnit
 	})
-	for i := range plan.Deployments {
-		d := &plan.Deployments[i]
-		d.Ignored = slices.DeleteFunc(d.Ignored, func(n preview.Note) bool { return strings.Contains(n.Message, "routes: [") })
-	}
-}
-
-// printImportedStacks returns the number of stacks that are left out.
-func printImportedStacks(out io.Writer, stacks []stackimport.Stack) (left int, err error) {
-	t := newTable(out, "DEPLOYMENT", "RESULT", "SOURCE")
-	var problems []string
-	for _, s := range stacks {
-		result := textCell("imported")
-		if len(s.Problems) > 0 {
-			left, result = left+1, cell{"left out", red}
-		} else if s.Replaced {
-			result = textCell("replaced by routes")
-		}
-		t.add(textCell(s.Deployment), result, textCell(s.Source))
-		for _, problem := range s.Problems {
-			problems = append(problems, s.Deployment+": "+problem)
-		}
-	}
-	err = t.flush()
-	printList(out, "Left out:", problems)
-	return left, err
-}
-
-func printList(out io.Writer, title string, lines []string) {
-	if len(lines) > 0 {
-		fmt.Fprintln(out, "\n"+title)
-	}
-	for _, line := range lines {
-		fmt.Fprintln(out, "  "+hangingIndent(line, 4))
-	}
-}
-
-func printGrants(out io.Writer, result *stackimport.Result) error {
-	printList(out, "Shared networks added to cluster.yaml:", result.Networks)
-	if len(result.Grants) == 0 {
-		return nil
-	}
-	fmt.Fprintln(out, "\nPrivileges added to trust.yaml, for a root signer to review:")
-	t := newTable(out, "DEPLOYMENT", "EFFECT", "PRIVILEGE")
-	for _, g := range result.Grants {
-		t.add(textCell(g.Deployment), textCell(g.Effect()), textCell(g.Privilege))
-	}
-	return t.flush()
-}
-
-func printNextSteps(out io.Writer, dir string, result *stackimport.Result) {
-	private := slices.DeleteFunc(slices.Sorted(maps.Keys(result.Files)), func(name string) bool { return !result.Files[name].Private })
-	printList(out, "These files are not encrypted and were not in git. Check them for secrets before you commit:", private)
-	printList(out, "Before the cutover:", result.Todo)
-	for _, loss := range result.Losses {
-		printList(out, "Stops working:", []string{loss.Deployment + ": " + loss.Text})
-	}
-	var steps []string
-	if _, changed := result.Files[stackimport.TrustFile]; changed {
-		steps = append(steps, `git commit -S -m "Grant privileges to the imported stacks" trust.yaml`)
-	}
-	add := "git add deployments"
-	if len(result.Networks) > 0 {
-		add += " cluster.yaml"
-	}
-	steps = append(steps, add, `git commit -S -m "Import the stacks"`, "git push", "sh "+cutoverFile)
-	printList(out, "Review the files in "+sanitize(dir)+", and run these commands there:", steps)
-	printList(out, "The old containers serve until "+cutoverFile+", on their node, runs these commands:", result.Cutover)
 }

@@ -1,69 +1,92 @@
 package stackimport
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 )
 
-// cutover returns the commands that remove the old containers and networks, and keep all volumes. As with docker
-// compose down, a service stops before its dependencies. All stacks stop together, which shortens the downtime.
-// The cleanup commands run once the new replicas are healthy.
-func (f *fleet) cutover() (commands, cleanup []string) {
-	layers := map[int][]string{}
-	var all []string
+// cutoverPlan describes how the node switches from the old containers to the deployments.
+func (f *fleet) cutoverPlan() cutover.Plan {
+	var plan cutover.Plan
+	var containers []Container
 	for _, d := range f.deployments {
-		switch {
-		case d.swarm != nil:
-			commands = append(commands, command("docker stack rm", d.project))
-		case len(d.containers) == 0:
-			commands = append(commands, command("docker compose --project-name", d.project)+" down")
-		default:
-			for _, c := range d.containers {
-				n := depth(d.model, c.Service, len(d.model.Services))
-				layers[n], all = append(layers[n], c.Name), append(all, c.Name)
+		containers = append(containers, d.containers...)
+		if len(d.services()) > 0 {
+			plan.Deployments = append(plan.Deployments, d.name)
+			if d.isRunning() {
+				plan.Awaited = append(plan.Awaited, d.name)
 			}
 		}
+		if d.swarm != nil {
+			plan.Stacks = append(plan.Stacks, d.project)
+		} else {
+			plan.Projects = append(plan.Projects, projectsOf(d.stack)...)
+		}
+		for _, service := range d.services() {
+			plan.Targets = append(plan.Targets, publishedPorts(&service)...)
+		}
+		if len(d.replaced) > 0 {
+			plan.ProxyPorts = cutover.IngressPorts()
+		}
 	}
-	for _, n := range slices.Backward(slices.Sorted(maps.Keys(layers))) {
-		commands = append(commands, command("docker stop", layers[n]...))
-	}
-	if len(all) > 0 { // a restart policy would start a stopped container again with the engine
-		commands = append(commands, command("docker rm", all...))
-	}
+	plan.StopOrder = stopOrder(f.deployments)
+	plan.Targets = append(pages(f.addresses), plan.Targets...)
 	for _, n := range f.shared {
-		if f.Host == nil || f.Host.Networks[n.name].ID == "" {
-			continue
-		}
-		// JACO may create a network of the same name at once, so the old network is named by its ID.
-		old := f.Host.Networks[n.name]
-		remove := fmt.Sprintf("docker network rm %.12s", old.ID)
-		if old.Driver == "overlay" { // the tasks of a stack may still be stopping
-			remove = fmt.Sprintf("while docker network inspect %.12s >/dev/null 2>&1; do %s || sleep 1; done", old.ID, remove)
-		}
-		commands = append(commands, remove+" # "+n.name)
-	}
-	for _, d := range f.deployments {
-		if d.swarm == nil && len(d.services()) > 0 {
-			commands = append(commands, command("docker volume create", cluster.CutoverVolume(d.project)))
-			cleanup = append(cleanup, command("docker volume rm", cluster.CutoverVolume(d.project)))
+		if f.Host != nil && f.Host.Networks[n.name].ID != "" {
+			old := f.Host.Networks[n.name]
+			plan.Networks = append(plan.Networks, describeNetwork(&old.Inspect, containers))
 		}
 	}
-	return commands, cleanup
+	return plan
 }
 
-func command(program string, arguments ...string) string {
-	words := []string{program}
-	for _, argument := range slices.Sorted(slices.Values(arguments)) {
-		words = append(words, status.ShellQuote(argument))
+func (s *stack) isRunning() bool {
+	return slices.ContainsFunc(s.containers, func(c Container) bool { return c.Running })
+}
+
+// projectsOf returns the Compose projects that a stack's deployment replaces.
+func projectsOf(s *stack) []cutover.Project {
+	ids := map[string][]string{s.project: nil}
+	for _, c := range s.containers {
+		ids[c.Project] = append(ids[c.Project], c.ID[:min(len(c.ID), shortIDLength)])
 	}
-	return strings.Join(words, " ")
+	var projects []cutover.Project
+	for _, name := range slices.Sorted(maps.Keys(ids)) {
+		projects = append(projects, cutover.Project{Name: name, ContainerIDs: ids[name]})
+	}
+	return projects
+}
+
+// shortIDLength is the length of the IDs that docker ps prints.
+const shortIDLength = 12
+
+// stopOrder groups the containers of the Compose projects. As with docker compose down, a service stops before its
+// dependencies. All projects stop together, which shortens the downtime.
+func stopOrder(deployments []*deployment) [][]string {
+	layers := map[int][]string{}
+	for _, d := range deployments {
+		if d.swarm != nil {
+			continue
+		}
+		for _, c := range d.containers {
+			n := depth(d.model, c.Service, len(d.model.Services))
+			layers[n] = append(layers[n], c.Name)
+		}
+	}
+	var order [][]string
+	for _, n := range slices.Backward(slices.Sorted(maps.Keys(layers))) {
+		order = append(order, slices.Sorted(slices.Values(layers[n])))
+	}
+	return order
 }
 
 // depth returns the length of the longest chain of dependencies below a service, up to a limit.
@@ -79,4 +102,40 @@ func depth(project *types.Project, service string, limit int) int {
 		}
 	}
 	return n
+}
+
+// pages returns the HTTP and HTTPS targets for domains with a path. It skips wildcards.
+func pages(addresses []string) (targets []cutover.Target) {
+	for _, address := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
+		domain, path, _ := strings.Cut(address, "/")
+		if domain == "" || strings.ContainsFunc(domain, isNotInDomain) {
+			continue
+		}
+		for _, scheme := range []string{cutover.HTTP, cutover.HTTPS} {
+			targets = append(targets, cutover.Target{Scheme: scheme, Host: domain, Path: "/" + path})
+		}
+	}
+	return targets
+}
+
+func isNotInDomain(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r)
+}
+
+// publishedPorts returns the TCP ports that a service publishes under a fixed number.
+func publishedPorts(service *types.ServiceConfig) (targets []cutover.Target) {
+	for _, port := range service.Ports {
+		number, err := strconv.ParseUint(port.Published, 10, 16)
+		if err != nil || number == 0 || cmp.Or(port.Protocol, "tcp") != "tcp" {
+			continue
+		}
+		target := cutover.Target{Scheme: cutover.TCP, Port: port.Published}
+		if address, err := netip.ParseAddr(port.HostIP); err == nil && !address.IsUnspecified() {
+			target.Host = address.String()
+		}
+		if !slices.Contains(targets, target) {
+			targets = append(targets, target)
+		}
+	}
+	return targets
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -67,13 +68,8 @@ type Result struct {
 	// Addresses lists the domains, each with its path, that the old proxy serves.
 	Addresses []string
 	// Todo lists the remaining manual work.
-	Todo []string
-	// Containers maps each running Compose project to the IDs of its containers. The files describe only these containers.
-	Containers map[string][]string
-	// Cutover holds the shell commands that remove the old containers and networks.
-	Cutover []string
-	// Cleanup holds the shell commands to run once the deployments are healthy.
-	Cleanup []string
+	Todo    []string
+	Cutover cutover.Plan
 }
 
 // Loss is something that works now, and stops working with the cutover.
@@ -93,8 +89,8 @@ type Stack struct {
 	Problems []string
 	// Replaced is set if the stack has only a proxy, whose work the ingress takes over.
 	Replaced bool
-	// Running is set if a container of the stack runs on this machine.
-	Running bool
+	// WithoutBackup lists the volumes and host paths that have no backup.
+	WithoutBackup []string
 }
 
 // stack is a Compose project or a Swarm stack.
@@ -189,6 +185,7 @@ func (f *fleet) convert(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", d.name, err)
 		}
 	}
+	f.checkHost()
 	return nil
 }
 
@@ -203,19 +200,14 @@ func (f *fleet) staying() []Container {
 }
 
 func (f *fleet) result(all []*stack) (*Result, error) {
-	r := &Result{Files: map[string]File{}, Addresses: f.addresses, Losses: f.losses, Todo: f.todo, Containers: map[string][]string{}}
-	r.Cutover, r.Cleanup = f.cutover()
-	replaced := map[*stack]bool{}
+	r := &Result{Files: map[string]File{}, Addresses: f.addresses, Losses: f.losses, Todo: f.todo, Cutover: f.cutoverPlan()}
+	replaced, withoutBackup := map[*stack]bool{}, map[*stack][]string{}
 	for _, d := range f.deployments {
-		for _, c := range d.containers {
-			if d.swarm == nil {
-				r.Containers[d.project] = append(r.Containers[d.project], c.ID)
-			}
-		}
 		r.Losses = append(r.Losses, d.losses...)
 		if replaced[d.stack] = len(d.services()) == 0; replaced[d.stack] {
 			continue
 		}
+		withoutBackup[d.stack] = dataWithoutBackup(d)
 		for name, file := range d.out {
 			r.Files[path.Join("deployments", d.name, name)] = file
 		}
@@ -231,8 +223,9 @@ func (f *fleet) result(all []*stack) (*Result, error) {
 		if s.swarm != nil {
 			source = "Swarm stack " + s.project
 		}
-		running := slices.ContainsFunc(s.containers, func(c Container) bool { return c.Running })
-		r.Stacks = append(r.Stacks, Stack{Deployment: s.name, Source: source, Problems: s.problems, Replaced: replaced[s], Running: running})
+		r.Stacks = append(r.Stacks, Stack{
+			Deployment: s.name, Source: source, Problems: s.problems, Replaced: replaced[s], WithoutBackup: withoutBackup[s],
+		})
 	}
 	sortGrants(r.Grants)
 	return r, errors.Join(r.addNetworks(f.Fleet, f.shared), r.addGrants(f.Fleet))

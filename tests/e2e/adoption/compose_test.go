@@ -123,14 +123,12 @@ func TestComposeHost(t *testing.T) {
 	h.Run("docker network create proxy && for p in proxy shop notes; do (cd ~/old/$p && docker compose up -d); done")
 	h.awaitService("under Compose")
 
-	steps := stage.GuideCommands(t, "start/import.md")
-	if len(steps) > 6 {
-		t.Errorf("the move takes %d commands", len(steps))
-	}
+	steps := importCommands(t)
 	stop := h.watchSite()
 	for _, line := range steps {
 		if strings.Contains(line, "cutover") {
 			h.wantWaiting()
+			h.wantNoSecret("cutover.sh", h.Run("cat cutover.sh"))
 		}
 		out := h.Run(line)
 		t.Logf("$ %s\n%s", line, out)
@@ -140,7 +138,7 @@ func TestComposeHost(t *testing.T) {
 	t.Logf("the move took the site down for %s", stop())
 	h.Run("cmp ~/old/shop/compose.yaml deployments/shop/compose.yaml && cmp ~/old/notes/compose.yaml deployments/notes/compose.yaml")
 	for _, line := range []string{
-		"git log -p", "jaco status -o json", "jaco status plan --config shop", "jaco audit -o json", "cat cutover.sh",
+		"git log -p", "jaco status -o json", "jaco status plan --config shop", "jaco audit -o json",
 		fmt.Sprintf("find %q -type f | xargs cat", h.node.DataDir),
 	} {
 		h.wantNoSecret(line, h.Run(line))

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -50,4 +51,10 @@ func (h *host) get(ctx context.Context, url string) (code int, body string) {
 	defer response.Body.Close()
 	data, _ := io.ReadAll(response.Body) // an incomplete body fails the caller's check
 	return response.StatusCode, string(data)
+}
+
+// importCommands returns the commands of the import guide that follow the change into the clone.
+func importCommands(t *testing.T) []string {
+	lines := stage.SectionCommands(t, "docs/start/import.md", "Steps")
+	return lines[slices.Index(lines, "cd fleet")+1:]
 }

@@ -2,6 +2,7 @@ package month
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,22 +11,22 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// startComposeHost runs the projects in testdata under Docker Compose, beside an empty cluster of one node,
+// startComposeHost runs the projects in testdata under Docker Compose, on a host with jacod but no cluster,
 // and starts the customer.
 func startComposeHost(t *testing.T) *month {
 	ctx := t.Context()
 	loader := rig.Must[map[string]string](t)(rig.SharedFiles(ctx, "/bin/sh")) // Traefik needs the dynamic loader
 	traefik := rig.Image{Ref: "traefik:3", Binary: rig.Tool(t, "traefik"), Copies: loader}
 	postgres := rig.Must[rig.Image](t)(stage.Postgres(ctx, "postgres:test"))
-	m := &month{t: t}
+	m := &month{root: t, t: t}
 	c := stage.NewCluster(t, stage.ClusterConfig{
-		Nodes: 1, Transport: stage.HTTP, Registry: true, Images: []rig.Image{postgres},
+		Nodes: 1, NoInit: true, Transport: stage.HTTP, Registry: true, Images: []rig.Image{postgres},
 		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 			config.Settings["name"], m.nextNodeName = cmp.Or(m.nextNodeName, node.Name), ""
 		},
 	})
 	host := c.Member(0)
-	for _, image := range []rig.Image{traefik, {Ref: baseImage, Binary: rig.Must[string](t)(rig.Bin("app"))}} {
+	for _, image := range []rig.Image{traefik, exampleImage(t), {Ref: baseImage, Binary: rig.Must[string](t)(rig.Bin("app"))}} {
 		rig.Must[string](t)(host.Node.Engine.Build(ctx, image))
 	}
 
@@ -48,4 +49,16 @@ func startComposeHost(t *testing.T) *month {
 	m.customer.orderThrough(host.Node)
 	checkOrders(m)
 	return m
+}
+
+// exampleImage returns the image of the deployment that "jaco bootstrap init" writes, with Debian's BusyBox.
+func exampleImage(t *testing.T) rig.Image {
+	busybox := rig.Tool(t, "busybox")
+	files := rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), "/usr/bin/env"))
+	libraries, _ := rig.SharedFiles(t.Context(), busybox) // it fails for the package busybox-static
+	maps.Copy(files, libraries)
+	for _, applet := range []string{"sh", "hostname", "httpd", "wget"} {
+		files["/bin/"+applet] = busybox
+	}
+	return rig.Image{Ref: "busybox:1.37", Binary: "/usr/bin/env", Copies: files, Files: map[string]string{"/tmp/index.html": ""}}
 }

@@ -1,5 +1,6 @@
 // Package month takes one cluster through a team's month, and never resets it. The cluster starts as a
-// Docker Compose host with Traefik, a shop on PostgreSQL and a blog. The team imports the host, grows it
+// Docker Compose host with Traefik, a shop on PostgreSQL and a blog. The team follows the quick start and
+// the import guide, undoes a broken cutover, grows the cluster
 // to three nodes, and lives through releases, rollbacks and faults. It backs up the database's folder,
 // converts it into a volume, moves and restores it, gives it its own deployment, and replaces its server.
 // The team uses only git, the CLI, and the commands that JACO or the manual prints.

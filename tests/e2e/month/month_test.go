@@ -21,7 +21,8 @@ func TestMain(m *testing.M) { rig.Main(m, "month") }
 const waitTimeout = 5 * time.Minute
 
 var steps = []step{
-	{"import", importHost, nil},
+	{"quick-start", followQuickStart, nil},
+	{"import", importHost, after{"quick-start"}},
 	{"team", addTeam, after{"import"}},
 	{"second-node", addNode, after{"import"}},
 	{"third-node", addNode, after{"second-node"}},
@@ -47,7 +48,10 @@ var steps = []step{
 // month is the state that the steps share.
 type month struct {
 	*stage.Cluster
-	t *testing.T // the current step
+	root *testing.T // the whole month
+	t    *testing.T // the current step
+
+	newcomer *newcomer
 
 	alice, bob, ci *stage.Shell // bob and ci are set by the step "team"
 	shop, blog     *site

@@ -6,23 +6,6 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// importHost follows the import guide.
-func importHost(m *month) {
-	for _, line := range stage.GuideCommands(m.t, "start/import.md") {
-		m.alice.Run(line)
-		if line == "git push" {
-			m.Deliver(m.Any())
-		}
-	}
-	checkHealthyIsServed(m)
-	m.alice.Run("rm cutover.sh")
-	for _, s := range []*site{m.shop, m.blog} {
-		m.edit(s.file("jaco.yaml"), `(?m)^replaces:.*\n( .*\n)*`, "")
-	}
-	m.push("Finish the import")
-	m.alice.Run("jaco status --wait")
-}
-
 // addTeam adds bob and the image bot. From then on, a change needs two people, and a rollback needs one.
 func addTeam(m *month) {
 	bob, bot := m.NewKey("bob"), m.NewKey("bot")
@@ -31,7 +14,7 @@ func addTeam(m *month) {
 	m.ci.Write(map[string]string{"token": string(m.Credential())})
 
 	m.Check(m.Repo.Write(map[string]string{"keys/bob.pub": bob.Public, "keys/bot.pub": bot.Public}))
-	m.edit("trust.yaml", `(?m)^version: .*`, "version: 3\nrollback_approvals: 1\ncombine_approvals: true")
+	m.edit("trust.yaml", `(?m)^version: .*`, "version: 3")
 	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bob: {keys: [keys/bob.pub]}\n  bot: {class: bot, keys: [keys/bot.pub]}")
 	m.edit("trust.yaml", `approvals: 1}`, "approvals: 2}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, bob], approvals: 1}")
 	m.push("Add bob and the image bot")

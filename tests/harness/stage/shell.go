@@ -27,6 +27,12 @@ type Shell struct {
 	engine  string
 }
 
+// jacoWrapper runs jaco with a node's socket. The cutover's probe connects to local ports, so it also needs the node's network.
+const jacoWrapper = `#!/bin/sh
+case "$*" in *"bootstrap probe"*) enter="nsenter --net=/run/netns/%s --" ;; esac
+exec $enter %q --socket %q "$@"
+`
+
 // NewShell creates a home directory, and returns a shell that works in clone. It skips the test if a
 // program is missing.
 func (c *Cluster) NewShell(t *testing.T, on Member, key *rig.Key, clone *rig.Repo) *Shell {
@@ -34,7 +40,7 @@ func (c *Cluster) NewShell(t *testing.T, on Member, key *rig.Key, clone *rig.Rep
 	s := &Shell{Home: rig.Must[string](t)(os.MkdirTemp(c.Rig.Dir, "home-")), cluster: c, clone: clone, engine: on.Node.Engine.Host()}
 	s.Write(map[string]string{
 		".ssh/id_ed25519.pub": key.Public, ".ssh/id_ed25519": string(rig.Must[[]byte](t)(os.ReadFile(key.Private))),
-		"bin/jaco": fmt.Sprintf("#!/bin/sh\nexec %q --socket %q \"$@\"\n", rig.Must[string](t)(rig.Bin("jaco")), on.Socket),
+		"bin/jaco": fmt.Sprintf(jacoWrapper, on.Node.NetNS, rig.Must[string](t)(rig.Bin("jaco")), on.Socket),
 		"bin/docker": fmt.Sprintf("#!/bin/sh\n[ \"$1\" = compose ] && shift && exec %q \"$@\"\nexec %q \"$@\"\n",
 			rig.Tool(t, "docker-compose"), rig.Tool(t, "docker")),
 	})
@@ -56,22 +62,47 @@ func (s *Shell) Write(files map[string]string) {
 func (s *Shell) Run(line string) string {
 	t := s.cluster.T
 	t.Helper()
-	out, err := s.clone.Shell(t.Context(), fmt.Sprintf("export HOME=%q PATH=%[1]q/bin:$PATH DOCKER_HOST=%q; timeout %.0f sh -c %s 2>&1",
-		s.Home, s.engine, shellTimeout.Seconds(), status.ShellQuote(line)))
-	if err != nil {
-		t.Fatal(fmt.Sprintf("%s: exit code %d\n%s\n%s", line, rig.ExitCode(err), out, s.cluster.Snapshot(25)))
+	out, code := s.Try(line)
+	if code != 0 {
+		t.Fatal(fmt.Sprintf("%s: exit code %d\n%s\n%s", line, code, out, s.cluster.Snapshot(25)))
 	}
 	return out
+}
+
+// Try is like Run, but returns the exit code.
+func (s *Shell) Try(line string) (out string, code int) {
+	out, err := s.clone.Shell(s.cluster.T.Context(), fmt.Sprintf("export HOME=%q PATH=%[1]q/bin:$PATH DOCKER_HOST=%q; timeout %.0f sh -c %s 2>&1",
+		s.Home, s.engine, shellTimeout.Seconds(), status.ShellQuote(line)))
+	return out, rig.ExitCode(err)
 }
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
 // GuideCommands returns the shell commands of a page in docs.
-func GuideCommands(t rig.TB, page string) (lines []string) {
+func GuideCommands(t rig.TB, page string) []string {
 	t.Helper()
-	text := rig.Must[[]byte](t)(os.ReadFile(filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), "docs", page)))
-	for _, block := range shellBlock.FindAllStringSubmatch(string(text), -1) {
-		for line := range strings.Lines(strings.TrimSpace(block[1])) {
+	return commandsIn(readPage(t, filepath.Join("docs", page)))
+}
+
+// SectionCommands returns the shell commands below a second-level heading. The path starts at the repository's root.
+func SectionCommands(t rig.TB, path, heading string) []string {
+	t.Helper()
+	_, section, found := strings.Cut(readPage(t, path), "\n## "+heading+"\n")
+	if !found {
+		t.Fatal(path + " has no section " + heading)
+	}
+	section, _, _ = strings.Cut(section, "\n## ")
+	return commandsIn(section)
+}
+
+func readPage(t rig.TB, path string) string {
+	t.Helper()
+	return string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), path))))
+}
+
+func commandsIn(text string) (lines []string) {
+	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
+		for line := range strings.Lines(strings.ReplaceAll(strings.TrimSpace(block[1]), "\\\n", "")) {
 			lines = append(lines, strings.TrimSpace(line))
 		}
 	}
