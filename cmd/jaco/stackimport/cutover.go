@@ -55,7 +55,10 @@ func (s *stack) isRunning() bool {
 
 // projectsOf returns the Compose projects that a stack's deployment replaces.
 func projectsOf(s *stack) []cutover.Project {
-	ids := map[string][]string{s.project: nil}
+	ids := map[string][]string{}
+	for _, name := range s.projects() {
+		ids[name] = nil
+	}
 	for _, c := range s.containers {
 		ids[c.Project] = append(ids[c.Project], c.ID[:min(len(c.ID), shortIDLength)])
 	}

@@ -34,7 +34,7 @@ type deployment struct {
 func newDeployment(s *stack, o *Options) *deployment {
 	return &deployment{
 		stack: s, options: o, out: map[string]File{}, secrets: map[string][]byte{}, converted: map[string][]string{},
-		override: newOverride(), settings: settings{Replaces: s.project, Profiles: s.profiles},
+		override: newOverride(), settings: settings{Replaces: s.projects(), Profiles: s.profiles},
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -15,16 +17,7 @@ func (d *deployment) copyComposeFiles() {
 		d.checkLiterals(file)
 		d.copyFile(file, d.sources.compose[file])
 	}
-	var others []string
-	for _, service := range d.services() {
-		others = append(others, service.LabelFiles...)
-		for _, config := range service.Configs {
-			if file := d.model.Configs[config.Source].File; file != "" {
-				others = append(others, file)
-			}
-		}
-	}
-	for _, file := range slices.Compact(slices.Sorted(slices.Values(others))) {
+	for _, file := range configAndLabelFiles(d.model, d.services()) {
 		switch data, err := os.ReadFile(file); {
 		case err != nil:
 			d.failf("%v", err)
@@ -36,14 +29,30 @@ func (d *deployment) copyComposeFiles() {
 	}
 }
 
-func (d *deployment) copyFile(file string, data []byte) {
-	name, ok := d.inside(file)
-	switch {
-	case !ok:
-		d.failf("%s is outside of the stack's folder %s; move it inside, because a deployment reads only its own folder", file, d.dir)
-	case name == overrideFile || name == desired.OverlayFile:
-		d.failf("the stack has a file %s of its own; rename it", name)
-	default:
-		d.out[name] = File{Data: data, Private: !d.git.has(file)}
+// configAndLabelFiles returns the files that the services name as configs or labels.
+func configAndLabelFiles(model *types.Project, services []types.ServiceConfig) (files []string) {
+	for _, service := range services {
+		files = append(files, service.LabelFiles...)
+		for _, config := range service.Configs {
+			if file := model.Configs[config.Source].File; file != "" {
+				files = append(files, file)
+			}
+		}
 	}
+	return slices.Compact(slices.Sorted(slices.Values(files)))
+}
+
+// copiedFiles returns the files that copyComposeFiles copies.
+func (s *stack) copiedFiles() []string {
+	return slices.AppendSeq(configAndLabelFiles(s.model, slices.Collect(maps.Values(s.model.Services))), maps.Keys(s.sources.compose))
+}
+
+func (d *deployment) copyFile(file string, data []byte) {
+	name, _ := d.inside(file) // arrangeStacks has chosen a folder that contains it
+	if name == overrideFile || name == desired.OverlayFile {
+		d.failf("the stack has a file %s of its own; rename it", name)
+		return
+	}
+	isGenerated := len(d.members) > 0 && file == d.files[0]
+	d.out[name] = File{Data: data, Private: !isGenerated && !d.git.has(file)}
 }

@@ -103,6 +103,7 @@ type stack struct {
 	findsFiles bool     // no flag names the compose files, so COMPOSE_FILE applies
 	containers []Container
 	swarm      *swarmStack // nil for a Compose project
+	members    []*stack    // the stacks that its generated compose file includes; see arrangeStacks
 	problems   []string
 
 	// The fields below are set by load.
@@ -131,6 +132,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	}
 	stacks = withoutIncluded(stacks)
 	nameDeployments(stacks, o.Fleet)
+	stacks = arrangeStacks(ctx, stacks, &o)
 	o.Encrypt = cached(o.Encrypt)
 	// A stack that is left out keeps its proxy and its networks, which affects the other stacks.
 	for {
@@ -141,7 +143,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 			return nil, err
 		}
 		if !slices.ContainsFunc(usable, func(s *stack) bool { return len(s.problems) > 0 }) {
-			return f.result(stacks)
+			return f.result(originalStacks(stacks))
 		}
 	}
 }
@@ -178,25 +180,22 @@ func newFleet(o *Options, stacks []*stack) *fleet {
 }
 
 func (f *fleet) convert(ctx context.Context) error {
+	f.keepNeededStacks()
 	f.translateRoutes()
-	f.shareNetworks()
+	f.keepNetworking()
 	for _, d := range f.deployments {
 		if err := d.convert(ctx); err != nil {
 			return fmt.Errorf("%s: %w", d.name, err)
 		}
 	}
 	f.checkHost()
+	f.reportLostNames()
 	return nil
 }
 
 // staying returns the running containers that the cutover does not remove.
 func (f *fleet) staying() []Container {
-	if f.Host == nil {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(f.Host.Containers), func(c Container) bool {
-		return !c.Running || slices.ContainsFunc(f.deployments, func(d *deployment) bool { return d.project == c.Project })
-	})
+	return slices.DeleteFunc(f.remainingContainers(), func(c Container) bool { return !c.Running })
 }
 
 func (f *fleet) result(all []*stack) (*Result, error) {
@@ -204,10 +203,11 @@ func (f *fleet) result(all []*stack) (*Result, error) {
 	replaced, withoutBackup := map[*stack]bool{}, map[*stack][]string{}
 	for _, d := range f.deployments {
 		r.Losses = append(r.Losses, d.losses...)
-		if replaced[d.stack] = len(d.services()) == 0; replaced[d.stack] {
+		first := d.originals()[0]
+		if replaced[first] = len(d.services()) == 0; replaced[first] {
 			continue
 		}
-		withoutBackup[d.stack] = dataWithoutBackup(d)
+		withoutBackup[first] = dataWithoutBackup(d)
 		for name, file := range d.out {
 			r.Files[path.Join("deployments", d.name, name)] = file
 		}

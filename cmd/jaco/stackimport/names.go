@@ -89,7 +89,7 @@ func (d *deployment) containerNames(service *types.ServiceConfig) (names []strin
 	if len(d.containers) > 0 || service.ContainerName != "" {
 		return names
 	}
-	name := d.project + "-" + service.Name + "-1"
+	name := d.projectOf(service.Name) + "-" + service.Name + "-1"
 	isUsed := slices.ContainsFunc(slices.Collect(maps.Values(d.sources.compose)), func(data []byte) bool { return bytes.Contains(data, []byte(name)) })
 	for _, client := range d.model.Services {
 		for _, value := range client.Environment {

@@ -19,8 +19,19 @@ type networkUse struct {
 	key        string
 }
 
+// keepNetworking keeps the networks, the shared network namespaces and the published DNS ports of all services.
+func (f *fleet) keepNetworking() {
+	f.shareNetworks()
+	for _, d := range f.deployments {
+		for _, service := range d.services() {
+			d.keepNetworkMode(&service)
+			d.keepDNSPort(&service)
+		}
+	}
+}
+
 // shareNetworks decides what happens to each network:
-//   - A network that other containers use too, or that JACO cannot create, stays on the node.
+//   - A network that other containers or left-out stacks use too, or that JACO cannot create, stays on the node.
 //   - A network of several stacks, or an external network, becomes a shared network in cluster.yaml.
 //   - Any other network is replaced by a network of its deployment.
 func (f *fleet) shareNetworks() {
@@ -31,7 +42,7 @@ func (f *fleet) shareNetworks() {
 			users[name] = append(users[name], networkUse{d, key})
 		}
 	}
-	staying := f.staying()
+	referrers := f.remainingReferrers()
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		n, drivers := sharedNetwork{name: name, declared: len(users[name]) > 1}, []string{}
 		for _, u := range users[name] {
@@ -41,10 +52,14 @@ func (f *fleet) shareNetworks() {
 		if f.Host != nil {
 			n.internal, drivers = n.internal || f.Host.Networks[name].Internal, append(drivers, f.Host.Networks[name].Driver)
 		}
-		local := name == "bridge" || name == "host" || slices.ContainsFunc(staying, func(c Container) bool { return slices.Contains(c.Networks, name) }) ||
+		others := slices.DeleteFunc(slices.Clone(referrers), func(r referrer) bool { return !slices.Contains(r.networks, name) })
+		local := name == "bridge" || name == "host" || slices.ContainsFunc(others, func(r referrer) bool { return !r.stopped }) ||
 			slices.ContainsFunc(drivers, func(driver string) bool { return driver != "" && driver != "bridge" && driver != "overlay" })
 		if !local {
 			f.shared = append(f.shared, n)
+			for _, r := range others {
+				users[name][0].deployment.lossf("the stopped %s cannot start once network %s is removed; remove it, or start it and import again", r.description, name)
+			}
 		}
 		for _, u := range users[name] {
 			if (local || n.declared) && !bool(u.deployment.model.Networks[u.key].External) {

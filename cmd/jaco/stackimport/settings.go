@@ -42,6 +42,7 @@ type serviceOverride struct {
 	behaviourOverride `yaml:",inline"`
 	variablesOverride `yaml:",inline"`
 	proxyOverride     `yaml:",inline"`
+	networkOverride   `yaml:",inline"`
 	DependsOn         map[string]dependency `yaml:"depends_on,omitempty"`
 	Volumes           []mountOverride       `yaml:"volumes,omitempty"`
 }
@@ -102,7 +103,7 @@ type settings struct {
 	Files       []string    `yaml:"files,flow"`
 	Environment []string    `yaml:"environment,omitempty,flow"`
 	Profiles    []string    `yaml:"profiles,omitempty,flow"`
-	Replaces    string      `yaml:"replaces"`
+	Replaces    projectList `yaml:"replaces"`
 	Services    []placement `yaml:"services,omitempty"`
 	routes      []string    // as YAML
 }

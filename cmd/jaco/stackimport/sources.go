@@ -23,7 +23,9 @@ type sources struct {
 	literals map[string][]literal
 	// targets maps a service and a mount target to the target's spelling, by which Compose merges mounts.
 	targets map[[2]string]string
-	fields  int
+	// needs lists the containers that the services name, in fields such as network_mode.
+	needs  []containerNeed
+	fields int
 }
 
 func newSources(variables map[string]string) *sources {
@@ -56,6 +58,7 @@ func (s *sources) add(file, dir string, data []byte) error {
 	s.walk(&document, nil, func(steps []string, value string) {
 		s.recordUses(steps, value)
 		s.recordTarget(steps, value)
+		s.recordNeed(steps, value)
 		s.literals[file] = append(s.literals[file], secretLiterals(steps, value)...)
 		if failed == nil {
 			failed = s.follow(steps, value, dir)
@@ -131,13 +134,24 @@ func (s *sources) recordTarget(steps []string, value string) {
 	}
 }
 
+func (s *sources) recordNeed(steps []string, value string) {
+	if len(steps) == 3 {
+		value, _ = s.substitute(value) // the loader reports errors
+		s.needs = append(s.needs, parseNeed(serviceField(steps), value)...)
+	}
+}
+
+func (s *sources) substitute(text string) (string, error) {
+	return template.Substitute(text, func(name string) (string, bool) { value, ok := s.variables[name]; return value, ok })
+}
+
 // follow reads the files that an include or extends field names.
 func (s *sources) follow(steps []string, value, dir string) error {
 	isInclude := len(steps) > 0 && steps[0] == "include"
 	if !isInclude && (serviceField(steps) != "extends" || steps[len(steps)-1] != "file") {
 		return nil
 	}
-	name, err := template.Substitute(value, func(name string) (string, bool) { value, ok := s.variables[name]; return value, ok })
+	name, err := s.substitute(value)
 	if err != nil {
 		return err
 	}
