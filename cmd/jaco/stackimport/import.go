@@ -121,6 +121,9 @@ func (s *stack) failf(format string, args ...any) {
 
 // Import converts the stacks. An error means that nothing can be imported.
 func Import(ctx context.Context, o Options) (*Result, error) {
+	if err := checkOverrules(&o); err != nil {
+		return nil, err
+	}
 	stacks, err := findStacks(o.Paths, o.Host)
 	if err != nil {
 		return nil, err
@@ -139,6 +142,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 		usable := slices.DeleteFunc(slices.Clone(stacks), func(s *stack) bool { return len(s.problems) > 0 })
 		f := newFleet(&o, usable)
 		f.leftOut = slices.DeleteFunc(slices.Clone(stacks), func(s *stack) bool { return len(s.problems) == 0 })
+		f.todo = append(f.todo, unknownOverrules(&o, stacks)...)
 		if err := f.convert(ctx); err != nil {
 			return nil, err
 		}
