@@ -171,6 +171,7 @@ type fleet struct {
 	leftOut     []*stack // the stacks that stay under Compose; model is nil if a stack could not be loaded
 	shared      []sharedNetwork
 	addresses   []string
+	acme        acmeAccount
 	losses      []Loss
 	todo        []string
 }
@@ -232,7 +233,7 @@ func (f *fleet) result(all []*stack) (*Result, error) {
 		})
 	}
 	sortGrants(r.Grants)
-	return r, errors.Join(r.addNetworks(f.Fleet, f.shared), r.addGrants(f.Fleet))
+	return r, errors.Join(r.addNetworks(f.Fleet, f.shared), r.addACME(f.Fleet, f.acme), r.addGrants(f.Fleet))
 }
 
 // nameDeployments derives a valid and distinct deployment name from each project's name.

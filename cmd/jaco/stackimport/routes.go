@@ -91,6 +91,7 @@ func (f *fleet) translateRoutes() {
 	f.addresses = withoutDashboard(f.addresses, routes)
 	f.losses = slices.Concat(f.losses, routeLosses(routes), proxies[0].losses(in.Traefik, routes))
 	f.todo = slices.Concat(f.todo, traefikTodo(in.Traefik), unusedDrops(f.DropMiddlewares, routes))
+	f.acme = proxies[0].acmeAccount(in)
 }
 
 // reasonToKeepProxy returns why routes must not replace the proxy, or "". The parameter user names a container
