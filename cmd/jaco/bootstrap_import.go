@@ -89,11 +89,13 @@ func (f *importFlags) run(cmd *cobra.Command, global *globalFlags, client *rpc.C
 	}
 	out := cmd.OutOrStdout()
 	f.setUpSigning(ctx, out, dir)
-	o.Fleet, o.Getenv, o.Encrypt = os.DirFS(dir), os.LookupEnv, (&encrypter{client: client, recipients: f.recipients}).encrypt
+	secrets := &encrypter{client: client, recipients: f.recipients}
+	o.Fleet, o.Getenv, o.Encrypt = os.DirFS(dir), os.LookupEnv, secrets.encrypt
 	result, err := stackimport.Import(ctx, o)
 	if err != nil {
 		return fmt.Errorf("nothing was written: %w", err)
 	}
+	result.AddSOPSRules(o.Fleet, secrets.used)
 	report := importReport{Result: result, clone: dir}
 	if len(result.Files) > 0 {
 		if err := writeImport(ctx, global, dir, result); err != nil {
@@ -126,8 +128,7 @@ func (f *importFlags) setUpSigning(ctx context.Context, out io.Writer, dir strin
 	if signer.Origin != "" {
 		fmt.Fprintf(out, "git now signs as %s in this clone, with the key from %s.\n", signer.Name, sanitize(signer.Origin))
 	}
-	canDecrypt := strings.HasPrefix(signer.PublicKey, "ssh-ed25519 ") || strings.HasPrefix(signer.PublicKey, "ssh-rsa ")
-	if len(f.recipients) == 0 && canDecrypt {
+	if _, err := parseRecipient(signer.PublicKey); err == nil && len(f.recipients) == 0 {
 		f.recipients = []string{signer.PublicKey}
 		fmt.Fprintf(out, "To edit the secrets, run sops on a computer that has the private SSH key of %s.\n\n", signer.Name)
 	}
@@ -182,13 +183,15 @@ func (f *importFlags) plan(ctx context.Context, global *globalFlags, dir string,
 	trimImportPlan(plan.Plan)
 	hasSecrets := slices.ContainsFunc(slices.Collect(maps.Keys(result.Files)), func(name string) bool { return strings.Contains(name, ".sops.") })
 	if f.offline && hasSecrets {
-		result.Todo = append(result.Todo, "the cluster cannot decrypt the secrets yet; jaco status plan prints the commands that add its recipients")
+		result.Todo = append(result.Todo, "the cluster cannot decrypt the secrets yet; jaco status plan prints the commands that add its recipients, which .sops.yaml needs too")
 	}
 	return plan.Plan, nil
 }
 
-// trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first.
+// trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also
+// removes the warnings about recipients, which an offline import reports once.
 func trimImportPlan(plan *preview.Plan) {
+	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(w string) bool { return slices.Contains(plan.RecipientWarnings, w) })
 	plan.Refused = slices.DeleteFunc(plan.Refused, func(r preview.Refusal) bool {
 		return r.Reason == string(signing.ReasonTrust) && r.Unit != signing.TrustUnit
 	})

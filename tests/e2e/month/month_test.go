@@ -21,8 +21,7 @@ func TestMain(m *testing.M) { rig.Main(m, "month") }
 const waitTimeout = 5 * time.Minute
 
 var steps = []step{
-	{"quick-start", followQuickStart, nil},
-	{"import", importHost, after{"quick-start"}},
+	{"import", importHost, nil},
 	{"team", addTeam, after{"import"}},
 	{"second-node", addNode, after{"import"}},
 	{"third-node", addNode, after{"second-node"}},

@@ -139,8 +139,9 @@ func followQuickStart(m *month) {
 	m.Anchor = strings.TrimSpace(m.alice.Run("git fetch -q && git reset -q --hard origin/main && git branch -q -u origin/main && git rev-parse HEAD~1"))
 }
 
-// importHost follows the import guide. The first attempt at the cutover is broken, and is undone.
+// importHost follows the quick start and the import guide. The first attempt at the cutover is broken, and is undone.
 func importHost(m *month) {
+	followQuickStart(m)
 	for _, line := range stage.SectionCommands(m.t, "docs/start/import.md", "Steps") {
 		if line == "sh cutover.sh" {
 			undoBrokenCutover(m)
