@@ -114,6 +114,7 @@ func (c *combination) combineProfiles() {
 // combineVariables checks that each member keeps its values for ${VAR}. A plain env file applies only to its
 // member. Encrypted variables and variables of the shell apply to the whole deployment.
 func (c *combination) combineVariables(o *Options) {
+	uses := newDeployment(c.stack, o).readFieldUses()
 	for _, member := range c.members {
 		if _, used := member.sources.uses[consts.ComposeProjectName]; used && member.project != c.project {
 			c.conflictf("%s uses ${%s}; write the name in its place", member.project, consts.ComposeProjectName)
@@ -125,7 +126,7 @@ func (c *combination) combineVariables(o *Options) {
 		for _, file := range member.envFiles {
 			for name, value := range c.readAlone(member, file, "") {
 				delete(shell, name)
-				if newDeployment(c.stack, o).mustEncrypt(name, value, c.git.has(file)) {
+				if chooseTreatment(o, name, value, c.git.has(file), uses[name]) == writeEncrypted {
 					c.checkSharedVariable(name, value)
 				}
 			}
