@@ -97,7 +97,7 @@ func (c *combination) renameAttachments(member *stack, key, renamed string) {
 			service.Networks[renamed], project.Services[name] = attachment, service
 		}
 		networks := c.renames.service(name).Networks
-		networks[key], networks[renamed] = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!reset", Value: "null"}, &yaml.Node{}
+		networks[key], networks[renamed] = resetValue(), &yaml.Node{}
 		if err := networks[renamed].Encode(cmp.Or(attachment, &types.ServiceNetworkConfig{})); err != nil {
 			c.failf("encode network %s of service %s: %v", key, name, err)
 		}

@@ -7,13 +7,17 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
 )
 
 // networkOverride holds the settings that keep a service's network namespace and published ports.
 type networkOverride struct {
-	NetworkMode string             `yaml:"network_mode,omitempty"`
+	NetworkMode *yaml.Node         `yaml:"network_mode,omitempty"`
 	Ports       *replace[[]string] `yaml:"ports,omitempty"`
 }
+
+// resetValue returns the value that removes a field of an earlier compose file.
+func resetValue() *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!reset", Value: "null"} }
 
 // serviceOfContainer returns the service whose container has the given name or ID, or "".
 func (s *stack) serviceOfContainer(name string) string {
@@ -120,6 +124,6 @@ func (d *deployment) keepNetworkMode(service *types.ServiceConfig) {
 	container, joins := strings.CutPrefix(d.written.Services[service.Name].NetworkMode, types.ContainerPrefix)
 	owner := d.model.Services[strings.TrimPrefix(service.NetworkMode, types.ServicePrefix)]
 	if joins && (len(d.members) > 1 || owner.ContainerName != container) {
-		d.override.service(service.Name).NetworkMode = service.NetworkMode
+		d.override.service(service.Name).NetworkMode = &yaml.Node{Kind: yaml.ScalarNode, Value: service.NetworkMode}
 	}
 }

@@ -3,6 +3,8 @@ package stackimport
 import (
 	"maps"
 	"slices"
+
+	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
 
 // sharedNetwork is a network of the engine that the imported stacks use.
@@ -22,12 +24,39 @@ type networkUse struct {
 // keepNetworking keeps the networks, the shared network namespaces and the published DNS ports of all services.
 func (f *fleet) keepNetworking() {
 	f.shareNetworks()
+	keepsBridge := f.hasProxyOnDefaultBridge()
 	for _, d := range f.deployments {
 		for _, service := range d.services() {
 			d.keepNetworkMode(&service)
 			d.keepDNSPort(&service)
+			if keepsBridge && service.NetworkMode == defaultBridge {
+				s := d.override.service(service.Name)
+				s.NetworkMode, s.Networks = resetValue(), map[string]attachment{defaultBridge: {}}
+				d.override.Networks[defaultBridge] = replace[existing]{existing{External: true, Name: defaultBridge}}
+			}
 		}
 	}
+}
+
+// defaultBridge is the network of containers with network_mode: bridge. JACO puts such a service on its deployment's own network instead.
+const defaultBridge = "bridge"
+
+// hasProxyOnDefaultBridge reports whether a proxy that keeps running reaches its targets on the default bridge.
+func (f *fleet) hasProxyOnDefaultBridge() bool {
+	var images []string
+	for _, c := range f.staying() {
+		if slices.Contains(c.Networks, defaultBridge) {
+			images = append(images, c.Image)
+		}
+	}
+	for _, d := range f.deployments {
+		for _, service := range d.services() {
+			if service.NetworkMode == defaultBridge {
+				images = append(images, service.Image)
+			}
+		}
+	}
+	return slices.ContainsFunc(images, func(image string) bool { _, isProxy := proxyimport.IsProxy(image); return isProxy })
 }
 
 // shareNetworks decides what happens to each network:
@@ -53,7 +82,7 @@ func (f *fleet) shareNetworks() {
 			n.internal, drivers = n.internal || f.Host.Networks[name].Internal, append(drivers, f.Host.Networks[name].Driver)
 		}
 		others := slices.DeleteFunc(slices.Clone(referrers), func(r referrer) bool { return !slices.Contains(r.networks, name) })
-		local := name == "bridge" || name == "host" || slices.ContainsFunc(others, func(r referrer) bool { return !r.stopped }) ||
+		local := name == defaultBridge || name == "host" || slices.ContainsFunc(others, func(r referrer) bool { return !r.stopped }) ||
 			slices.ContainsFunc(drivers, func(driver string) bool { return driver != "" && driver != "bridge" && driver != "overlay" })
 		if !local {
 			f.shared = append(f.shared, n)

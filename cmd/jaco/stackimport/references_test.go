@@ -175,3 +175,13 @@ func TestOnlyLostNamesAreReported(t *testing.T) {
 			"volumes: ['/var/run/docker.sock:/var/run/docker.sock']}}",
 	}, nil).wantLosses("has the name db.edge in variable C", "service backup of stack backup uses Docker and has the name postgres")
 }
+
+func TestKeptProxyReachesTheDefaultBridge(t *testing.T) {
+	files := map[string]string{"site/compose.yaml": "services: {site: {image: site, network_mode: bridge}}"}
+	for image, want := range map[string]string{"traefik:v3": "bridge", "other": "default"} {
+		host := &Host{Containers: []Container{{Name: "manual", Image: image, Running: true, Networks: []string{"bridge"}}}}
+		if got := importStackSet(t, files, host).compile("site").Networks; len(got) != 1 || got[0].Name != want {
+			t.Errorf("beside %s: got the networks %+v, want %s", image, got, want)
+		}
+	}
+}
