@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-// fields describes a container. The keys are those of Config and HostConfig in docker inspect, such as
+// fields describes a container. The keys are the field names of Config and HostConfig in docker inspect, such as
 // "Healthcheck.Interval" or "Env.TZ". A field with its zero or default value has no entry.
 type fields map[string]string
 

@@ -55,7 +55,7 @@ func (d *deployment) keepProxyVariables() {
 	}
 }
 
-// appendEnvFiles adds env files after those of a service.
+// appendEnvFiles adds env files after the service's own env files.
 func (d *deployment) appendEnvFiles(service *types.ServiceConfig, names []string) {
 	s := d.override.service(service.Name)
 	if s.EnvFile == nil {

@@ -80,7 +80,7 @@ func (h *Host) isSameImage(name string, c *Container) bool {
 	return fullName(name) == fullName(c.Image) || strings.HasPrefix(c.Image, "sha256:") || h.Images[c.Inspect.Image].hasName(name)
 }
 
-// keepImage makes a service start with the image of its old container, so that the cutover upgrades nothing.
+// keepImage makes a service start with the image of its old container, so that the cutover does not upgrade it.
 func (d *deployment) keepImage(service *types.ServiceConfig, c *Container) {
 	host := d.options.Host
 	if service.Image == "" || host.Images == nil || strings.Contains(service.Image, "@") || !host.isSameImage(service.Image, c) {
