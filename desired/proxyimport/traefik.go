@@ -108,13 +108,14 @@ func traefikRoutes(d *Deployment, rules *Rules) (routes []proxyRoute) {
 			}
 			for _, r := range parseTraefikRule(router["rule"], rules) {
 				r.rules, r.proxy, r.stack, r.service, r.field = rules, proxyTraefik, services[owner].Stack, services[owner].Name, "labels"
-				condition := r.obstacle
+				condition, clients := r.obstacle, r.allow
 				r.obstacle, r.hasOwnObstacle = "", condition != ""
 				r.applyTraefikRouter(router, middlewares, d)
 				r.applyTraefikService(router["service"], labels[owner].services, d)
 				r.block(l.unknown)
 				r.block(entryPoint)
 				r.conditional = d.wholeHost && condition != "" && r.obstacle == ""
+				r.selectsClients = clients != nil && slices.Equal(clients, r.allow)
 				r.obstacle = cmp.Or(condition, r.obstacle)
 				routes = append(routes, r)
 			}

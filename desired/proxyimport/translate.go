@@ -75,6 +75,7 @@ func Translate(d *Deployment, rules *Rules) ([]Route, error) {
 			r.blockLogin("the list of users for basic auth")
 		}
 	}
+	dropClientExceptions(routes)
 	widenExactPaths(routes)
 	chooseTLS(routes, d)
 	chosen, refusals := chooseCompleteRoutes(routes)

@@ -13,13 +13,14 @@ var literalHost = regexp.MustCompile(`^[\pL0-9_.:-]{1,253}$`)
 
 // hostDetails holds the fields of a proxyRoute that matter only if all routes of the host are known.
 type hostDetails struct {
-	hostPattern *regexp.Regexp // limits the domains of a route without a domain; nil matches all
-	exact       bool           // the rule's only obstacle is that it matches one path, and no paths below
-	conditional bool           // the only obstacle is a matcher, so the route has no unknown protection
-	unpublished bool           // the route receives no requests from the host's ports 80 and 443
-	dashboard   bool           // the route leads to the proxy itself
-	copied      bool           // the route has no domain, and copyToDomains has replaced it
-	reason      string         // if set, the whole explanation of the obstacle
+	hostPattern    *regexp.Regexp // limits the domains of a route without a domain; nil matches all
+	exact          bool           // the rule's only obstacle is that it matches one path, and no paths below
+	conditional    bool           // the only obstacle is a matcher, so the route has no unknown protection
+	selectsClients bool           // allow comes from the rule, so other clients may match another route
+	unpublished    bool           // the route receives no requests from the host's ports 80 and 443
+	dashboard      bool           // the route leads to the proxy itself
+	copied         bool           // the route has no domain, and copyToDomains has replaced it
+	reason         string         // if set, the whole explanation of the obstacle
 
 	blockers        []Middleware // the middlewares that cannot be translated
 	hasOwnObstacle  bool         // the route is blocked even without those middlewares
@@ -157,6 +158,21 @@ func copyToDomains(routes []proxyRoute, d *Deployment) (copies []proxyRoute) {
 		}
 	}
 	return copies
+}
+
+// dropClientExceptions blocks the routers that exempt some clients from the login of another router with the same
+// address. That router can then be translated, and applies to all clients.
+func dropClientExceptions(routes []proxyRoute) {
+	for i := range routes {
+		r := &routes[i]
+		isGeneral := func(other proxyRoute) bool {
+			return other.address() == r.address() && other.allow == nil && other.loginText != "" && other.hasTargetOf(r)
+		}
+		if r.selectsClients && r.obstacle == "" && r.loginText == "" && slices.ContainsFunc(routes, isGeneral) {
+			r.block(`the matcher "ClientIP" beside a login`)
+			r.allow, r.conditional = nil, true
+		}
+	}
 }
 
 // widenExactPaths translates the matcher Path as a prefix. That is safe if the paths below it go to the same

@@ -136,6 +136,10 @@ func TestRoutesOfAHost(t *testing.T) {
 		"no advice that would not help": {
 			files: shop(siteFiles("network_mode: host", "R.a.rule=Host('a.example.com')", "R.a.middlewares=gone")), want: []string{"--keep-proxy"}, lost: "a.example.com",
 		},
+		"clients that bypass the login": {
+			files: internal("ClientIP('192.0.2.0/24')", "R.shop.middlewares=login", routeUsers),
+			want:  []string{"shop.example.com, service: web, port: 80, auth", "loss [] a router for shop.example.com is lost"},
+		},
 		"header that needs a login": {files: internal("Header('Key', 'x')", "R.in.middlewares=login", routeUsers), lost: "shop.example.com"},
 		"path on all domains": {
 			files: shop(siteFiles("", "R.all.rule=HostRegexp('{any:.+}') && PathPrefix('/callback/')")),
