@@ -29,6 +29,8 @@ type Route struct {
 	// Blockers lists the middlewares that prevent the translation, and Dropped the middlewares that it leaves out.
 	Blockers []Middleware
 	Dropped  []string
+	// Widened is set if the original protects only its exact path, and the translation also the paths below.
+	Widened bool
 	// Passwords names the secret that the route's login needs, and Users holds its htpasswd lines.
 	Passwords string
 	Users     []string
@@ -93,6 +95,7 @@ func Translate(d *Deployment, rules *Rules) ([]Route, error) {
 		for _, entry := range chosen[address].entries(routes) {
 			r := chosen[address].public(Translated, "")
 			r.YAML, r.Passwords, r.Users, r.Dropped = entry.yaml(), entry.passwords, entry.users, entry.dropped
+			r.Widened = entry.widened
 			all = append(all, r)
 		}
 	}

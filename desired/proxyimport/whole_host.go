@@ -17,6 +17,7 @@ type hostDetails struct {
 	exact          bool           // the rule's only obstacle is that it matches one path, and no paths below
 	conditional    bool           // the only obstacle is a matcher, so the route has no unknown protection
 	selectsClients bool           // allow comes from the rule, so other clients may match another route
+	widened        bool           // the protection of an exact path now covers the paths below it
 	unpublished    bool           // the route receives no requests from the host's ports 80 and 443
 	dashboard      bool           // the route leads to the proxy itself
 	copied         bool           // the route has no domain, and copyToDomains has replaced it
@@ -75,7 +76,7 @@ func (r *proxyRoute) setURL(address string, d *Deployment) {
 		return
 	}
 	target := d.serviceAt(u.Hostname())
-	if target.Name == "" {
+	if !target.OnProxyNetwork {
 		r.refuse("it leads to " + r.rules.Quote(u.Host) + ", and a route can lead only to an imported service")
 		return
 	}
@@ -196,6 +197,7 @@ func widenExactPaths(routes []proxyRoute) {
 		}
 		if below.hasTargetOf(r) && !below.isStricterThan(r) && r.hasGuardsOf(&below.proxyOptions) {
 			r.obstacle, r.hasOwnObstacle, r.conditional, r.endsInSlash = "", false, false, true
+			r.widened = r.isStricterThan(below)
 			r.checkSyntax()
 		}
 	}

@@ -18,6 +18,9 @@ func routeLosses(routes []proxyimport.Route) (losses []Loss) {
 		for _, name := range r.Dropped {
 			dropped[name] = append(dropped[name], r.Address)
 		}
+		if r.Widened {
+			losses = append(losses, Loss{Deployment: r.Stack, Text: "the protection of " + r.Address + " also covers the paths below it; add routes for those that must stay open"})
+		}
 		if reported[r.Address] || r.Outcome != proxyimport.Unreachable && r.Outcome != proxyimport.Merged {
 			continue
 		}

@@ -118,7 +118,7 @@ func TestRoutesOfAHost(t *testing.T) {
 		},
 		"login on an exact path": {
 			files: internal("Path('/metrics')", "R.in.middlewares=login", routeUsers),
-			want:  []string{open, "path: /metrics, service: web, port: 80, auth"},
+			want:  []string{open, "path: /metrics, service: web, port: 80, auth", "loss [] the protection of shop.example.com/metrics also covers"},
 		},
 		"unknown protection on one path": {files: internal("PathPrefix('/internal')", "R.in.middlewares=gone"), lost: "shop.example.com shop.example.com/internal"},
 		"open API of a protected site": {
@@ -169,6 +169,11 @@ func TestRoutesOfAHost(t *testing.T) {
 tcp: {routers: {ssh: {rule: HostSNI('*')}}}`, siteFiles("container_name: shop", "S.b.loadbalancer.server.port=82")),
 			want: []string{"shop: {domain: a.example.com, service: web, port: 81}", "b.example.com, service: web, port: 82}", "loss [] the proxy's TCP or UDP routers are removed (ssh@file)"},
 			lost: "nas.example.com",
+		},
+		"server that only has the name of a service": {
+			files: withFile("http: {routers: {a: {rule: Host('a.example.com'), service: a}}, services: {a: {loadBalancer: {servers: [{url: \"http://nas\"}]}}}}",
+				"services: {nas: {image: nas}}"),
+			lost: "a.example.com",
 		},
 		"self-signed service": {
 			files: withFile("http: {serversTransports: {t: {insecureSkipVerify: true}}}", site("shop", "S.s.loadbalancer.server.scheme=https", "S.s.loadbalancer.serverstransport=t@file")),
