@@ -45,6 +45,8 @@ func TestCancelledEdits(t *testing.T) {
 		},
 		"included file": {files: []string{"compose.yaml", "include: [web.yaml]\nservices: {web: {image: web:2}}", "web.yaml", web},
 			edit: [3]string{"web.yaml", "image: web", "image: web:3"}, want: "web.yaml:3: services.web.image: this change has no effect, because compose.yaml:2"},
+		"base file": {files: []string{"compose.yaml", "services: {app: {image: app, extends: {file: web.yaml, service: web}}}", "web.yaml", web},
+			edit: [3]string{"web.yaml", "image: web", "image: web:3\n    user: me"}, want: "web.yaml:3: services.app.image: this change has no effect, because compose.yaml:1"},
 		"replicas in jaco.yaml": {files: []string{"compose.yaml", web + "    deploy: {replicas: 1}\n", OverlayFile, "services: [{name: web, replicas: 2}]"},
 			edit: [3]string{"compose.yaml", "replicas: 1", "replicas: 3"}, want: "services.web.deploy.replicas: this change has no effect, because jaco.yaml:1"},
 		"files for variables": {files: []string{"compose.yaml", web, OverlayFile, "environment: [.env, site.env]", ".env", "K='a\nB=1'\nA=1\n", "site.env", "B=2\nA=2"},

@@ -451,6 +451,9 @@ func (m *composer) extend(services *value, s serviceName, p project, chain []ser
 		rep.addf(line, at, "more than the limit of %d YAML nodes, counting a service each time it is extended", MaxNodes)
 		return e.value
 	}
+	if m.rep.trace.complete && s.file == "" {
+		m.rep.trace.definitions = append(m.rep.trace.definitions, m.outline(nest("services", nest(s.name, copied)))...)
+	}
 	m.found[copied] = m.found[v]
 	e.value = m.mergeEntry(copied, e.value, "services", s.name, rep)
 	return e.value

@@ -71,7 +71,7 @@ func (o override) extensionNote() (Note, bool) {
 
 // overrideTrace records the definitions and overrides of one compilation.
 type overrideTrace struct {
-	// complete also records the definitions of files that nothing can override.
+	// complete also records a single compose file, and the services that others extend.
 	complete    bool
 	definitions []*definition
 	overrides   []override
