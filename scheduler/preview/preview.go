@@ -556,7 +556,11 @@ func (p *planner) addDeployments() {
 				}
 			}
 		}
-		p.warnOfCancelledEdits(name)
+		for _, n := range cancelledEdits(p.source, p.accepted(name), p.Units[name].Tree, p.after.Units[name].Tree, after) {
+			if !slices.Contains(p.plan.Warnings, n.String()) {
+				p.warn(n.String())
+			}
+		}
 		p.plan.Deployments = append(p.plan.Deployments, d)
 		p.addVolumes(name, before, after)
 		p.separateData(name, before, after)

@@ -44,21 +44,18 @@ func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) 
 	}
 }
 
-// warnOfCancelledEdits warns about the edits of a deployment that have no effect because a later file overrides them.
-func (p *planner) warnOfCancelledEdits(name string) {
-	next, oldTree := p.next[name], p.Units[name].Tree
-	if next == nil || p.old[name] == nil {
-		return
+// cancelledEdits returns the warnings about edits that have no effect because a later file overrides them. The
+// deployment next was compiled from nextTree. The parameter accepted is its revision in the cluster, or nil.
+func cancelledEdits(source signing.Source, accepted *verified.Accepted, approvedTree, nextTree signing.Hash, next *desired.Deployment) []desired.Note {
+	oldTree := approvedTree
+	if accepted != nil {
+		oldTree = accepted.Tree // the approved tree may have been refused
 	}
-	if a := p.accepted(name); a != nil {
-		oldTree = a.Tree // a later commit may have been refused
+	if next == nil || oldTree.IsZero() {
+		return nil
 	}
-	before, after := signing.NewTreeFS(p.source, oldTree), signing.NewTreeFS(p.source, p.after.Units[name].Tree)
-	for _, note := range desired.CancelledEdits(before, after, name, next.Path(), desired.Options{Environment: next.Environment, Legacy: next.Legacy}) {
-		if !slices.Contains(p.plan.Warnings, note.String()) {
-			p.warn(note.String())
-		}
-	}
+	options := desired.Options{Environment: next.Environment, Legacy: next.Legacy}
+	return desired.CancelledEdits(signing.NewTreeFS(source, oldTree), signing.NewTreeFS(source, nextTree), next.Name, next.Path(), options)
 }
 
 // warnLimits warns about the limits that the repository would almost reach after the change. It
