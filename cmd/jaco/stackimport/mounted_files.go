@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // The limits for the files of one mount that are copied into the repository. Files that are not in git yet have
@@ -25,7 +26,7 @@ const (
 	maxPrivateFiles = 20
 )
 
-// The reasons why a mounted file or folder stays on the node. Each completes the sentence "It stays because".
+// The reasons why a mounted file or folder stays on the node. Each follows "because" in a note.
 var (
 	errNotCopyable = errors.New("the deployment cannot hold a copy")
 	errTooLarge    = errors.New("it is too large")
@@ -130,9 +131,9 @@ var (
 	// columnType matches the words that follow a column such as password in CREATE TABLE.
 	columnType = regexp.MustCompile(`(?i)^(text|(var)?char|character|bytea|blob|(var)?binary|uuid|(big|small)?int(eger)?|bool(ean)?|timestamp(tz)?)$`)
 	// otherPassword matches the ways to set a password without naming it.
-	otherPassword = regexp.MustCompile(`(?i)\bidentified\s+(by|with)\b|\b(requirepass|masterauth|authorization|bearer|psk)\b|\$(2[abxy]|apr1|argon2\w*|[156])\$`)
-	// generatedValue matches a word that could be a generated key, if it has a digit.
-	generatedValue = regexp.MustCompile(`[A-Za-z0-9+]{20,}`)
+	otherPassword = regexp.MustCompile(`(?i)\bidentified\s+(by|with)\b|\b(requirepass|masterauth|authorization|bearer|psk)\b|\$(2[abxy]|argon2\w*)\$`)
+	// longWord matches the candidates for a generated key. It excludes identifiers such as utf8mb4_unicode_ci.
+	longWord = regexp.MustCompile(`[A-Za-z0-9+]{20,}`)
 )
 
 // checkContent returns the reason why a file that is not in git must not be copied, or nil.
@@ -150,24 +151,22 @@ func checkContent(name string, data []byte) error {
 	return nil
 }
 
-// hasSecret reports whether a text in an unknown format seems to contain a password or a key.
+// hasSecret reports whether a text in an unknown format seems to contain a password or a key. It rates each line, each
+// long word, and each word as the value of the word before it.
 func hasSecret(text string) bool {
-	isGenerated := func(candidate string) bool { return strings.ContainsAny(candidate, "0123456789") }
+	mayBeSecret := func(part string) bool {
+		return secretguess.Rate("", strings.TrimSpace(part)) >= secretguess.Possible || secretguess.HasPasswordArgument(part)
+	}
 	words := word.FindAllString(text, -1)
 	switch {
-	case len(words) == 1: // a file with one value is how most programs take a secret
+	case len(words) == 1: // most programs read a secret from a file with one value
 		return true
-	case strings.Contains(text, "-----BEGIN"), otherPassword.MatchString(text), slices.ContainsFunc(generatedValue.FindAllString(text, -1), isGenerated):
+	case otherPassword.MatchString(text), slices.ContainsFunc(slices.Concat(strings.Split(text, "\n"), longWord.FindAllString(text, -1)), mayBeSecret):
 		return true
 	}
 	for i := 1; i < len(words); i++ {
 		isValue := !strings.HasPrefix(words[i], "$") && !columnType.MatchString(words[i])
-		if isValue && desired.LooksSecret(words[i-1], words[i]) {
-			return true
-		}
-	}
-	for line := range strings.Lines(text) {
-		if desired.LooksSecret("", line) {
+		if isValue && secretguess.Rate(words[i-1], words[i]) >= secretguess.Likely {
 			return true
 		}
 	}

@@ -115,14 +115,14 @@ END`, &Host{Volumes: map[string]bool{"shop_pgdata": true, "older": true}})
 func TestSmallReadOnlyFilesAreCopied(t *testing.T) {
 	dir := t.TempDir()
 	copied := []string{"init.sql", "run.sh", "conf"}
-	kept := []string{"user.sql", "app.yml", "url.conf", "bundle", "id", "value", "private.conf", "large", "binary", "empty", "link", "ignored", "mixed", "mountpoint", "shared"}
+	kept := []string{"user.sql", "app.yml", "url.conf", "bundle", "id", "value", "users", "hook.conf", "private.conf", "large", "binary", "empty", "link", "ignored", "mixed", "mountpoint", "shared"}
 	var mounts []string
 	for _, name := range slices.Concat(copied, kept) {
 		mounts = append(mounts, "./"+name+":/"+name+":ro")
 	}
 	writer := Container{Name: "generator", Inspect: container.InspectResponse{Mounts: []container.MountPoint{{Source: filepath.Join(dir, "shop/shared"), RW: true}}}}
 	result, folder := importShop(t, dir, `mkdir -p conf mixed mountpoint/sub shared
-		echo 'CREATE TABLE users (id serial PRIMARY KEY, password text);' > init.sql
+		echo 'CREATE TABLE users (id serial PRIMARY KEY, password text) COLLATE utf8mb4_unicode_ci;' > init.sql
 		echo 'exec app --password "$PASSWORD"' > run.sh; chmod +x run.sh
 		for file in conf/a.conf private.conf ignored mixed/a.conf mountpoint/a.conf shared/a.conf; do echo 'listen 80;' > $file; done
 		chmod 640 private.conf
@@ -132,6 +132,8 @@ func TestSmallReadOnlyFilesAreCopied(t *testing.T) {
 		echo '-----BEGIN CERTIFICATE-----' > bundle
 		echo '-----BEGIN OPENSSH PRIVATE KEY-----' > id
 		echo hunter > value
+		echo 'alice:$apr1$abc$def' > users
+		echo 'notify 0123456789abcdefEXAMPLE' > hook.conf
 		yes 'a b' | head -c 300000 > large; printf 'a b\0' > binary; touch empty; ln -s init.sql link
 		echo 'services: {db: {image: db, volumes: [`+strings.Join(mounts, ", ")+`]}}' > compose.yaml
 		echo ignored > .gitignore; git init -q; git add .gitignore; git -c user.name=a -c user.email=a@example.com commit -qm all`,
