@@ -160,7 +160,7 @@ func importHost(m *month) {
 // under JACO and again under Compose.
 func undoBrokenCutover(m *month) {
 	n := m.newcomer
-	n.mustRun(`sed -i 's|domain: blog.test|&, allow: [192.0.2.0/24]|' deployments/blog/jaco.yaml && git commit -qaS -m "A mistake" && git push -q`)
+	n.mustRun(`sed -i 's|{domain:|{allow: [192.0.2.0/24], domain:|' deployments/blog/jaco.yaml && git commit -qaS -m "A mistake" && git push -q`)
 	out, code := n.try("sh cutover.sh")
 	m.t.Logf("$ sh cutover.sh\n%s", out)
 	undo := regexp.MustCompile(`To return to them.*: +(.*)`).FindStringSubmatch(out)

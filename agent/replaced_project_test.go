@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// composeEngine has the containers of the Compose project "shop", and possibly its cutover volume.
+type composeEngine struct {
+	engine.Engine
+	states []engine.Status
+	marked bool
+}
+
+func (e *composeEngine) ListAll(context.Context) (all []engine.Container, _ error) {
+	for _, state := range e.states {
+		all = append(all, engine.Container{Status: state, Labels: map[string]string{"com.docker.compose.project": "shop"}})
+	}
+	other := engine.Container{Status: engine.StatusRunning, Labels: map[string]string{"com.docker.compose.project": "blog"}}
+	return slices.Insert(all, 0, other), nil
+}
+
+func (e *composeEngine) FindVolume(_ context.Context, name string) error {
+	if e.marked && name == cluster.CutoverVolume("shop") {
+		return nil
+	}
+	return engine.ErrNotFound
+}
+
+func TestCutoverGate(t *testing.T) {
+	running, stopped := []engine.Status{engine.StatusExited, engine.StatusRunning}, []engine.Status{engine.StatusExited}
+	var gate cutoverGate
+	for _, step := range []struct {
+		name   string
+		engine composeEngine
+		open   bool
+	}{
+		{"another node", composeEngine{}, true},
+		{"before the cutover", composeEngine{states: running}, false},
+		{"docker compose stop", composeEngine{states: stopped}, false},
+		{"docker compose down", composeEngine{}, false},
+		{"a container that the cutover did not stop", composeEngine{states: running, marked: true}, false},
+		{"during the check", composeEngine{states: stopped, marked: true}, true},
+		{"undone", composeEngine{states: stopped}, false},
+		{"during the second check", composeEngine{states: stopped, marked: true}, true},
+		{"finished", composeEngine{}, true},
+	} {
+		remedy, err := gate.remedy(t.Context(), &step.engine, "shop")
+		if err != nil || (remedy == "") != step.open {
+			t.Errorf("%s: got the remedy %q and the error %v, want open=%t", step.name, remedy, err, step.open)
+		}
+	}
+}
