@@ -16,7 +16,7 @@ type hostDetails struct {
 	hostPattern    *regexp.Regexp // limits the domains of a route without a domain; nil matches all
 	exact          bool           // the rule's only obstacle is that it matches one path, and no paths below
 	conditional    bool           // the only obstacle is a matcher, so the route has no unknown protection
-	selectsClients bool           // allow comes from the rule, so other clients may match another route
+	selectsClients bool           // the rule sets allow, so other clients may match another route
 	widened        bool           // the protection of an exact path now covers the paths below it
 	unpublished    bool           // the route receives no requests from the host's ports 80 and 443
 	dashboard      bool           // the route leads to the proxy itself
@@ -204,7 +204,7 @@ func widenExactPaths(routes []proxyRoute) {
 }
 
 // entries returns the entries of jaco.yaml for a chosen route. In Traefik, a restricted prefix such as /admin
-// also covers /admin.php. If a shorter path would serve that request, the entry's path ends with *.
+// also covers /admin.php. If a shorter path would serve that request, the entry's path gets a final *.
 func (r *proxyRoute) entries(routes []proxyRoute) []*proxyRoute {
 	restrictsLongerNames := slices.ContainsFunc(routes, func(other proxyRoute) bool {
 		isRestricted := other.allow != nil || other.loginText != ""

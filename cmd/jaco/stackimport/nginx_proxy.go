@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
 
-// The folders in which nginx-proxy looks for files that are named after a domain.
+// The folders of nginx-proxy's files for single domains.
 const (
 	nginxCertificates = "/etc/nginx/certs" // ca.crt and DOMAIN.ca.crt
 	nginxSites        = "/etc/nginx/vhost.d"
@@ -55,7 +55,7 @@ func readNginxProxy(files containerFiles, in *proxyimport.Deployment) (known []s
 	return known
 }
 
-// mountedFiles lists the files below a folder, including those that are mounted separately. The folder may be missing.
+// mountedFiles lists the files below a folder, including separately mounted files. The folder may be missing.
 func (c containerFiles) mountedFiles(folder string) (names []string, err error) {
 	if names, err = c.filesBelow(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

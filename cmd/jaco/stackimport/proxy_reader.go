@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
 
-// proxyReader describes services as the host's proxy sees them. The zero value stands for an unknown proxy.
+// proxyReader describes services as the host's proxy sees them. If the proxy is unknown, it is the zero value.
 type proxyReader struct {
 	networks []string             // the proxy's networks, by name on the engine
 	traefik  *proxyimport.Traefik // nil for another proxy

@@ -19,7 +19,7 @@ func routeLosses(routes []proxyimport.Route) (losses []Loss) {
 			dropped[name] = append(dropped[name], r.Address)
 		}
 		if r.Widened {
-			losses = append(losses, Loss{Deployment: r.Stack, Text: "the protection of " + r.Address + " also covers the paths below it; add routes for those that must stay open"})
+			losses = append(losses, Loss{Deployment: r.Stack, Text: "the protection of " + r.Address + " also covers the paths below it; add a route for each path that must stay open"})
 		}
 		if reported[r.Address] || r.Outcome != proxyimport.Unreachable && r.Outcome != proxyimport.Merged {
 			continue
@@ -116,7 +116,7 @@ func (p hostProxy) losses(traefik *proxyimport.Traefik, routes []proxyimport.Rou
 		}
 	}
 	if s := proxied(p.owner.stack, p.service); s.HasTraefikStreams() {
-		streams = append(streams, "those of service "+s.Name)
+		streams = append(streams, "labels of service "+s.Name)
 	}
 	add("the proxy's dashboard is removed (%s); use jaco status routes instead", dashboards)
 	add("the proxy's other published ports are closed: %s", ports)

@@ -93,21 +93,13 @@ func lostDomains(result *Result) (lost []string) {
 	return slices.Sorted(slices.Values(lost))
 }
 
-func TestRoutesOfAHost(t *testing.T) {
+func TestRouteRules(t *testing.T) {
 	const open = "shop: {domain: shop.example.com, service: web, port: 80}"
 	internal := func(matcher string, labels ...string) map[string]string {
 		return map[string]string{"shop/compose.yaml": site("shop", append(labels, "R.in.rule=Host('shop.example.com') && "+matcher)...)}
 	}
 	shop := func(text string) map[string]string { return map[string]string{"shop/compose.yaml": text} }
-	withFile := func(dynamic, shop string) map[string]string {
-		return map[string]string{"proxy/conf/dynamic/a.yaml": strings.ReplaceAll(dynamic, "'", "`"), "shop/compose.yaml": shop}
-	}
-	nginx := "services: {traefik: {image: nginxproxy/nginx-proxy, ports: ['80:80'], volumes: ['./sites:/etc/nginx/vhost.d']}}"
-	for name, test := range map[string]struct {
-		files map[string]string
-		want  []string
-		lost  string
-	}{
+	checkRoutes(t, map[string]routeCase{
 		"login on one path": {
 			files: internal("PathPrefix('/internal')", "R.in.middlewares=login", routeUsers),
 			want:  []string{open, "path: /internal*, service: web, port: 80, auth: {basic: htpasswd-login}}"},
@@ -154,6 +146,16 @@ func TestRoutesOfAHost(t *testing.T) {
 			want:  []string{"blog: {domain", "my_app.example.com will be unreachable: a route needs a domain that has only letters"}, lost: "my_app.example.com",
 		},
 		"rule that Traefik rejects": {files: shop(siteFiles("", "traefik.enable=true", "R.a.rule=Host('a.example.com)")), want: []string{"blog: {domain", "no valid router"}},
+	})
+}
+
+func TestRouteTargets(t *testing.T) {
+	shop := func(text string) map[string]string { return map[string]string{"shop/compose.yaml": text} }
+	withFile := func(dynamic, shop string) map[string]string {
+		return map[string]string{"proxy/conf/dynamic/a.yaml": strings.ReplaceAll(dynamic, "'", "`"), "shop/compose.yaml": shop}
+	}
+	nginx := "services: {traefik: {image: nginxproxy/nginx-proxy, ports: ['80:80'], volumes: ['./sites:/etc/nginx/vhost.d']}}"
+	checkRoutes(t, map[string]routeCase{
 		"host network": {
 			files: shop(siteFiles("network_mode: host", "R.a.rule=Host('a.example.com')")),
 			want:  []string{"uses the host network, which a route cannot reach"}, lost: "a.example.com",
@@ -207,7 +209,18 @@ tcp: {routers: {ssh: {rule: HostSNI('*')}}}`, siteFiles("container_name: shop", 
 			},
 			want: []string{"blog: {domain: a.example.com"}, lost: "b.example.com",
 		},
-	} {
+	})
+}
+
+// routeCase is a host to import.
+type routeCase struct {
+	files map[string]string
+	want  []string // parts of the routes and messages
+	lost  string   // the unreachable addresses
+}
+
+func checkRoutes(t *testing.T, cases map[string]routeCase) {
+	for name, test := range cases {
 		t.Run(name, func(t *testing.T) {
 			result, text := importHost(t, test.files, Options{})
 			for _, want := range test.want {
