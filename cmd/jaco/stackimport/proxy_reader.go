@@ -74,7 +74,7 @@ func (r *proxyReader) services(s *stack) (services []proxyimport.Service) {
 		out.MountTargets = slices.DeleteFunc(out.MountTargets, func(target string) bool {
 			return slices.ContainsFunc(r.knownMounts, func(folder string) bool { return strings.HasPrefix(target+"/", folder+"/") })
 		})
-		r.complete(&out, networkNames(s, &service), s.project, containerName(s, &service))
+		r.complete(&out, networkNames(s, &service), s.projectOf(name), containerName(s, &service))
 		services = append(services, out)
 	}
 	return services
@@ -88,13 +88,13 @@ func (r *proxyReader) container(c *Container) proxyimport.Service {
 }
 
 func containerName(s *stack, service *types.ServiceConfig) string {
-	return cmp.Or(s.containerOf(service.Name).Name, service.ContainerName, s.project+"-"+service.Name+"-1")
+	return cmp.Or(s.containerOf(service.Name).Name, service.ContainerName, s.projectOf(service.Name)+"-"+service.Name+"-1")
 }
 
 // proxied returns the part of a service that any proxy reads.
 func proxied(s *stack, service *types.ServiceConfig) proxyimport.Service {
 	out := proxyimport.Service{
-		Stack: s.name, Name: service.Name, Image: service.Image, Aliases: []string{containerName(s, service), s.project + "_" + service.Name},
+		Stack: s.name, Name: service.Name, Image: service.Image, Aliases: []string{containerName(s, service), s.projectOf(service.Name) + "_" + service.Name},
 		Arguments: slices.Concat(service.Entrypoint, service.Command), Labels: map[string]string{}, Environment: map[string]string{},
 		NetworkMode: service.NetworkMode, LikelyPort: s.containerOf(service.Name).LowestPort,
 	}
@@ -189,7 +189,7 @@ func (r *proxyReader) fixDefaultRules(d *deployment) {
 			}
 		}
 		if len(hasRule) == 0 && !s.HasTraefikStreams() {
-			hasRule["traefik.http.routers."+normalize(s.Name+"_"+d.project)] = false
+			hasRule["traefik.http.routers."+normalize(s.Name+"_"+d.projectOf(s.Name))] = false
 		}
 		labels := map[string]string{}
 		for router, has := range hasRule {
