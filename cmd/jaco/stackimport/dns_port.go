@@ -31,14 +31,15 @@ func (d *deployment) keepDNSPort(service *types.ServiceConfig) {
 	if len(d.containers) == 0 {
 		d.lossf("service %s answers on port 53 only at %s, because the node's address is unknown here; add that address to its ports in %s", service.Name, loopback, overrideFile)
 	} else {
-		own, hasIPv6, err := machineAddresses()
+		own, omitted, err := machineAddresses()
 		if err != nil {
 			d.failf("list this machine's addresses for port 53: %v", err)
 		}
 		addresses = append(addresses, own...)
 		d.todof("service %s publishes port 53 only on %s; if the node's address changes, change it in %s", service.Name, strings.Join(addresses, ", "), overrideFile)
-		if hasIPv6 {
-			d.lossf("service %s no longer answers on port 53 over IPv6; add a fixed IPv6 address of the node to its ports in %s", service.Name, overrideFile)
+		if len(omitted) > 0 {
+			d.lossf("service %s no longer answers on port 53 at %s; if clients use one of these addresses, add it to the service's ports in %s",
+				service.Name, strings.Join(omitted, ", "), overrideFile)
 		}
 	}
 	var ports []string
@@ -71,11 +72,12 @@ func formatPort(host string, port *types.ServicePortConfig) string {
 // containerInterface matches the network interfaces that Docker and JACO create.
 var containerInterface = regexp.MustCompile(`^(docker|veth|jaco|(br-|jb)[0-9a-f]{12,}$)`)
 
-// machineAddresses returns the IPv4 addresses at which other machines can reach this one, and whether it has such an IPv6 address.
-func machineAddresses() (addresses []string, hasIPv6 bool, err error) {
+// machineAddresses returns the addresses at which other machines can reach this one. A container cannot start while one of its
+// addresses is missing, so IPv6 addresses and the addresses of tunnels, which often change, are returned separately.
+func machineAddresses() (stable, others []string, err error) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
 	for _, device := range interfaces {
 		if device.Flags&net.FlagRunning == 0 || containerInterface.MatchString(device.Name) {
@@ -83,17 +85,17 @@ func machineAddresses() (addresses []string, hasIPv6 bool, err error) {
 		}
 		assigned, err := device.Addrs()
 		if err != nil {
-			return nil, false, err
+			return nil, nil, err
 		}
 		for _, a := range assigned {
 			switch prefix, _ := netip.ParsePrefix(a.String()); { // an invalid address is not global
 			case !prefix.Addr().IsGlobalUnicast():
-			case prefix.Addr().Is4():
-				addresses = append(addresses, prefix.Addr().String())
+			case prefix.Addr().Is4() && device.Flags&net.FlagPointToPoint == 0:
+				stable = append(stable, prefix.Addr().String())
 			default:
-				hasIPv6 = true
+				others = append(others, prefix.Addr().String())
 			}
 		}
 	}
-	return addresses, hasIPv6, nil
+	return stable, others, nil
 }
