@@ -12,7 +12,8 @@ import (
 )
 
 // routeLosses returns the addresses and middlewares that the routes lose.
-func routeLosses(routes []proxyimport.Route) (losses []Loss) {
+func routeLosses(routes []proxyimport.Route) []Loss {
+	losses := blockingMiddlewares(routes) // first, because the summary shows only a few losses
 	reported, dropped := map[string]bool{}, map[string][]string{}
 	for _, r := range routes {
 		for _, name := range r.Dropped {
@@ -36,17 +37,14 @@ func routeLosses(routes []proxyimport.Route) (losses []Loss) {
 		}
 		losses = append(losses, loss)
 	}
-	for _, text := range blockingMiddlewares(routes) {
-		losses = append(losses, Loss{Text: text})
-	}
 	for _, name := range slices.Sorted(maps.Keys(dropped)) {
 		losses = append(losses, Loss{Text: fmt.Sprintf("middleware %s is dropped from %s", name, countRoutes(dropped[name]))})
 	}
 	return losses
 }
 
-// blockingMiddlewares returns one line for each middleware that prevents a translation.
-func blockingMiddlewares(routes []proxyimport.Route) (lines []string) {
+// blockingMiddlewares returns one loss for each middleware that prevents a translation. Its Domain is the first blocked address.
+func blockingMiddlewares(routes []proxyimport.Route) (losses []Loss) {
 	addresses, obstacles := map[string][]string{}, map[string]string{}
 	for _, r := range routes {
 		for _, m := range r.Blockers {
@@ -56,10 +54,11 @@ func blockingMiddlewares(routes []proxyimport.Route) (lines []string) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(addresses)) {
-		lines = append(lines, fmt.Sprintf("middleware %s blocks %s: cannot translate %s; to serve without its protection, import with --drop-middleware %s",
-			name, countRoutes(addresses[name]), obstacles[name], status.ShellQuote(name)))
+		text := fmt.Sprintf("middleware %s blocks %s: cannot translate %s; to serve without its protection, import with --drop-middleware %s",
+			name, countRoutes(addresses[name]), obstacles[name], status.ShellQuote(name))
+		losses = append(losses, Loss{Domain: addresses[name][0], Text: text})
 	}
-	return lines
+	return losses
 }
 
 func countRoutes(addresses []string) string {

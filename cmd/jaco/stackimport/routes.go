@@ -70,7 +70,9 @@ func (f *fleet) translateRoutes() {
 	why := f.reasonToKeepProxy(proxies, user, err)
 	if why == "" && !slices.ContainsFunc(routes, func(r proxyimport.Route) bool { return r.YAML != "" }) {
 		why = withoutTranslation(routes)
-		f.todo = append(f.todo, blockingMiddlewares(routes)...)
+		for _, blocked := range blockingMiddlewares(routes) {
+			f.todo = append(f.todo, blocked.Text)
+		}
 	}
 	if why != "" {
 		if len(proxies) > 0 || len(routes) > 0 || err != nil {

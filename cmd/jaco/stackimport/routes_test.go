@@ -90,7 +90,7 @@ func lostDomains(result *Result) (lost []string) {
 			lost = append(lost, loss.Domain)
 		}
 	}
-	return slices.Sorted(slices.Values(lost))
+	return slices.Compact(slices.Sorted(slices.Values(lost)))
 }
 
 func TestRouteRules(t *testing.T) {
@@ -249,7 +249,10 @@ func TestBlockingMiddlewareIsReportedOnce(t *testing.T) {
 	// Without another route, the proxy is kept.
 	for blog, count := range map[string]string{site("blog"): "2", site("blog", "R.blog.middlewares=limit@file"): "3"} {
 		files["blog/compose.yaml"] = blog
-		_, text := importHost(t, files, Options{})
+		first, text := importHost(t, files, Options{})
+		if len(lostDomains(first)) > 0 && !strings.Contains(first.Losses[0].Text, "--drop-middleware") {
+			t.Errorf("want the remedy before the domains:\n%s", text)
+		}
 		if strings.Count(text, "middleware limit@file blocks "+count+" routes") != 1 || strings.Contains(text, "domain: a.example.com") {
 			t.Errorf("want one report, and no route:\n%s", text)
 		}
