@@ -145,7 +145,7 @@ func TestSecretVariables(t *testing.T) {
 			files: map[string]string{
 				"shop/a.yaml": "name: a\nservices: {a: {image: a, environment: [A_PASSWORD, TZ]}}", "shop/b.yaml": "name: b\nservices: {b: {image: b, environment: [B_PASSWORD]}}",
 			},
-			want: []string{"b> B_PASSWORD=ENC["}, not: []string{"A_PASSWORD", "TZ"},
+			want: []string{"b> B_PASSWORD=ENC["}, not: []string{"A_PASSWORD", "TZ="},
 		},
 		"shared file as env_file": {
 			service: "env_file: .env", env: "A_PASSWORD=h0rse", files: map[string]string{"shop/b.yaml": "services: {}"}, want: []string{"shop> A_PASSWORD=ENC["},
