@@ -128,8 +128,8 @@ func TestSecretVariables(t *testing.T) {
 			want: []string{imported, "INIT=init", "RUN=run", "PING=ping"},
 		},
 		"labels of a kept proxy": {
-			service: "labels:\n- traefik.http.routers.$ROUTER.rule=Host(`$DOMAIN`)\n- traefik.http.middlewares.a.basicauth.users=$USERS",
-			env:     "ROUTER=shop\nDOMAIN=example.com\nUSERS=me:h0rse", want: []string{imported, "ROUTER=shop", "USERS=ENC["}, not: []string{"plaintext"},
+			service: "labels:\n- traefik.http.routers.$ROUTER.rule=Host(`$SITE`)\n- traefik.http.middlewares.a.basicauth.users=$USERS",
+			env:     "ROUTER=shop\nSITE=example.com\nUSERS=me:h0rse", want: []string{imported, "ROUTER=shop", "USERS=ENC["}, not: []string{"plaintext"},
 		},
 		"secret name of a path": {
 			service: "volumes: ['${SSH_KEY}:/key:ro']\nworking_dir: $BASE", env: "SSH_KEY=/srv/key\nBASE=/srv",

@@ -101,6 +101,9 @@ func walkValues(data []byte, visit func(steps []string, value string)) {
 	}
 }
 
+// insideHostRule matches the start of a Traefik rule, up to a place in the argument of Host.
+var insideHostRule = regexp.MustCompile(`\bHost(SNI)?\([^)]*$`)
+
 // add records the variables in one value. The parameter earlier holds the items before it, if it is in a list.
 func (f fieldUses) add(steps, earlier []string, value string) {
 	field := serviceField(steps)
@@ -120,12 +123,13 @@ func (f fieldUses) add(steps, earlier []string, value string) {
 		u := f.byName[name]
 		u.password = u.password || secretguess.PrecedesPassword(previous+before)
 		u.secretKey = u.secretKey || key != name && secretguess.IsSecretName(key)
+		isDomain := insideHostRule.MatchString(before) || key == "caddy"
 		switch {
 		case allowsSecret(steps, earlier, before):
 		case field == "deploy.labels", field == "labels" && f.dropsProxyLabels && proxyimport.IsLabel(key):
-			u.dropped, u.freeText = true, true
+			u.dropped, u.freeText = true, u.freeText || !isDomain
 		default:
-			u.readable, u.freeText = strings.Join(steps, "."), u.freeText || isFreeText(steps)
+			u.readable, u.freeText = strings.Join(steps, "."), u.freeText || isFreeText(steps) && !isDomain
 		}
 		f.byName[name] = u
 	})
