@@ -231,7 +231,8 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 		}
 	default:
 		if i.Network = b.joinedNetwork(svc.NetworkMode); i.Network.Service() == "" {
-			b.failf(field("network_mode"), "%s", refused(notPlanned, quoted(svc.NetworkMode)+" is not one of host, none, bridge and service:NAME; use networks instead"))
+			b.failf(field("network_mode"), "%s", refused(notPlanned, quoted(svc.NetworkMode)+" is not one of host, none, bridge and service:NAME; "+
+				"to share a container's network, put both services into one deployment and write service:NAME"))
 		}
 	}
 	if i.Network != "" && len(svc.Networks) > 0 {
