@@ -75,7 +75,7 @@ func IsRequiredName(name string) bool {
 	return requiredName.MatchString(name) && !descriptiveName.MatchString(name)
 }
 
-// isLogin reports whether a value seems to hold credentials, although its name does not say so.
+// isLogin reports whether a value seems to hold credentials, although its name does not suggest a secret.
 func isLogin(name, value string) bool {
 	switch m := loginName.FindStringSubmatch(name); {
 	case notLogin.MatchString(value):
