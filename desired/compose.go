@@ -391,7 +391,11 @@ func (m *composer) merge(earlier, later *value, rep *report) *value {
 }
 
 func (m *composer) merger(rep *report) *merger {
-	return &merger{table: m.table, rep: rep, legacy: m.legacy, directory: func(line int) string { return m.sourceOf(line).directory }}
+	return &merger{
+		table: m.table, rep: rep, legacy: m.legacy,
+		directory: func(line int) string { return m.sourceOf(line).directory },
+		variables: func(line int) map[string]string { return m.sourceOf(line).variables },
+	}
 }
 
 // mergeEntry merges two definitions of a service, network, volume, secret or config. A merged

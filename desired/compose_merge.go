@@ -58,6 +58,8 @@ type merger struct {
 	legacy bool // see Options.Legacy
 	// directory returns the base directory for relative paths on a line.
 	directory func(line int) string
+	// variables returns the values for ${VAR} on a line.
+	variables func(line int) map[string]string
 }
 
 // merge merges two values of one field. The later value takes precedence. The result may share YAML
@@ -126,7 +128,13 @@ func (m *merger) mergeKeyValues(earlier, later *value, name string) *value {
 		return items
 	}
 	all := concatLists(tagged(earlier), tagged(later))
-	if earlier.shape == list && slices.ContainsFunc(later.entries, func(e entry) bool { return e.value.tag == resetTag }) {
+	removesValue := func(e entry) bool {
+		_, isSet := m.variables(e.line)[e.key]
+		isBare := slices.ContainsFunc(earlier.items, func(item *value) bool { return item.text == e.key })
+		isUnsetVariable := strings.HasSuffix(name, ".environment") && isBare && !isSet
+		return e.value.tag == resetTag && !isUnsetVariable
+	}
+	if earlier.shape == list && slices.ContainsFunc(later.entries, removesValue) {
 		m.rep.warnf(later.line, name, "!reset removes the key, but docker compose keeps a key of a list or of a merged value; "+
 			"to get the same result in both, use !override and list the keys that stay")
 	}
