@@ -22,7 +22,7 @@ volumes:
   pgdata:
 `
 
-const importCommand = `jaco bootstrap import --age "$(cat ~/.ssh/id_ed25519.pub)"`
+const importCommand = "jaco bootstrap import"
 
 // runImport runs an import, and then the printed commands.
 func (h *host) runImport() string {
@@ -36,7 +36,7 @@ func (h *host) pushImport() string {
 	out := h.Run(importCommand)
 	h.t.Log(out)
 	_, rest, _ := strings.Cut(out, "run these commands there:\n")
-	printed, _, _ := strings.Cut(rest, "  sh cutover.sh\n")
+	printed, _, _ := strings.Cut(rest, "  sh cutover.sh")
 	for line := range strings.Lines(printed) {
 		h.Run(strings.TrimSpace(line))
 	}
@@ -117,7 +117,7 @@ func TestAdoptedVolume(t *testing.T) {
 		t.Helper()
 		h.Run(fmt.Sprintf("sed -i -E %q deployments/crm-prod/*jaco.yaml && git add -A && git commit -qS -m edit && git push -q && jaco status --wait", script))
 	}
-	h.Run(fmt.Sprintf("rm -f cutover.sh && mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
+	h.Run(fmt.Sprintf("mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
 	h.Run(`echo "    {x-jaco-node: ` + second.Name() + `, x-jaco-backup: {schedule: '0 3 * * *', pause: true}}" >> deployments/crm-prod/compose.yaml`)
 	edit("s/external: true, //; s/, x-jaco-home: [a-z0-9-]+//; /^services:$/{N;/name: db/{N;N;d}}")
 	h.Run("git tag -s -m now backup/crm-prod/first && git push -q origin backup/crm-prod/first")
