@@ -37,7 +37,8 @@ func failRoutes(status *Status, why func(*Route) string) {
 const lagTolerance = 5 * time.Second
 
 // addIngressFailures fails the routes that a live ingress node cannot serve, because it has missed their
-// latest change, cannot listen on their port, or reaches none of their replicas.
+// latest change, cannot listen on their port, or reaches none of their replicas. It also reports the routes
+// that have no replica.
 func addIngressFailures(in Input, status *Status) {
 	if in.View == nil {
 		return
@@ -67,6 +68,7 @@ func addIngressFailures(in Input, status *Status) {
 	failRoutes(status, func(r *Route) string {
 		return reasons[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}]
 	})
+	addMissingEndpoints(in, status)
 }
 
 // routeChange is a claim or a log entry that a node needs in order to serve a route.

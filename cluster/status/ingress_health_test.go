@@ -34,6 +34,7 @@ func TestHealthIsMeasuredAtTheIngress(t *testing.T) {
 		test.beat.Format = cluster.FormatNewest
 		in := loginInput(t, cluster.FormatNewest, "v2", test.beat)
 		in.View.Deployments["shop"].Claim = 5
+		in.View.Deployments["shop"].Desired.Service("web").Replicas = 0 // the state has no replicas
 		in.Health = map[string]DeploymentHealth{"shop": {Health: HealthHealthy}}
 		st := Build(in)
 		if d := st.Deployments[0]; (d.Health == HealthHealthy) != (test.reason == "") || !strings.Contains(d.Reason, test.reason) {

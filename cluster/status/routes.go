@@ -33,7 +33,7 @@ func routeStatuses(in Input, nodes []Node) []Route {
 		}
 		s.Reason = unservedReason(in.View, nodes, ingressPort(&r.Route))
 		if s.Endpoints == 0 && r.Route.RedirectTo() == "" {
-			s.Reason = cluster.JoinReasons("no replica of "+s.Service+" is ready for traffic"+closedPortSuffix(in.Snapshot, r.Backends), s.Reason)
+			s.Reason = cluster.JoinReasons(missingEndpointReason(in, &r), s.Reason)
 		}
 		s.Ready = s.Reason == ""
 		out = append(out, s)
