@@ -34,6 +34,10 @@ func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *v
 		Volumes:    map[string]string{},
 		Relabel:    s.Relabel,
 	}
+	if !cluster.IsExecService(r.Service) {
+		spec.Expose = s.Expose
+		addComposeLabels(&spec, s.Name)
+	}
 	spec.Container.Healthcheck = s.DeclaredHealthcheck()
 	for _, m := range s.Container.Mounts {
 		if m.Kind == desired.VolumeMount && m.Volume != "" {

@@ -143,7 +143,7 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 	m := d.memory[r.ID]
 	reason, code := stopCause(r)
 	switch {
-	case m.busy == actStart, m.busy == actCheck, m.busy == actDrain && (c == nil || c.Status != engine.StatusRunning):
+	case m.busy == actStart, m.busy == actCheck, m.busy == actConnect, m.busy == actDrain && (c == nil || c.Status != engine.StatusRunning):
 		d.plan.cancel = append(d.plan.cancel, r.ID)
 		return // the cancellation is quick, and the next pass continues
 	case c == nil && m.busy == "" && m.uninspected != "":
@@ -202,8 +202,12 @@ func (d *differ) planStart(r cluster.Replica, c *engine.Container) {
 		}
 		unnamed = d.borrowedUnnamed(r)
 	}
+	attachments := attachmentsOf(d.mesh, a.Desired, s)
+	if d.needsRouteNetwork(&r) {
+		attachments = append(attachments, routeAttachment(&r))
+	}
 	d.addAction(action{kind: actStart, key: r.ID, replica: r, service: s, accepted: a, container: c, retry: m.failed == actStart, joins: joins,
-		attachments: attachmentsOf(d.mesh, a.Desired, s), view: d.view, format: d.format, records: d.recorded,
+		attachments: attachments, view: d.view, format: d.format, records: d.recorded,
 		unnamed: unnamed, verifiedRequest: verified})
 	if m.failed == actStart {
 		d.reportLastFailure(r)
@@ -270,6 +274,7 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 		}
 		d.planRecheck(r, c)
 		d.planEarlyCheck(r, c)
+		d.planConnect(r, c)
 	case engine.StatusRemoving: // an event will report the removal
 	}
 }
@@ -317,6 +322,9 @@ func (d *differ) planEarlyCheck(r cluster.Replica, c *engine.Container) {
 	m := d.memory[r.ID]
 	if c.Health != engine.HealthStarting || m.passed == c.ID {
 		return
+	}
+	if s, _ := specOf(d.view, r); s.BehindTraefik() {
+		return // Traefik ignores the container until the engine has a result, so the old replica must keep serving
 	}
 	due := c.StartedAt
 	if m.checks > 0 {
@@ -385,7 +393,7 @@ func (d *differ) drift(r cluster.Replica, c *engine.Container) string {
 		want[name] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Networks)) {
-		if !want[name] {
+		if routes := routeAttachment(&r); !want[name] && !routes.matches(name) {
 			return "the container was manually connected to network " + name
 		}
 	}
@@ -429,7 +437,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 	first := ""
 	if s != nil {
 		attachments := attachmentsOf(d.mesh, a.Desired, s)
-		rep.Addresses = addresses(attachments, c.Networks)
+		rep.Addresses = addresses(append(attachments, routeAttachment(&r)), c.Networks)
 		if len(attachments) > 0 {
 			first = attachments[0].find(c.Networks)
 		}

@@ -67,6 +67,9 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 	if spec != nil && spec.Drain != nil {
 		return drainPolicy{delay: *spec.Drain}, true
 	}
+	if spec.BehindTraefik() { // Traefik applies at most one change in 2 s, and must know the replacement first
+		return drainPolicy{delay: desired.DefaultDrain, waitForDNS: true}, true
+	}
 	return drainPolicy{waitForDNS: true}, true
 }
 

@@ -122,6 +122,8 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 			d = x.check(ctx, a)
 		case actRecheck:
 			d = x.recheck(ctx, a)
+		case actConnect:
+			d = x.connect(ctx, a)
 		case actMeasure:
 			d = x.measure(ctx, a)
 		case actDiscard:

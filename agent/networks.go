@@ -26,6 +26,8 @@ type attachment struct {
 	// internal is true for a network that has no outbound access and cannot publish ports.
 	internal bool
 	aliases  []string // for external networks only; the mesh's DNS serves the aliases of mesh networks
+	// forRoutes is true for a route network, which the compose file does not list.
+	forRoutes bool
 }
 
 // attachmentsOf returns the networks of service s, in order. A network that the deployment declares
@@ -157,6 +159,13 @@ func (r *bridgeAllocator) update(containers []*observation, starting func(replic
 	maps.DeleteFunc(r.reserved, func(replica string, _ []string) bool { return !starting(replica) })
 }
 
+// known returns the containers of the last update. The caller must not modify them.
+func (r *bridgeAllocator) known() []*observation {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.containers
+}
+
 // errNetworkFull means that all of a network's bridges on this node are full.
 var errNetworkFull = errors.New("no free address on this node")
 
@@ -202,7 +211,7 @@ func (r *bridgeAllocator) takenLocked(bridge, replica string) int {
 }
 
 // attach waits for the mesh and adds the replica's networks to spec. The container uses the DNS
-// server of its first mesh network.
+// server of the first mesh network in its compose file.
 func (x *executor) attach(ctx context.Context, a *action, spec *engine.ContainerSpec) error {
 	open, err := x.awaitNetworks(ctx, a.attachments, networkWaitTimeout)
 	if err != nil {
@@ -217,11 +226,13 @@ func (x *executor) attach(ctx context.Context, a *action, spec *engine.Container
 		return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
 	}
 	for i, b := range bridges {
-		spec.Networks = append(spec.Networks, desired.Attachment{Network: b.Network, Aliases: a.attachments[i].aliases})
-		if b.Gateway.IsValid() && len(spec.DNS) == 0 {
+		spec.Networks = append(spec.Networks, desired.Attachment{Network: b.Network})
+		if b.Gateway.IsValid() && len(spec.DNS) == 0 && !a.attachments[i].forRoutes {
 			spec.DNS = []netip.Addr{b.Gateway}
 		}
 	}
+	addNodeNetworkNames(spec, a, x.bridges.known())
+	addTraefikNetwork(spec, a)
 	if len(a.attachments) > 0 && !slices.ContainsFunc(a.attachments, func(at attachment) bool { return !at.internal }) {
 		// All networks are internal, but the engine does not know that. Its proxy would accept
 		// connections on published ports that no packet can reach.

@@ -173,6 +173,7 @@ const (
 	actSaveExitLogs actionKind = "save-exit-logs" // save the last log lines of an exited container
 	actCheck        actionKind = "check"          // run a healthcheck before the engine does
 	actRecheck      actionKind = "recheck"        // make the engine resume a healthcheck
+	actConnect      actionKind = "connect"        // connect a running container to its route network
 	actDiscard      actionKind = "discard-volume" // remove the volume of an abandoned restore
 	actRemoveVolume actionKind = "remove-volume"  // remove a volume with x-jaco-prune that is no longer declared
 	actMeasure      actionKind = "measure"        // measure the size of a volume
@@ -184,7 +185,7 @@ type action struct {
 	// key serializes actions: two actions with the same key never overlap. It is a replica ID, or
 	// an ID or name with the prefix "container:", "volume:" or "size:".
 	key       string
-	replica   cluster.Replica // for actStart, actDrain and actSaveExitLogs
+	replica   cluster.Replica // for actStart, actConnect, actDrain and actSaveExitLogs
 	service   *desired.Service
 	accepted  *verified.Accepted
 	container *engine.Container // the existing container, if any

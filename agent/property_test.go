@@ -124,7 +124,7 @@ func TestDiffKeepsItsRules(t *testing.T) {
 				if !given || v.Labels[engine.LabelDeployment] != a.volume.Deployment || a.volume.Volume == "data" {
 					t.Fatalf("removed a volume that was not given up:\n%s", p)
 				}
-			case actSaveExitLogs, actRecheck, actCheck, actMeasure, actDiscard:
+			case actSaveExitLogs, actRecheck, actCheck, actConnect, actMeasure, actDiscard:
 			}
 		}
 		for service, n := range begun {

@@ -59,7 +59,7 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 		return "", translate(err)
 	}
 	for _, at := range spec.Networks[min(1, len(spec.Networks)):] {
-		if err := e.connect(ctx, grant, res.ID, at.Network, request.Endpoint(at, spec.Addresses[at.Network])); err != nil {
+		if err := e.connect(ctx, grant, res.ID, at.Network, request.Endpoint(at, &spec)); err != nil {
 			return "", errors.Join(fmt.Errorf("join network %s: %w", at.Network, err), e.Remove(ctx, res.ID))
 		}
 	}
@@ -188,6 +188,9 @@ func containerFromInspect(in container.InspectResponse) engine.Container {
 	}
 	if in.NetworkSettings != nil {
 		c.Networks = networkAddresses(in.NetworkSettings.Networks)
+		for _, at := range in.NetworkSettings.Networks {
+			c.HasLinks = c.HasLinks || at != nil && len(at.Links) > 0
+		}
 	}
 	if s := in.State; s != nil {
 		c.Status, c.Dead = status(s.Status), s.Status == container.StateDead

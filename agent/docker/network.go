@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
+	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/engine"
 )
 
@@ -18,6 +20,11 @@ func (e *Engine) FindNetwork(ctx context.Context, name string) error {
 		return fmt.Errorf("not on this node: %w", engine.ErrNotFound)
 	}
 	return translate(err)
+}
+
+// Connect implements engine.NetworkConnector.
+func (e *Engine) Connect(ctx context.Context, deployment, id, name string) error {
+	return e.connect(ctx, &guard.Grant{Deployment: deployment}, id, name, &network.EndpointSettings{})
 }
 
 // resolvConf is the node's resolver configuration. The engine copies its options into containers.

@@ -183,6 +183,8 @@ type Container struct {
 	// Networks maps the name of each attached network to the container's address in it. The
 	// addresses are invalid while the container is not running.
 	Networks map[string]netip.Addr
+	// HasLinks is true if the container was created with ContainerSpec.Links.
+	HasLinks bool
 	// StopGrace is how long Stop may take before the container is killed.
 	StopGrace time.Duration
 	// Mounts lists the container's volumes and bind mounts.
@@ -194,6 +196,12 @@ func (c *Container) WritesTo(volume string) bool {
 	return slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Volume == volume && m.Writable })
 }
 
+// The labels in which Docker Compose names a container's project and service.
+const (
+	LabelComposeProject = "com.docker.compose.project"
+	LabelComposeService = "com.docker.compose.service"
+)
+
 // LabelStack is the label in which Swarm names a container's stack.
 const LabelStack = "com.docker.stack.namespace"
 
@@ -201,12 +209,12 @@ const LabelStack = "com.docker.stack.namespace"
 // its service. Both are "" for any other container.
 func (c *Container) ComposeService() (project, service string) {
 	if c.Labels[LabelReplica] != "" || c.Labels[LabelScratch] != "" {
-		return "", "" // an image that Compose has built has these labels too
+		return "", "" // JACO sets these labels too, and so does an image that Compose has built
 	}
 	if stack := c.Labels[LabelStack]; stack != "" {
 		return stack, strings.TrimPrefix(c.Labels["com.docker.swarm.service.name"], stack+"_")
 	}
-	return c.Labels["com.docker.compose.project"], c.Labels["com.docker.compose.service"]
+	return c.Labels[LabelComposeProject], c.Labels[LabelComposeService]
 }
 
 // Mount is a volume or a bind mount of a container.
@@ -221,6 +229,12 @@ type Mount struct {
 type FlowResetter interface {
 	// ResetUDPFlows makes the kernel forget the flows to the published UDP ports among the given ports.
 	ResetUDPFlows(ports []desired.Port) error
+}
+
+// NetworkConnector is an optional interface of an Engine.
+type NetworkConnector interface {
+	// Connect attaches a running container to a network of its own deployment.
+	Connect(ctx context.Context, deployment, id, network string) error
 }
 
 // Image describes a local image.
@@ -269,6 +283,11 @@ type ContainerSpec struct {
 	// network, the entry names a bridge with free addresses. Such an entry has no aliases, because
 	// the engine would resolve an alias only to this node's replicas.
 	Networks []desired.Attachment
+	// Links holds entries "TARGET:NAME" for some of the Networks. On that network, the container resolves NAME only
+	// to the containers with the alias TARGET.
+	Links map[string][]string
+	// Expose is desired.Service.Expose.
+	Expose []desired.PortRange
 	// Addresses fixes the container's address in some of the Networks. The engine chooses the others.
 	Addresses map[string]netip.Addr
 	// DNS lists the upstream resolvers for the container. If it is empty, Container.DNS or the

@@ -73,6 +73,7 @@ func (n Networks) declare(a *Accepted) {
 	}
 	seen := make([]string, 0, 8) // most services of a deployment use the same few networks
 	for i := range a.Desired.Services {
+		n.declareRouteNetwork(a, &a.Desired.Services[i])
 		for _, at := range a.Desired.Services[i].Container.Networks {
 			if slices.Contains(seen, at.Network) {
 				continue
@@ -101,8 +102,8 @@ func networkOf(d *desired.Deployment, name string) desired.Network {
 }
 
 // Of returns the engine names of the mesh networks that a service of d is attached to, in
-// attachment order. The result is empty if the service has no networks, or only networks that
-// belong to the host.
+// attachment order. If the service has only networks that belong to the host, the result is its
+// route network, or empty if it has no route.
 func (n Networks) Of(d *desired.Deployment, spec *desired.Service) []string {
 	var out []string
 	if d == nil || spec == nil {
@@ -112,6 +113,11 @@ func (n Networks) Of(d *desired.Deployment, spec *desired.Service) []string {
 		engine := d.EngineNetwork(at.Network)
 		if _, ours := n[engine]; ours && !slices.Contains(out, engine) {
 			out = append(out, engine)
+		}
+	}
+	if len(out) == 0 && mayNeedRouteNetwork(d, spec) {
+		if _, declared := n[RouteNetworkName(d.Name, spec.Name)]; declared {
+			out = append(out, RouteNetworkName(d.Name, spec.Name))
 		}
 	}
 	return out

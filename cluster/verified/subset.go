@@ -79,6 +79,9 @@ func resourcesOf(s *cluster.Snapshot, v *View, name string) resources {
 			for _, at := range d.Services[i].Container.Networks {
 				r.networks[d.EngineNetwork(at.Network)] = true
 			}
+			if mayNeedRouteNetwork(d, &d.Services[i]) {
+				r.networks[RouteNetworkName(d.Name, d.Services[i].Name)] = true
+			}
 			for _, path := range d.HostPaths(&d.Services[i], &v.Cluster) {
 				r.paths = append(r.paths, path.Path)
 			}

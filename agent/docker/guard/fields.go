@@ -41,8 +41,10 @@ func (t fieldTable) with(parent string, fields map[class]string) fieldTable {
 }
 
 var endpointFields = map[class]string{
-	harmless: "Aliases IPAMConfig", // only the agent sets an address, and the engine checks that it is in the subnet and free
-	unused: `Links DriverOpts GwPriority NetworkID EndpointID Gateway IPAddress MacAddress IPPrefixLen
+	// Only the agent sets an address, and the engine checks that it is in the subnet and free. Unlike the links
+	// of HostConfig, these links change only how the container resolves names.
+	harmless: "Aliases IPAMConfig Links",
+	unused: `DriverOpts GwPriority NetworkID EndpointID Gateway IPAddress MacAddress IPPrefixLen
 		IPv6Gateway GlobalIPv6Address GlobalIPv6PrefixLen DNSNames`,
 }
 

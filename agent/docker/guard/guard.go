@@ -140,7 +140,7 @@ func (g *Grant) checkNetworkMode(mode container.NetworkMode) error {
 var sliceSuffix = regexp.MustCompile(`\.jaco-[0-9]+$`)
 
 func (g *Grant) checkNetwork(name string) error {
-	if g.owns("jaco_", name) || g.has("network:"+name) {
+	if g.owns("jaco_", name) || g.owns("zz-jaco_", name) || g.has("network:"+name) { // the second prefix marks route networks
 		return nil
 	}
 	return g.require("network:"+sliceSuffix.ReplaceAllString(name, ""), "a network of another owner")

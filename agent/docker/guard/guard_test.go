@@ -64,6 +64,7 @@ var privileged = []struct {
 	{"network_mode:host", create(host{NetworkMode: "host"})},
 	{"network:bridge", func(g *Grant) error { return g.CheckCreate(client.ContainerCreateOptions{}) }},
 	{"network:proxy", create(host{NetworkMode: "proxy.jaco-2"})},
+	{"network:zz-jaco_bank_web_routes", create(host{NetworkMode: "zz-jaco_bank_web_routes"})},
 	{"network:jaco_shop-2_default", func(g *Grant) error { return g.CheckConnect("jaco_shop-2_default", client.NetworkConnectOptions{}) }},
 	{"network:lan", func(g *Grant) error {
 		return g.CheckCreate(client.ContainerCreateOptions{
@@ -156,6 +157,7 @@ func TestNeedsNoPrivilege(t *testing.T) {
 		create(host{CapAdd: []string{"CHOWN"}, SecurityOpt: []string{"no-new-privileges=true"}, OomScoreAdj: 500, Runtime: "runc"}),
 		create(host{Annotations: map[string]string{"com.example.team": "shop", "org.opencontainers.image.title": "web"}}),
 		create(host{NetworkMode: "none"}),
+		create(host{NetworkMode: "zz-jaco_shop_web_routes"}),
 		create(host{NetworkMode: "container:sibling"}),
 		bind("/etc/localtime", true),
 		bind("/run/jaco/secrets/a/0", true),

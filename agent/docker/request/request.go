@@ -33,7 +33,7 @@ func Create(spec engine.ContainerSpec) (client.ContainerCreateOptions, error) {
 	if err != nil {
 		return client.ContainerCreateOptions{}, err
 	}
-	exposed := network.PortSet{}
+	exposed := exposedPorts(spec.Expose)
 	for p := range ports {
 		exposed[p] = struct{}{}
 	}
@@ -96,17 +96,17 @@ func Create(spec engine.ContainerSpec) (client.ContainerCreateOptions, error) {
 		first := spec.Networks[0]
 		host.NetworkMode = container.NetworkMode(first.Network)
 		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{
-			first.Network: Endpoint(first, spec.Addresses[first.Network]),
+			first.Network: Endpoint(first, &spec),
 		}}
 	}
 	host.Sysctls = sysctls(c.Sysctls, host.NetworkMode)
 	return options, nil
 }
 
-// Endpoint returns the settings of a container in a network. The engine chooses the address if it is invalid.
-func Endpoint(at desired.Attachment, address netip.Addr) *network.EndpointSettings {
-	settings := &network.EndpointSettings{Aliases: at.Aliases}
-	if address.IsValid() {
+// Endpoint returns the settings of a container in a network. The engine chooses the address if the spec has none.
+func Endpoint(at desired.Attachment, spec *engine.ContainerSpec) *network.EndpointSettings {
+	settings := &network.EndpointSettings{Aliases: at.Aliases, Links: spec.Links[at.Network]}
+	if address := spec.Addresses[at.Network]; address.IsValid() {
 		settings.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: address}
 	}
 	return settings
@@ -136,6 +136,19 @@ func Environment(env map[string]string) []string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(env)) {
 		out = append(out, k+"="+env[k])
+	}
+	return out
+}
+
+// exposedPorts returns each port of the ranges.
+func exposedPorts(ranges []desired.PortRange) network.PortSet {
+	out := network.PortSet{}
+	for _, r := range ranges {
+		for number := int(r.First); number <= int(r.Last); number++ {
+			if port, ok := network.PortFrom(uint16(number), network.IPProtocol(r.Protocol)); ok {
+				out[port] = struct{}{}
+			}
+		}
 	}
 	return out
 }
