@@ -44,6 +44,9 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 	if err := e.tuneHealthcheck(ctx, options.Config); err != nil {
 		return "", err
 	}
+	if err := e.checkProgram(ctx, &spec.Container); err != nil {
+		return "", err
+	}
 	grant, err := e.grantOf(ctx, spec)
 	if err != nil {
 		return "", err
