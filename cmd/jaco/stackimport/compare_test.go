@@ -199,7 +199,7 @@ func TestCompareWithRunning(t *testing.T) {
 				"shop/compose.yaml": "services: {web: {image: 'web:1', env_file: web.env}}", "shop/web.env": "TZ=UTC",
 			},
 			containers: []string{`{"Config": {"Env": ["PATH=/bin", "TZ=UTC", "no_proxy=true"]}}`},
-			want:       []string{"no_proxy=true", "docker-proxy.env]"}, not: silent,
+			want:       []string{"no_proxy=true", "- docker-proxy.env"}, not: append(silent, "!override"),
 		},
 		"no container": {
 			files: map[string]string{"shop/compose.yaml": "services: {migrate: {image: a, environment: [DB=shop-db-1]}, db: {image: b, expose: [1]}}"},

@@ -51,20 +51,9 @@ func (d *deployment) keepProxyVariables() {
 		} else if !maps.Equal(values, first) {
 			name = service.Name + "-" + name
 		}
-		d.appendEnvFiles(&service, d.convertEnv(filepath.Join(d.dir, name), values, false))
+		files := &d.override.service(service.Name).EnvFile
+		files.names = append(files.names, d.convertEnv(filepath.Join(d.dir, name), values, false)...)
 	}
-}
-
-// appendEnvFiles adds env files after the service's own env files.
-func (d *deployment) appendEnvFiles(service *types.ServiceConfig, names []string) {
-	s := d.override.service(service.Name)
-	if s.EnvFile == nil {
-		s.EnvFile = &replace[[]string]{}
-		for _, file := range service.EnvFiles {
-			s.EnvFile.value = append(s.EnvFile.value, d.converted[file.Path]...)
-		}
-	}
-	s.EnvFile.value = append(s.EnvFile.value, names...)
 }
 
 // clientConfig holds the names of the registries in config.json. The passwords are not decoded.

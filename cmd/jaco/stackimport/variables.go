@@ -21,9 +21,26 @@ import (
 
 // variablesOverride holds the settings that give a service its converted variables.
 type variablesOverride struct {
-	EnvFile *replace[[]string] `yaml:"env_file,omitempty"`
+	EnvFile envFileList `yaml:"env_file,omitempty"`
 	// Environment removes the entries that have no value.
 	Environment map[string]*yaml.Node `yaml:"environment,omitempty"`
+}
+
+// envFileList holds the env files that follow or replace a service's own env files.
+type envFileList struct {
+	names    []string
+	replaces bool
+}
+
+// IsZero implements yaml.IsZeroer.
+func (l envFileList) IsZero() bool { return len(l.names) == 0 && !l.replaces }
+
+// MarshalYAML implements yaml.Marshaler.
+func (l envFileList) MarshalYAML() (any, error) {
+	if l.replaces {
+		return replace[[]string]{l.names}, nil
+	}
+	return l.names, nil
 }
 
 func (d *deployment) lookup(name string) (string, bool) {
@@ -167,7 +184,7 @@ func (d *deployment) convertEnvFiles(hasEncryptedVariables bool) {
 			names, original = append(names, d.convertEnv(file.Path, values, false)...), append(original, name+file.Format)
 		}
 		if !slices.Equal(names, original) || len(original) < len(service.EnvFiles) {
-			d.override.service(service.Name).EnvFile = &replace[[]string]{names}
+			d.override.service(service.Name).EnvFile = envFileList{names: names, replaces: true}
 		}
 		if hasEncryptedVariables {
 			d.removeUnsetSecrets(&service, earlier)
