@@ -191,7 +191,9 @@ func (f *importFlags) plan(ctx context.Context, global *globalFlags, dir string,
 // trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also
 // removes the warnings about recipients, which an offline import reports once.
 func trimImportPlan(plan *preview.Plan) {
-	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(w string) bool { return slices.Contains(plan.RecipientWarnings, w) })
+	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(w string) bool {
+		return w == preview.CommitTrustFirst || slices.Contains(plan.RecipientWarnings, w)
+	})
 	plan.Refused = slices.DeleteFunc(plan.Refused, func(r preview.Refusal) bool {
 		return r.Reason == string(signing.ReasonTrust) && r.Unit != signing.TrustUnit
 	})

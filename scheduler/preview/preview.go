@@ -187,8 +187,7 @@ func (p *planner) review() error {
 		state := p.Units[u.Unit]
 		return u.Unit != signing.TrustUnit && (state.Since.IsZero() || state.Waits != u.Tree) // not a change that already waits
 	}) {
-		p.warn("changes to trust.yaml and keys/ need a commit of their own, so commit them first; " +
-			"this plan checks the other changes against the new privileges, and otherwise against the current trust policy")
+		p.warn(CommitTrustFirst)
 		p.grants, _ = signing.LoadTreeTrust(p.source, p.Tree.Root) // the review has parsed it
 		return nil
 	}

@@ -118,3 +118,7 @@ func (p *planner) upgrades(next *verified.View) {
 			version, wanted.Version, strings.Join(from[version], ", "))
 	}
 }
+
+// CommitTrustFirst is the warning for a working tree that changes both the trust policy and other files.
+const CommitTrustFirst = "changes to trust.yaml and keys/ need a commit of their own, so commit them first; " +
+	"this plan checks the other changes against the new privileges, and otherwise against the current trust policy"

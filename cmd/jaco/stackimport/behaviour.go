@@ -14,6 +14,7 @@ import (
 // behaviourOverride holds the settings with which a service runs as its old container did.
 type behaviourOverride struct {
 	Image         string                `yaml:"image,omitempty"`
+	PullPolicy    string                `yaml:"pull_policy,omitempty"`
 	ContainerName string                `yaml:"container_name,omitempty"`
 	Hostname      string                `yaml:"hostname,omitempty"`
 	Restart       string                `yaml:"restart,omitempty"`

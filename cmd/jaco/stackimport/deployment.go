@@ -68,6 +68,7 @@ func (d *deployment) convert(ctx context.Context) error {
 	if d.swarm != nil {
 		d.todo = append(d.todo, d.swarm.todo...)
 	}
+	d.nameBuiltImages()
 	d.copyComposeFiles()
 	d.convertVariables()
 	d.keepProxyVariables()

@@ -141,7 +141,7 @@ const onEdge = "\nnetworks: {default: {name: edge, external: true}}"
 
 func TestLeftOutStackKeepsItsNetwork(t *testing.T) {
 	s := importStackSet(t, map[string]string{
-		"db/compose.yaml": "services: {db: {image: db}}" + onEdge, "app/compose.yaml": "services: {app: {build: .}}" + onEdge,
+		"db/compose.yaml": "services: {db: {image: db}}" + onEdge, "app/compose.yaml": "services: {app: {image: app, cgroup: host}}" + onEdge,
 	}, nil)
 	if s.compile("db"); len(s.Networks) > 0 {
 		t.Errorf("the cutover would replace %v, which the stack app still uses", s.Networks)
@@ -158,7 +158,7 @@ func TestReplacedProxyLosesItsName(t *testing.T) {
 	importStackSet(t, files, nil).wantLosses(always)
 
 	files["tunnel/compose.yaml"] = "services: {tunnel: {image: tunnel, environment: {ORIGIN: 'http://traefik:80'}}}" + onEdge
-	files["left/compose.yaml"] = "services: {probe: {build: ., command: [ping, proxy-traefik-1]}}" + onEdge
+	files["left/compose.yaml"] = "services: {probe: {image: probe, cgroup: host, command: [ping, proxy-traefik-1]}}" + onEdge
 	files["apart/compose.yaml"] = "services: {apart: {image: apart, environment: {TITLE: traefik}}}"
 	host := &Host{Containers: []Container{{Name: "manual", Running: true, Networks: []string{"edge"}, Labels: map[string]string{"check": "http://traefik/ping"}}}}
 	importStackSet(t, files, host).wantLosses(always,
