@@ -58,6 +58,20 @@ func chooseTreatment(o *Options, name, value string, inGit bool, u fieldUse) tre
 	return writePlain
 }
 
+// minEmbeddedSecret is the length below which a secret may be part of another value by chance.
+const minEmbeddedSecret = 5
+
+// likelySecrets returns the values that no plain file may contain.
+func likelySecrets(o *Options, variables map[string]string) (values []string) {
+	for name, value := range variables {
+		isSecret := slices.Contains(o.Secret, name) || secretguess.Rate(name, value) >= secretguess.Likely && !slices.Contains(o.Plain, name)
+		if isSecret && len(value) >= minEmbeddedSecret {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
 // isEvidentSecret reports whether more than its name shows that a variable is a secret.
 func isEvidentSecret(rating secretguess.Rating, u fieldUse) bool {
 	return rating == secretguess.Certain || u.password && rating > secretguess.Ordinary || u.secretKey && rating == secretguess.Likely

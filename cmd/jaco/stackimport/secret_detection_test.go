@@ -107,6 +107,10 @@ func TestSecretVariables(t *testing.T) {
 			want: []string{imported, `API_KEY: ""`},
 		},
 		"unset secret without an encrypted file": {service: "environment: [API_KEY]", want: []string{imported}, not: []string{"!reset"}},
+		"secret inside an ordinary variable": {
+			service: "env_file: a.env", env: "DB_PASSWORD=h0rse", files: map[string]string{"shop/a.env": "DB_NAME=shop-${DB_PASSWORD}"},
+			want: []string{imported}, not: []string{"h0rse"},
+		},
 		"command and label": {
 			service: "command: [serve, --requirepass, '${CACHE_PASSWORD}']\nlabels: {dashboard.key: '${API_TOKEN}'}", env: "CACHE_PASSWORD=h0rse\nAPI_TOKEN=h0rse",
 			want: []string{imported, "[{shop command-secrets}]"}, not: []string{"h0rse"},

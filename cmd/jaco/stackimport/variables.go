@@ -218,8 +218,16 @@ func (d *deployment) splitEnv(file string, values map[string]string, uses map[st
 	var plain strings.Builder
 	var doubtful []string
 	secrets, inGit := map[string]string{}, d.git.has(file)
+	passwords := slices.Concat(likelySecrets(d.options, d.variables), likelySecrets(d.options, values))
 	for _, variable := range slices.Sorted(maps.Keys(values)) {
-		switch value := values[variable]; chooseTreatment(d.options, variable, value, inGit, uses[variable]) {
+		value := values[variable]
+		chosen := chooseTreatment(d.options, variable, value, inGit, uses[variable])
+		// The values are expanded, so CONNECTION=host=db;pw=${PASSWORD} has the password.
+		hasPassword := slices.ContainsFunc(passwords, func(password string) bool { return strings.Contains(value, password) })
+		if hasPassword && uses[variable].readable == "" && !slices.Contains(d.options.Plain, variable) && !strings.HasPrefix(variable, "COMPOSE_") {
+			chosen = writeEncrypted
+		}
+		switch chosen {
 		case writeEncrypted:
 			secrets[variable] = value
 		case refuseSecret:
