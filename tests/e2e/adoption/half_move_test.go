@@ -130,7 +130,7 @@ func (h *host) checkNodeNetworkNames() {
 		app:      {"db:8001", "db.shop:8001", "db.wiki:8002", "site:8080", "wiki:8080", "manual:8080"},
 		site:     {"app:8080", "db:8002", "old-wiki:8080", "manual:8080"},
 		wiki:     {"db:8002", "site:8080", "site.shop:8080"},
-		"manual": {"db:8002", "site:8080", "old-wiki:8080", "shop_app:8080"},
+		"manual": {"db:8002", "site:8080", "old-wiki:8080", "shop_app:8080", "shop-site-1:8080"},
 	} {
 		for _, address := range addresses {
 			h.Run(fmt.Sprintf("docker exec %s /web -probe http://%s/", client, address))
