@@ -64,7 +64,9 @@ func commandReference(cmd *cobra.Command) []string {
 	}
 	paragraphs := []string{b.String()}
 	for _, child := range cmd.Commands() {
-		paragraphs = append(paragraphs, commandReference(child)...)
+		if !child.Hidden {
+			paragraphs = append(paragraphs, commandReference(child)...)
+		}
 	}
 	return paragraphs
 }
