@@ -42,15 +42,16 @@ func (d *deployment) dataWrittenBy(other *Container) string {
 		old := d.containerOf(s.Name)
 		for _, m := range s.Container.Mounts {
 			source := d.compiled.HostSource(&m)
-			// A file manager or a backup program often mounts a parent folder. That is no conflict if the service runs beside it today.
-			mayOverlap := !old.Running && !other.usesDocker()
 			for _, theirs := range other.Inspect.Mounts {
 				switch {
 				case m.ReadOnly || !theirs.RW:
 				case m.Volume != "" && theirs.Name == d.compiled.EngineVolume(m.Volume):
 					return "volume " + theirs.Name
+				case old.Running: // the two share the path today, as a media server and a file server do
 				case source == "" || theirs.Source == "" || !mayHoldData(source) || !mayHoldData(theirs.Source):
-				case realPath(source) == realPath(theirs.Source), mayOverlap && desired.PathsOverlap(realPath(source), realPath(theirs.Source)):
+				case realPath(source) == realPath(theirs.Source):
+					return source
+				case !other.usesDocker() && desired.PathsOverlap(realPath(source), realPath(theirs.Source)): // Portainer mounts the stacks' folders
 					return source
 				}
 			}

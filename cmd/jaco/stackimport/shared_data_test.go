@@ -19,6 +19,9 @@ func TestSecondWriters(t *testing.T) {
 		"reader": {
 			service: "volumes: ['data:/data']", containers: []string{dataVolume, other(`"Type": "volume", "Name": "shop_data"`)}, not: []string{"left out"},
 		},
+		"file server on the same folder": {
+			service: "volumes: ['/srv/db:/data']", containers: []string{dataPath, other(`"Type": "bind", "Source": "/srv/db", "RW": true`)}, not: []string{"left out"},
+		},
 		"file manager on a parent folder": {
 			service: "volumes: ['/srv/db:/data']", containers: []string{dataPath, other(`"Type": "bind", "Source": "/srv", "RW": true`)}, not: []string{"left out"},
 		},
