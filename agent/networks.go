@@ -296,7 +296,7 @@ func (d *differ) networkOwner(r cluster.Replica, s *desired.Service) (id, why st
 			return c.ID, ""
 		}
 	}
-	return "", fmt.Sprintf("waiting for a container of %s/%s to run on this node, because network_mode shares its network", r.Deployment, owner)
+	return "", fmt.Sprintf("waiting for a container of %s/%s to run on this node, because %s", r.Deployment, owner, cluster.WaitsForSharedNetwork)
 }
 
 // lostSharedNetwork returns a reason if c joined the network of a container that is no longer

@@ -100,5 +100,8 @@ func (r *Replica) RejectedForTime() bool {
 // before the Compose project that it replaces is gone.
 const WaitsForCutover = "waiting for the cutover"
 
+// WaitsForSharedNetwork is part of the reason of a replica that cannot start before the container whose network it joins.
+const WaitsForSharedNetwork = "network_mode shares its network"
+
 // CutoverVolume returns the name of the empty Docker volume that tells a node that a Compose project will not return.
 func CutoverVolume(project string) string { return "jaco-cutover-" + project }

@@ -65,7 +65,9 @@ func cutoverObstacle(d *status.Deployment) string {
 			return fmt.Sprintf("service %s: %s", s.Name, cmp.Or(s.Reason, "it has no replica yet"))
 		}
 		for j := range s.Replicas {
-			if r := &s.Replicas[j]; !r.Phase.Live() && r.Phase != cluster.Complete && !strings.Contains(r.Reason, cluster.WaitsForCutover) {
+			r := &s.Replicas[j]
+			waits := strings.Contains(r.Reason, cluster.WaitsForCutover) || strings.Contains(r.Reason, cluster.WaitsForSharedNetwork)
+			if !r.Phase.Live() && r.Phase != cluster.Complete && !waits {
 				return fmt.Sprintf("service %s: %s", s.Name, cmp.Or(r.Reason, string(r.Phase)))
 			}
 		}

@@ -51,7 +51,7 @@ func TestImportedSecretsSurviveSOPS(t *testing.T) {
 	run := func(env []string, program string, args ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), program, args...)
-		cmd.Dir, cmd.Env = fleet, append(env, "HOME="+home, "PATH="+os.Getenv("PATH"))
+		cmd.Dir, cmd.Env = fleet, slices.Concat(env, []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")})
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s %q: %v: %s", program, args, err, out)

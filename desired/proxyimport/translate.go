@@ -52,7 +52,11 @@ func hostRoutes(d *Deployment, rules *Rules) []proxyRoute {
 // Addresses returns the domains, each with its path, that the proxy serves. It leaves out wildcards.
 func Addresses(d *Deployment, rules *Rules) (addresses []string) {
 	for _, r := range hostRoutes(d, rules) {
-		if r.domain != "" && !strings.HasPrefix(r.domain, "*") {
+		switch {
+		case r.domain == "" || strings.HasPrefix(r.domain, "*"):
+		case r.path != "" && r.endsInSlash: // the proxy does not match the path without the slash
+			addresses = append(addresses, r.address()+"/")
+		default:
 			addresses = append(addresses, r.address())
 		}
 	}

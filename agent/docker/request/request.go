@@ -132,6 +132,7 @@ func hostNamespaces(host *container.HostConfig, i desired.Isolation) {
 	}
 }
 
+// Environment returns the variables as sorted NAME=value entries.
 func Environment(env map[string]string) []string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(env)) {

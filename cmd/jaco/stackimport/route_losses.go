@@ -83,7 +83,7 @@ func withoutDashboard(addresses []string, routes []proxyimport.Route) []string {
 		only, known := isDashboard[r.Address]
 		isDashboard[r.Address] = r.Outcome == proxyimport.Dashboard && (only || !known)
 	}
-	return slices.DeleteFunc(addresses, func(address string) bool { return isDashboard[address] })
+	return slices.DeleteFunc(addresses, func(address string) bool { return isDashboard[strings.TrimSuffix(address, "/")] })
 }
 
 // losses returns the proxy's own functions that no route replaces. The parameter traefik is nil for another proxy.

@@ -148,7 +148,7 @@ func (d *deployment) removeUnsetSecrets(service *types.ServiceConfig, inFiles ma
 		}
 	}
 	if len(entries) > 0 {
-		d.override.service(service.Name).variablesOverride.Environment = entries
+		d.override.service(service.Name).Environment = entries
 		d.todof("service %s gets no value for %s; before you set one, remove its entry from %s",
 			service.Name, strings.Join(slices.Sorted(maps.Keys(entries)), ", "), overrideFile)
 	}
