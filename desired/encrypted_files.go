@@ -94,9 +94,10 @@ func (c *compilation) parseEncrypted(layer string, data []byte) (*sops.File, err
 	return parsed.file, parsed.err
 }
 
-// encryptCommand returns the command that encrypts a file for this deployment.
+// encryptCommand returns the command that encrypts a file for this deployment. It ignores .sops.yaml, because sops
+// fails if that file has no rule for the folder.
 func (c *compilation) encryptCommand(file string) string {
-	return fmt.Sprintf(`sops encrypt --in-place --age "$(jaco status recipient %s)" %s`, deploymentReference(c.name, c.folder, c.environmentName), file)
+	return fmt.Sprintf(`sops --config /dev/null encrypt --in-place --age "$(jaco status recipient %s)" %s`, deploymentReference(c.name, c.folder, c.environmentName), file)
 }
 
 // readEncryptedEnv is like readEncrypted for a file of variables. SOPS does not encrypt their names, so no

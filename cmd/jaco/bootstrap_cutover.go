@@ -15,10 +15,25 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 )
 
-// cutoverFile is the script that import writes into the clone. It is not meant to be committed.
-const cutoverFile = "cutover.sh"
+// freeScriptName returns the name for the cutover's script. The script of an earlier import is kept while the clone has
+// any of its deployments, because that cutover is still to be run or undone.
+func freeScriptName(clone fs.FS) string {
+	hasFolder := func(deployment string) bool {
+		_, err := fs.Stat(clone, "deployments/"+deployment)
+		return err == nil
+	}
+	name := "cutover.sh"
+	for n := 2; ; n++ {
+		script, _ := fs.ReadFile(clone, name) // a missing script has no deployments
+		if !slices.ContainsFunc(cutover.DeploymentsOf(script), hasFolder) {
+			return name
+		}
+		name = fmt.Sprintf("cutover-%d.sh", n)
+	}
+}
 
 // excludeCutoverScript keeps git from adding the script to a commit. It does nothing outside of a repository.
 func excludeCutoverScript(ctx context.Context, dir string) error {
@@ -26,7 +41,7 @@ func excludeCutoverScript(ctx context.Context, dir string) error {
 	if err != nil {
 		return nil //nolint:nilerr // the folder is not a clone
 	}
-	file, line := strings.TrimSpace(string(out)), "\n/"+cutoverFile+"\n"
+	file, line := strings.TrimSpace(string(out)), "\n/cutover*.sh\n"
 	patterns, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = os.MkdirAll(filepath.Dir(file), 0o755)

@@ -2,9 +2,11 @@ package main
 
 import (
 	"testing"
+	"testing/fstest"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 )
 
 func TestCutoverObstacle(t *testing.T) {
@@ -18,5 +20,24 @@ func TestCutoverObstacle(t *testing.T) {
 		if obstacle := cutoverObstacle(&d); (obstacle != "") != blocks {
 			t.Errorf("%s: got the obstacle %q", reason, obstacle)
 		}
+	}
+}
+
+func TestSecondImportKeepsTheFirstScript(t *testing.T) {
+	first, second := cutover.Plan{Deployments: []string{"blog", "shop"}}, cutover.Plan{Deployments: []string{"wiki"}}
+	script, err := first.Script()
+	if err != nil {
+		t.Fatal(err)
+	}
+	clone := fstest.MapFS{"cutover.sh": {Data: script}}
+	if name := freeScriptName(clone); name != "cutover.sh" {
+		t.Errorf("the first import's files were set aside, but the second writes %s", name)
+	}
+	clone["deployments/shop/compose.yaml"] = &fstest.MapFile{}
+	if name := freeScriptName(clone); name != "cutover-2.sh" {
+		t.Errorf("the second import writes %s", name)
+	}
+	if first.ID() == second.ID() {
+		t.Error("both scripts use the same state, so one could start the old containers of the other")
 	}
 }

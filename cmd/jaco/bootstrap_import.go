@@ -96,9 +96,9 @@ func (f *importFlags) run(cmd *cobra.Command, global *globalFlags, client *rpc.C
 		return fmt.Errorf("nothing was written: %w", err)
 	}
 	result.AddSOPSRules(o.Fleet, secrets.used)
-	report := importReport{Result: result, clone: dir}
+	report := importReport{Result: result, clone: dir, script: freeScriptName(o.Fleet)}
 	if len(result.Files) > 0 {
-		if err := writeImport(ctx, global, dir, result); err != nil {
+		if err := writeImport(ctx, global, dir, report.script, result); err != nil {
 			return err
 		}
 		if report.plan, err = f.plan(ctx, global, dir, result); err != nil {
@@ -147,16 +147,16 @@ func localNode(ctx context.Context, global *globalFlags, client *rpc.Client) (st
 }
 
 // writeImport writes the deployments and the cutover's script.
-func writeImport(ctx context.Context, global *globalFlags, dir string, result *stackimport.Result) error {
+func writeImport(ctx context.Context, global *globalFlags, dir, scriptName string, result *stackimport.Result) error {
 	if global.changed("socket") {
 		result.Cutover.Socket = global.socket
 	}
 	script, err := result.Cutover.Script()
 	if err != nil {
-		return fmt.Errorf("generate %s: %w", cutoverFile, err)
+		return fmt.Errorf("generate %s: %w", scriptName, err)
 	}
 	maps.Copy(result.Files, stackimport.Unignore(ctx, dir, result.Files))
-	changes := []fileChange{{path: cutoverFile, data: script}}
+	changes := []fileChange{{path: scriptName, data: script}}
 	for _, name := range slices.Sorted(maps.Keys(result.Files)) {
 		changes = append(changes, fileChange{path: name, data: result.Files[name].Data, executable: result.Files[name].Executable})
 	}

@@ -19,7 +19,8 @@ const summaryItems = 4
 // importReport is the output of an import: first the details, then a summary of one screen.
 type importReport struct {
 	*stackimport.Result
-	clone string
+	clone  string
+	script string // the name of the cutover's script
 	// plan is nil if no deployment was written.
 	plan *preview.Plan
 }
@@ -132,7 +133,7 @@ func (r *importReport) countLeftOut() (n int) {
 func (r *importReport) headline() string {
 	text := fmt.Sprintf("Imported %d of %d %s.", len(r.Stacks)-r.countLeftOut(), len(r.Stacks), cluster.OneOrMany(len(r.Stacks), "stack", "stacks"))
 	if r.plan != nil {
-		text += " The old containers serve until you run " + cutoverFile + "."
+		text += " The old containers serve until you run " + r.script + "."
 	}
 	return text
 }
@@ -152,9 +153,11 @@ func (r *importReport) losses() summaryList {
 	var domains, others []string
 	for _, loss := range r.Losses {
 		line := strings.TrimPrefix(loss.Deployment+": ", ": ") + loss.Text
-		if loss.Domain != "" {
+		switch {
+		case slices.Contains(domains, line), slices.Contains(others, line):
+		case loss.Domain != "":
 			domains = append(domains, line)
-		} else {
+		default:
 			others = append(others, line)
 		}
 	}
@@ -176,7 +179,7 @@ func (r *importReport) nextCommands() (commands []string) {
 	if _, changed := r.Files[stackimport.TrustFile]; changed {
 		commands = append(commands, `git commit -S -m "Grant privileges to the imported stacks" trust.yaml`)
 	}
-	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, "git push", "sh "+cutoverFile)
+	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, "git push", "sh "+r.script)
 }
 
 // importAgainHint sets the written files aside. The import does not overwrite them, because they may have been edited.

@@ -10,7 +10,7 @@ import (
 )
 
 func TestImportEndsWithOneScreen(t *testing.T) {
-	report := importReport{Result: &stackimport.Result{}, clone: "/root/fleet", plan: &preview.Plan{}}
+	report := importReport{Result: &stackimport.Result{}, clone: "/root/fleet", script: "cutover.sh", plan: &preview.Plan{}}
 	for i := range 100 {
 		name := fmt.Sprint("app-", i)
 		report.Stacks = append(report.Stacks, stackimport.Stack{Deployment: name, WithoutBackup: []string{"data"}})

@@ -64,7 +64,7 @@ cluster.yaml. The deployment need not exist yet.
 Each deployment has its own recipient, and cannot decrypt secrets that were
 encrypted for another deployment. For one environment of a deployment, write
 DEPLOYMENT@ENVIRONMENT, and ask the cluster that runs the environment.`,
-		Example: "  sops encrypt --in-place --age \"$(jaco status recipient shop)\" deployments/shop/db.sops.env",
+		Example: "  sops --config /dev/null encrypt --in-place --age \"$(jaco status recipient shop)\" deployments/shop/db.sops.env",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkUnitArgument(args[0]); err != nil {

@@ -8,7 +8,11 @@ package cutover
 
 import (
 	"bytes"
+	"crypto/sha256"
 	_ "embed"
+	"encoding/hex"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -69,6 +73,23 @@ var scriptTemplate = template.Must(template.New("cutover.sh").Funcs(template.Fun
 	"words":  shellWords,
 	"marker": cluster.CutoverVolume,
 }).Parse(scriptText))
+
+// ID identifies the script's saved state. Another import must not find it, because it would start containers whose
+// replacements it does not know.
+func (p *Plan) ID() string {
+	sum := sha256.Sum256(fmt.Append(nil, p.Deployments, p.Projects))
+	return hex.EncodeToString(sum[:6])
+}
+
+var deploymentsLine = regexp.MustCompile(`(?m)^# Deployments:(.*)$`)
+
+// DeploymentsOf returns the deployments that a script cuts over to.
+func DeploymentsOf(script []byte) []string {
+	if m := deploymentsLine.FindSubmatch(script); m != nil {
+		return strings.Fields(string(m[1]))
+	}
+	return nil
+}
 
 // StartOrder returns the groups of StopOrder in reverse.
 func (p *Plan) StartOrder() [][]string {

@@ -49,6 +49,8 @@ type Network struct {
 	ID       string // "" for a network that JACO has created
 	Driver   string
 	Internal bool
+	// HasReplicas is set if a container of JACO is on the network.
+	HasReplicas bool
 	// Inspect is Docker's whole description.
 	Inspect network.Network
 }
@@ -93,8 +95,12 @@ func ReadHost(ctx context.Context) (*Host, error) {
 		return nil, fmt.Errorf("list Docker's containers: %w", err)
 	}
 	h := &Host{Volumes: map[string]bool{}, Networks: map[string]Network{}}
+	hasReplicas := map[string]bool{} // by network
 	for _, item := range listed.Items {
 		if item.Labels[labelReplica] != "" {
+			for name := range cmp.Or(item.NetworkSettings, &container.NetworkSettingsSummary{}).Networks {
+				hasReplicas[name] = true
+			}
 			continue
 		}
 		inspected, err := api.ContainerInspect(ctx, item.ID, client.ContainerInspectOptions{})
@@ -132,7 +138,7 @@ func ReadHost(ctx context.Context) (*Host, error) {
 		if networkNames[n.ID] = n.Name; n.Labels[labelCluster] != "" {
 			n.ID = ""
 		}
-		h.Networks[n.Name] = Network{ID: n.ID, Driver: n.Driver, Internal: n.Internal, Inspect: n.Network}
+		h.Networks[n.Name] = Network{ID: n.ID, Driver: n.Driver, Internal: n.Internal, HasReplicas: hasReplicas[n.Name], Inspect: n.Network}
 	}
 	h.swarm = readSwarm(ctx, api, h, networkNames)
 	return h, nil

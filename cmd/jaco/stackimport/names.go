@@ -118,3 +118,19 @@ func (d *deployment) missingAliases(service *types.ServiceConfig, key string, na
 	aliases = slices.DeleteFunc(aliases, func(alias string) bool { return slices.Contains(known, alias) || generatedHostname.MatchString(alias) })
 	return slices.Compact(slices.Sorted(slices.Values(append(aliases, names...))))
 }
+
+// reportContainerNames reports the names that were chosen for containers, which scripts often pass to Docker.
+func (f *fleet) reportContainerNames() {
+	var names []string
+	for _, d := range f.deployments {
+		for _, service := range d.services() {
+			if service.ContainerName != "" {
+				names = append(names, service.ContainerName)
+			}
+		}
+	}
+	if len(names) > 0 {
+		f.losses = append(f.losses, Loss{Text: "scripts and cron jobs no longer find a container by its container_name, as in docker exec " + names[0] +
+			"; use $(docker ps -q -f label=sh.jaco.deployment=NAME -f label=sh.jaco.service=NAME)"})
+	}
+}

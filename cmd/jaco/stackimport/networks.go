@@ -59,6 +59,11 @@ func (f *fleet) hasProxyOnDefaultBridge() bool {
 	return slices.ContainsFunc(images, func(image string) bool { _, isProxy := proxyimport.IsProxy(image); return isProxy })
 }
 
+// isNodeNetworkOfReplicas reports whether the deployments of an earlier import use a Docker network of the node.
+func (f *fleet) isNodeNetworkOfReplicas(name string) bool {
+	return f.Host != nil && f.Host.Networks[name].HasReplicas && f.Host.Networks[name].ID != ""
+}
+
 // shareNetworks decides what happens to each network:
 //   - A network that other containers or left-out stacks use too, or that JACO cannot create, stays on the node.
 //   - A network of several stacks, or an external network, becomes a shared network in cluster.yaml.
@@ -82,8 +87,9 @@ func (f *fleet) shareNetworks() {
 			n.internal, drivers = n.internal || f.Host.Networks[name].Internal, append(drivers, f.Host.Networks[name].Driver)
 		}
 		others := slices.DeleteFunc(slices.Clone(referrers), func(r referrer) bool { return !slices.Contains(r.networks, name) })
-		local := name == defaultBridge || name == "host" || slices.ContainsFunc(others, func(r referrer) bool { return !r.stopped }) ||
-			slices.ContainsFunc(drivers, func(driver string) bool { return driver != "" && driver != "bridge" && driver != "overlay" })
+		hasOtherUsers := slices.ContainsFunc(others, func(r referrer) bool { return !r.stopped }) || f.isNodeNetworkOfReplicas(name)
+		hasOtherDriver := slices.ContainsFunc(drivers, func(driver string) bool { return driver != "" && driver != "bridge" && driver != "overlay" })
+		local := name == defaultBridge || name == "host" || hasOtherUsers || hasOtherDriver
 		if !local {
 			f.shared = append(f.shared, n)
 			for _, r := range others {

@@ -2,6 +2,7 @@ package stackimport
 
 import (
 	"cmp"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -76,7 +77,8 @@ func (f *fleet) translateRoutes() {
 	}
 	if why != "" {
 		if len(proxies) > 0 || len(routes) > 0 || err != nil {
-			f.todo = append(f.todo, "the proxy is kept, because "+why)
+			f.todo = append(f.todo, "the proxy is kept, because "+why,
+				"the kept proxy obeys any container's labels, so trust.yaml cannot protect its domains and logins from the signers of other deployments")
 		}
 		for _, d := range f.deployments {
 			reader.fixDefaultRules(d)
@@ -198,6 +200,21 @@ func isACMECompanion(image string) bool {
 
 var bcryptUser = regexp.MustCompile(`^[^:]+:\$2[abxy]\$`)
 
+// reportUnusableLogins reports the password hashes that the ingress does not accept. A route without any user fails.
+func (d *deployment) reportUnusableLogins(r *proxyimport.Route) {
+	unusable := slices.DeleteFunc(slices.Clone(r.Users), bcryptUser.MatchString)
+	if len(unusable) == 0 {
+		return
+	}
+	loss := Loss{Deployment: d.name, Text: fmt.Sprintf(
+		"%d of %d users cannot log in to %s, because JACO accepts only bcrypt; replace their lines with the output of htpasswd -nB: sops edit deployments/%s/%s",
+		len(unusable), len(r.Users), r.Address, d.name, d.override.Secrets[r.Passwords].value.File)}
+	if len(unusable) == len(r.Users) {
+		loss.Domain = r.Address
+	}
+	d.losses = append(d.losses, loss)
+}
+
 // addRoutes adds the deployment's routes. A service that keeps some of its Traefik labels is hidden from Traefik.
 func (d *deployment) addRoutes(all []proxyimport.Route) {
 	routed, remaining := map[string]bool{}, map[string]bool{}
@@ -219,10 +236,7 @@ func (d *deployment) addRoutes(all []proxyimport.Route) {
 			continue
 		}
 		d.addSecret(r.Passwords, []byte(strings.Join(r.Users, "\n")+"\n"))
-		if slices.ContainsFunc(r.Users, func(user string) bool { return !bcryptUser.MatchString(user) }) {
-			d.lossf("some users cannot log in to %s, because JACO accepts only bcrypt; replace their lines with the output of htpasswd -nB: sops edit deployments/%s/%s",
-				r.Address, d.name, d.override.Secrets[r.Passwords].value.File)
-		}
+		d.reportUnusableLogins(&r)
 	}
 	for _, service := range d.services() {
 		s := proxied(d.stack, &service)

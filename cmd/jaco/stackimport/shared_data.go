@@ -17,6 +17,7 @@ func (f *fleet) checkHost() {
 		}
 	}
 	f.reportLogins()
+	f.reportContainerNames()
 }
 
 // refuseSecondWriters leaves the stack out if a container that keeps running can write to its data. A node would start

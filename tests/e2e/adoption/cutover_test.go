@@ -53,6 +53,12 @@ func TestBrokenCutover(t *testing.T) {
 		return found[1]
 	}
 
+	h.Run("docker run -d --name late --network api_inner jaco-stage/web:1")
+	if out, code := h.Try("sh cutover.sh"); code == 0 || !strings.Contains(out, "late has joined network api_inner since the import, so nothing was stopped") {
+		t.Fatalf("the cutover exited with %d beside another user of its network:\n%s", code, out)
+	}
+	h.Run("docker rm --force late")
+
 	h.Run(failAndFind("To return"))
 	if after := h.Run(describe); after != before {
 		t.Errorf("the old container was\n%s\nand is now\n%s", before, after)
