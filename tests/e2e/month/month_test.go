@@ -3,6 +3,7 @@ package month
 import (
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -51,6 +52,8 @@ type month struct {
 	t    *testing.T // the current step
 
 	newcomer *newcomer
+	// breaksCutover is unset if the import is only a prerequisite of the wanted steps, which saves two minutes.
+	breaksCutover bool
 
 	alice, bob, ci *stage.Shell // bob and ci are set by the step "team"
 	shop, blog     *site
@@ -66,6 +69,7 @@ func TestMonth(t *testing.T) {
 	order := rig.Must[[]step](t)(orderSteps(steps, wanted, seed))
 	t.Logf("JACO_MONTH_SEED=%d gives the order %v", seed, order)
 	m := startComposeHost(t)
+	m.breaksCutover = len(wanted) == 0 || slices.Contains(wanted, "import")
 	for _, s := range order {
 		passed := t.Run(s.name, func(t *testing.T) {
 			m.In(t)

@@ -143,7 +143,7 @@ func followQuickStart(m *month) {
 func importHost(m *month) {
 	followQuickStart(m)
 	for _, line := range stage.SectionCommands(m.t, "docs/start/import.md", "Steps") {
-		if line == "sh cutover.sh" {
+		if line == "sh cutover.sh" && m.breaksCutover {
 			undoBrokenCutover(m)
 		}
 		m.newcomer.follow(line)
