@@ -76,6 +76,7 @@ type demo struct {
 	key    *rig.Key
 	images []string
 	daemon *rig.Daemon
+	cli    string // the absolute path of jaco
 	page   string // URL of the dashboard
 	repo   *rig.Repo
 	port   int

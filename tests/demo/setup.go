@@ -82,6 +82,9 @@ func (d *demo) startDaemon(ctx context.Context, bin string) (err error) {
 	if err != nil {
 		return err
 	}
+	if d.cli, err = filepath.Abs(filepath.Join(bin, "jaco")); err != nil {
+		return err
+	}
 	d.page = fmt.Sprintf("http://127.0.0.1:%d/", ports[1])
 	d.daemon, err = rig.NewDaemon(&d.host.Node, rig.DaemonConfig{
 		Jacod: filepath.Join(bin, "jacod"), Jaco: filepath.Join(bin, "jaco"),

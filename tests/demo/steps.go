@@ -84,21 +84,21 @@ func (d *demo) unsignedPush(ctx context.Context) error {
 	return d.checkService(ctx, "Hello from a signed commit")
 }
 
-// awaitCommand waits until status lists a pending change, and returns its approval command.
+// awaitCommand waits until status lists a pending change, and returns the command that reviews it.
 func (d *demo) awaitCommand(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
 		var status struct {
 			Sync struct {
-				Pending []struct{ Command string }
+				Pending []struct{ Review string }
 			}
 		}
 		if err := d.daemon.Status(ctx, &status); err != nil {
 			return "", fmt.Errorf("wait for a pending change: %w", err)
 		}
 		if len(status.Sync.Pending) > 0 {
-			return status.Sync.Pending[0].Command, nil
+			return status.Sync.Pending[0].Review, nil
 		}
 		select {
 		case <-ctx.Done():
@@ -108,7 +108,7 @@ func (d *demo) awaitCommand(ctx context.Context) (string, error) {
 	}
 }
 
-// approve runs the command that status printed.
+// approve runs the command that status printed, and confirms the review.
 func (d *demo) approve(ctx context.Context) error {
 	d.printHeading("Review the unsigned commit, and approve it with a signed tag")
 	command, err := d.awaitCommand(ctx)
@@ -116,7 +116,9 @@ func (d *demo) approve(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintln(d.out, "$", command)
-	if _, err := d.repo.Shell(ctx, command); err != nil {
+	out, err := d.repo.Shell(ctx, fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; echo y | %s 2>&1`, d.cli, d.daemon.Socket, command))
+	fmt.Fprintln(d.out, out)
+	if err != nil {
 		return err
 	}
 	if err := d.jaco(ctx, "status", "--wait", "--timeout", "60s"); err != nil {
