@@ -10,7 +10,7 @@ import (
 )
 
 // edit applies a change to a YAML file. The YAML library loses blank lines and spacing, so edit encodes
-// only the smallest entries of block mappings that contain a change, and copies all other lines.
+// only the smallest entries of block mappings and lists that contain a change, and copies all other lines.
 func edit(text []byte, change func(*document)) ([]byte, error) {
 	before, err := parse(text)
 	if err != nil {
@@ -106,6 +106,8 @@ func (w *writer) mapping(before, after *yaml.Node, limit int) {
 		case equal(old, after.Content[at+1]):
 		case isBlockMapping(old) && isBlockMapping(after.Content[at+1]) && old.Anchor == after.Content[at+1].Anchor:
 			w.mapping(old, after.Content[at+1], end)
+		case w.isBlockList(old) && hasSameHeader(old, after.Content[at+1]):
+			w.list(old, after.Content[at+1], end)
 		default:
 			w.replace(key.Line-1, end, entry(at), column)
 		}
@@ -117,8 +119,48 @@ func (w *writer) mapping(before, after *yaml.Node, limit int) {
 	}
 }
 
-// replace writes a mapping in place of a range of lines. The comments around that range stay in the text,
-// so they are removed from the mapping.
+// isBlockList reports whether a node of the original text is a list in which each item starts on the line of its dash.
+func (w *writer) isBlockList(n *yaml.Node) bool {
+	lacksDash := func(item *yaml.Node) bool {
+		return item.Line > len(w.lines) || !strings.HasPrefix(strings.TrimLeft(w.lines[item.Line-1], " "), "- ")
+	}
+	return n.Kind == yaml.SequenceNode && n.Style&yaml.FlowStyle == 0 && len(n.Content) > 0 && !slices.ContainsFunc(n.Content, lacksDash)
+}
+
+// hasSameHeader reports whether a changed collection can keep the text before its first entry.
+func hasSameHeader(before, after *yaml.Node) bool {
+	return before.Kind == after.Kind && before.Anchor == after.Anchor && customTag(before) == customTag(after) && len(after.Content) > 0
+}
+
+// list writes the changes of a block list that ends before the given line.
+func (w *writer) list(before, after *yaml.Node, limit int) {
+	column, end, rest := strings.Index(w.lines[before.Content[0].Line-1], "-"), 0, after.Content
+	for i, old := range before.Content {
+		next := limit
+		if i+1 < len(before.Content) {
+			next = before.Content[i+1].Line - 1
+		}
+		end = w.contentEnd(old.Line-1, next)
+		switch {
+		case len(rest) > 0 && equal(old, rest[0]):
+		case len(rest) < len(before.Content)-i: // the item was removed
+			w.copyTo(old.Line - 1)
+			w.next = end
+			continue
+		case isBlockMapping(old) && hasSameHeader(old, rest[0]) && slices.EqualFunc(old.Content[:2], rest[0].Content[:2], equal):
+			w.mapping(old, rest[0], end) // the line of the dash does not change
+		default:
+			w.replace(old.Line-1, end, &yaml.Node{Kind: yaml.SequenceNode, Content: rest[:1]}, column)
+		}
+		rest = rest[1:]
+	}
+	if len(rest) > 0 {
+		w.replace(end, end, &yaml.Node{Kind: yaml.SequenceNode, Content: rest}, column)
+	}
+}
+
+// replace writes a mapping or a list in place of a range of lines. The comments around that range stay in the
+// text, so they are removed from the node.
 func (w *writer) replace(start, end int, mapping *yaml.Node, column int) {
 	w.copyTo(start)
 	w.next = end

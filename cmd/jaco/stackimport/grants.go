@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
@@ -52,8 +52,6 @@ func sortGrants(grants []Grant) {
 	slices.SortStableFunc(grants, func(a, b Grant) int { return cmp.Compare(a.rank(), b.rank()) })
 }
 
-var trustVersion = regexp.MustCompile(`(?m)^version: *([0-9]+)`)
-
 // addGrants adds the grants to trust.yaml, and raises its version.
 func (r *Result) addGrants(fleet fs.FS) error {
 	if len(r.Grants) == 0 {
@@ -79,36 +77,21 @@ func (r *Result) addGrants(fleet fs.FS) error {
 	if r.Grants = slices.DeleteFunc(r.Grants, func(g Grant) bool { return slices.Contains(held[g.Deployment], g.Privilege) }); len(r.Grants) == 0 {
 		return nil
 	}
-	var names, entries []string
-	privileges := map[string][]string{}
-	for _, g := range r.Grants {
-		if privileges[g.Deployment] == nil {
-			names = append(names, g.Deployment)
-		}
-		privileges[g.Deployment] = append(privileges[g.Deployment], yamlhint.Word(g.Privilege))
+	grants := make([]composeedit.Grant, len(r.Grants))
+	for i, g := range r.Grants {
+		grants[i] = composeedit.Grant{Deployment: g.Deployment, Privileges: []string{g.Privilege}}
 	}
-	text := string(data)
-	for _, name := range names {
-		start, list := fmt.Sprintf("- {deployment: %s, privileges: [", yamlhint.Word(name)), strings.Join(privileges[name], ", ")
-		switch _, exists := held[name]; {
-		case !exists:
-			entries = append(entries, start+list+"]}")
-		case strings.Count(text, start) == 1: // the entry of an earlier import
-			text = strings.Replace(text, start, start+list+", ", 1)
-		default:
-			return fmt.Errorf("%s has an `allow` entry for %s already; add these privileges to it: %s", TrustFile, name, list)
-		}
+	version, err := composeedit.TrustVersion(data)
+	if err == nil {
+		data, err = composeedit.AddGrants(data, grants)
 	}
-	if len(entries) > 0 {
-		if text, err = insertEntries(text, "allow", entries); err != nil {
-			return fmt.Errorf("edit %s: %w", TrustFile, err)
-		}
+	if err == nil {
+		data, err = composeedit.SetTrustVersion(data, version+1)
 	}
-	text = trustVersion.ReplaceAllStringFunc(text, func(line string) string {
-		n, _ := strconv.Atoi(trustVersion.FindStringSubmatch(line)[1]) // the plan reports an invalid version
-		return "version: " + strconv.Itoa(n+1)
-	})
-	r.Files[TrustFile] = File{Data: []byte(text)}
+	if err != nil {
+		return fmt.Errorf("edit %s: %w", TrustFile, err)
+	}
+	r.Files[TrustFile] = File{Data: data}
 	return nil
 }
 

@@ -1,0 +1,119 @@
+package composeedit
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
+)
+
+// EditYAML applies a change to the top-level mapping of a YAML file, and keeps the text of all other entries.
+func EditYAML(text []byte, change func(root *yaml.Node)) ([]byte, error) {
+	return edit(text, func(d *document) { change(d.root) })
+}
+
+// TrustVersion returns the version in a trust.yaml.
+func TrustVersion(text []byte) (int, error) {
+	_, version, err := findVersion(text)
+	return version, err
+}
+
+// SetTrustVersion changes only the number of the version in a trust.yaml.
+func SetTrustVersion(text []byte, version int) ([]byte, error) {
+	node, _, err := findVersion(text)
+	if err != nil {
+		return nil, err
+	}
+	lines := bytes.SplitAfter(text, []byte("\n"))
+	if node.Line > len(lines) {
+		return nil, errors.New("JACO cannot keep the line endings of this file")
+	}
+	line := []rune(string(lines[node.Line-1]))
+	start := min(node.Column-1, len(line))
+	rest := bytes.Replace([]byte(string(line[start:])), []byte(node.Value), []byte(strconv.Itoa(version)), 1)
+	lines[node.Line-1] = append([]byte(string(line[:start])), rest...)
+	return bytes.Join(lines, nil), nil
+}
+
+func findVersion(text []byte) (*yaml.Node, int, error) {
+	root, err := parse(text)
+	if err != nil {
+		return nil, 0, err
+	}
+	node := ownValue(root, "version")
+	if node == nil {
+		return nil, 0, errors.New("the field version is missing")
+	}
+	version, err := strconv.Atoi(node.Value)
+	if err != nil {
+		return nil, 0, fmt.Errorf("line %d: version is not a number", node.Line)
+	}
+	return node, version, nil
+}
+
+// Grant is an entry of `allow` in trust.yaml.
+type Grant struct {
+	Deployment  string // the name of the folder
+	Environment string // "" for a deployment without environments
+	Privileges  []string
+}
+
+// AddGrants adds privileges to a trust.yaml, and does not change its version. It extends an existing entry only if
+// that entry is for exactly the same deployment and environment, so no other deployment gains a privilege.
+func AddGrants(text []byte, grants []Grant) ([]byte, error) {
+	return edit(text, func(d *document) {
+		allow := ownValue(d.root, "allow")
+		if allow == nil || len(allow.Content) == 0 {
+			allow = &yaml.Node{Kind: yaml.SequenceNode}
+			d.set(d.root, "allow", allow)
+		}
+		for _, g := range grants {
+			at := slices.IndexFunc(allow.Content, g.matches)
+			if at < 0 {
+				at, allow.Content = len(allow.Content), append(allow.Content, g.emptyEntry())
+			}
+			list := ownValue(allow.Content[at], "privileges")
+			for _, privilege := range g.Privileges {
+				if !slices.ContainsFunc(list.Content, func(n *yaml.Node) bool { return n.Value == privilege }) {
+					list.Content = append(list.Content, word(privilege))
+				}
+			}
+		}
+	})
+}
+
+// matches reports whether an entry of `allow` applies to the grant's deployment and environment, and to no other.
+func (g Grant) matches(entry *yaml.Node) bool {
+	var e struct {
+		Deployment   string
+		Environments []string
+		Privileges   []string
+	}
+	if entry.Decode(&e) != nil || e.Deployment != g.Deployment || e.Privileges == nil || ownValue(entry, "privileges") == nil {
+		return false
+	}
+	return g.Environment == "" && len(e.Environments) == 0 || slices.Equal(e.Environments, []string{g.Environment})
+}
+
+func (g Grant) emptyEntry() *yaml.Node {
+	entry := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{scalar("deployment"), word(g.Deployment)}}
+	if g.Environment != "" {
+		entry.Content = append(entry.Content, scalar("environments"), &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{word(g.Environment)}})
+	}
+	entry.Content = append(entry.Content, scalar("privileges"), &yaml.Node{Kind: yaml.SequenceNode})
+	return entry
+}
+
+// word returns a string that is quoted in the same way as in messages.
+func word(text string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+	if yamlhint.Word(text) != text {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
+}
