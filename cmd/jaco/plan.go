@@ -29,6 +29,7 @@ func newPlan(global *globalFlags, flags *statusFlags) *cobra.Command {
 	var how planFlags
 	var config string
 	var exitCode bool
+	var patch patchFlags
 	cmd := &cobra.Command{
 		Use:   "plan [DIR]",
 		Short: "Preview what a commit of the working tree would change",
@@ -48,7 +49,11 @@ branch. It shows the approvals that count, the tags that do not, and who must
 still sign. Missing approvals do not change the exit code.
 
 The plan covers the cluster's environments. With --offline, it covers all
-environments that trust.yaml declares, unless you pass --environment.`,
+environments that trust.yaml declares, unless you pass --environment.
+
+With --patch, print only the edit that fixes a missing privilege, a forgotten
+policy version or a wait for data. If the remedy is a choice, list the options.`,
+		Example: "  jaco status plan\n  jaco status plan --patch | git apply",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,6 +62,11 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			}
 			if cmd.Flags().Changed("base") && (!how.offline || how.base == "") {
 				return usagef("--base requires --offline and a commit")
+			}
+			if patch.requested() {
+				if err := patch.check(cmd); err != nil {
+					return err
+				}
 			}
 			dir, err := fleetRoot(append(args, ".")[0])
 			if err != nil {
@@ -73,6 +83,13 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			if err != nil {
 				return err
 			}
+			job := patchJob{tree: newPatchTree(dir, files), command: planPatchCommand(args, how), choices: patch.choices}
+			if patch.enabled {
+				if job.clusters, err = planProblems(cmd.Context(), global, job.tree, how, plan.Plan); err != nil {
+					return err
+				}
+				return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			}
 			outcome := refusedError(plan.Plan)
 			if outcome == nil && exitCode && len(plan.Units)+len(plan.Deployments) > 0 {
 				outcome = &exitCodeError{exitNotConverged, errors.New("the cluster has not accepted these changes")}
@@ -82,9 +99,14 @@ environments that trust.yaml declares, unless you pass --environment.`,
 			}
 			err = renderPlan(cmd.OutOrStdout(), plan.Plan, flags.output == "wide")
 			plan.renderApprovals(cmd.OutOrStdout())
+			if len(plan.Refused)+len(plan.Warnings) > 0 {
+				job.clusters, _ = planProblems(cmd.Context(), global, job.tree, how, plan.Plan) // the hint is optional
+				job.printHint(cmd.Context(), cmd.OutOrStdout())
+			}
 			return errors.Join(err, outcome)
 		},
 	}
+	patch.addTo(cmd)
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 3 if there are changes")
 	cmd.Flags().BoolVar(&how.offline, "offline", false, "check only syntax and trust policy, without a cluster")
 	cmd.Flags().StringVar(&how.base, "base", "", "with --offline, compare with this `commit`, and verify the signatures since then")

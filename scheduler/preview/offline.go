@@ -73,6 +73,7 @@ func mergePlans(plans []*Plan) *Plan {
 	all := *plans[0]
 	all.Environments = nil
 	for _, p := range plans {
+		all.Clusters = append(all.Clusters, p.Environments)
 		all.RefusedWhole = all.RefusedWhole || p.RefusedWhole
 		for _, name := range p.Environments {
 			if !slices.Contains(all.Environments, name) {

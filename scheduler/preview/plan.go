@@ -15,6 +15,8 @@ type Plan struct {
 	Proposers []string `json:"proposers,omitempty"`
 	// Environments lists the environments that the plan covers.
 	Environments []string `json:"environments,omitempty"`
+	// Clusters holds the environments of each cluster, if an offline plan covers several.
+	Clusters [][]string `json:"-"`
 	// Against is the commit that the tree is compared with. That is the commit that the cluster has
 	// accepted, or a commit from the local repository if offline. If Against is zero, everything is
 	// new.

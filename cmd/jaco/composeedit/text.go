@@ -104,7 +104,7 @@ func (w *writer) mapping(before, after *yaml.Node, limit int) {
 			w.copyTo(key.Line - 1)
 			w.next = end
 		case equal(old, after.Content[at+1]):
-		case isBlockMapping(old) && isBlockMapping(after.Content[at+1]) && old.Anchor == after.Content[at+1].Anchor:
+		case isBlockMapping(old) && isBlockMapping(after.Content[at+1]) && hasSameHeader(old, after.Content[at+1]):
 			w.mapping(old, after.Content[at+1], end)
 		case w.isBlockList(old) && hasSameHeader(old, after.Content[at+1]):
 			w.list(old, after.Content[at+1], end)
