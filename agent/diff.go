@@ -191,8 +191,12 @@ func (d *differ) planStart(r cluster.Replica, c *engine.Container) {
 	m := d.memory[r.ID]
 	s, a := specOf(d.view, r)
 	joins, missing := d.networkOwner(r, s)
-	if missing = cmp.Or(missing, d.exclusiveWait(r, s, a)); missing != "" {
-		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: missing})
+	if missing != "" {
+		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: missing, ReasonCode: cluster.ReplicaSharedNetwork})
+		return
+	}
+	if wait := d.exclusiveWait(r, s, a); wait != "" {
+		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: wait})
 		return
 	}
 	verified, unnamed := d.verified[r.ID], d.slotUnnamed[replicaSlot(&r)]

@@ -61,6 +61,9 @@ func reasonCodeOf(err error) cluster.ReplicaReason {
 	if _, pull := errors.AsType[*pullError](err); pull {
 		return cluster.ReplicaPullFailed
 	}
+	if errors.Is(err, errAwaitsCutover) {
+		return cluster.ReplicaCutover
+	}
 	return ""
 }
 

@@ -59,6 +59,9 @@ func mayRun(c engine.Container) bool {
 	return c.Status != engine.StatusExited && c.Status != engine.StatusCreated
 }
 
+// errAwaitsCutover is wrapped by the error of a start that the cutoverGate holds back.
+var errAwaitsCutover = errors.New(cluster.WaitsForCutover)
+
 // check returns a *retryAfterError while the gate holds back a deployment.
 func (g *cutoverGate) check(ctx context.Context, eng engine.Engine, timeout time.Duration, d *desired.Deployment) error {
 	for _, project := range d.ReplacedProjects() {
@@ -68,7 +71,7 @@ func (g *cutoverGate) check(ctx context.Context, eng engine.Engine, timeout time
 		}
 		if remedy != "" {
 			return &retryAfterError{at: time.Now().Add(cutoverRetryDelay), err: &blockedError{fmt.Errorf(
-				"%s from project %s; on this node, run cutover.sh, or %s", cluster.WaitsForCutover, project, remedy)}}
+				"%w from project %s; on this node, run cutover.sh, or %s", errAwaitsCutover, project, remedy)}}
 		}
 	}
 	return nil

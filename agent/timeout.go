@@ -67,6 +67,7 @@ func (d *differ) timeoutOutcome(r cluster.Replica) (outcome, bool) {
 	}
 	return outcome{
 		phase:    cluster.Failed,
+		code:     cluster.ReplicaTimeLimit,
 		reason:   fmt.Sprintf("stopped after exceeding its time limit of %s (%s)", shortDuration(limit), setting),
 		exitCode: cmp.Or(m.events.exitCode, 137), // a process that exits with 0 on the stop signal has not finished its work
 	}, true

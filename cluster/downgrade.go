@@ -41,6 +41,9 @@ func withoutBackupEnvironments(c Command) Command {
 // ForFormat returns the record as a log of the given format stores it. The scheduler compares the
 // result with the stored record, so that an idle cluster writes nothing.
 func (s Service) ForFormat(format uint32) Service {
+	if format < FormatRelease5 {
+		s.ReasonCode = s.ReasonCode.WithoutDetail()
+	}
 	if format >= FormatRelease3 {
 		return s
 	}
@@ -54,6 +57,9 @@ func (s Service) ForFormat(format uint32) Service {
 // ForFormat is like Service.ForFormat, for the agent. From FormatRelease3 on, a reason without a code
 // gets ReplicaOther, so its text is never parsed.
 func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
+	if format < FormatRelease5 {
+		p.ReasonCode = p.ReasonCode.WithoutDetail()
+	}
 	if format < FormatRelease3 {
 		p.Reason, p.ReasonCode, p.StartPeriod = legacyReplicaReason(p.ReasonCode, p.Reason), "", 0
 	} else if p.Reason != "" && p.ReasonCode == "" {

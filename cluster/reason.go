@@ -8,6 +8,9 @@ import "slices"
 // A writer always sets both, and calls ForFormat before it proposes the record. A reader calls
 // Code, Rollout.Move or BlamedService, which also understand records without the typed fields.
 
+// ReasonCode classifies a reason in the output of jaco status. The package status defines the values.
+type ReasonCode string
+
 // ServiceReason classifies Service.Reason. The values are stored in the log and must not change.
 type ServiceReason string
 
@@ -25,8 +28,26 @@ const (
 	ServiceRunSkipped        ServiceReason = "run-skipped"        // a run was due while the previous run was in progress
 	ServiceCrashLoop         ServiceReason = "crash-loop"         // the replicas of a slot keep crashing; from formatServing on
 	ServicePortClosed        ServiceReason = "port-closed"        // a routed port refuses connections; from formatServing on
-	ServiceOther             ServiceReason = "other"              // any reason that code does not act on
+	ServiceOther             ServiceReason = "other"              // any reason without a more specific code
 )
+
+// The kinds of Service.Reason that are written from FormatRelease5 on. They only add detail to ServiceOther,
+// so the scheduler must not act on them.
+const (
+	ServiceDependency       ServiceReason = "dependency"        // another service must start, finish or become healthy first
+	ServiceAwaitingCapacity ServiceReason = "awaiting-capacity" // other replicas must stop or finish their update first
+	ServiceAwaitingImage    ServiceReason = "awaiting-image"    // a node must pull the new image first
+	ServiceAwaitingNode     ServiceReason = "awaiting-node"     // a node must respond or check a host path first
+	ServiceAwaitingRun      ServiceReason = "awaiting-run"      // a migration or a command must end first
+)
+
+// WithoutDetail returns the code that formats before FormatRelease5 store for c.
+func (c ServiceReason) WithoutDetail() ServiceReason {
+	if slices.Contains([]ServiceReason{ServiceDependency, ServiceAwaitingCapacity, ServiceAwaitingImage, ServiceAwaitingNode, ServiceAwaitingRun}, c) {
+		return ServiceOther
+	}
+	return c
+}
 
 // ReplicaReason classifies Replica.Reason. The values are stored in the log and must not change.
 type ReplicaReason string
@@ -50,9 +71,29 @@ const (
 	// ReplicaStaysUnhealthy means that the replica was healthy, and has used up its time to recover. The replica
 	// keeps the reason if it is stopped. It is written from FormatRelease5 on.
 	ReplicaStaysUnhealthy ReplicaReason = "stays-unhealthy"
-	// ReplicaOther is any reason that code does not act on.
+	// ReplicaOther is any reason without a more specific code.
 	ReplicaOther ReplicaReason = "other"
 )
+
+// The kinds of Replica.Reason that are written from FormatRelease5 on. They only add detail to ReplicaOther,
+// so the scheduler and the agent must not act on them.
+const (
+	// ReplicaCutover means that the replica has its image and its secrets, but must not start before the
+	// Compose project that it replaces is gone.
+	ReplicaCutover ReplicaReason = "cutover"
+	// ReplicaSharedNetwork means that the replica waits for the container whose network it joins.
+	ReplicaSharedNetwork ReplicaReason = "shared-network"
+	// ReplicaTimeLimit means that a run was stopped because it exceeded its time limit.
+	ReplicaTimeLimit ReplicaReason = "time-limit"
+)
+
+// WithoutDetail returns the code that formats before FormatRelease5 store for c.
+func (c ReplicaReason) WithoutDetail() ReplicaReason {
+	if c == ReplicaCutover || c == ReplicaSharedNetwork || c == ReplicaTimeLimit {
+		return ReplicaOther
+	}
+	return c
+}
 
 // Code returns the kind of the service's reason, or "" if it has no reason.
 func (s Service) Code() ServiceReason {
@@ -95,13 +136,6 @@ func (c *ReportReplicas) hasTypedReasons() bool {
 func (r *Replica) RejectedForTime() bool {
 	return r.Phase == Rejected && r.Code() == ReplicaClockSkew
 }
-
-// WaitsForCutover is part of the reason of a replica that has its image and its secrets, but must not start
-// before the Compose project that it replaces is gone.
-const WaitsForCutover = "waiting for the cutover"
-
-// WaitsForSharedNetwork is part of the reason of a replica that cannot start before the container whose network it joins.
-const WaitsForSharedNetwork = "network_mode shares its network"
 
 // CutoverVolume returns the name of the empty Docker volume that tells a node that a Compose project will not return.
 func CutoverVolume(project string) string { return "jaco-cutover-" + project }

@@ -104,9 +104,9 @@ func (p *pass) reconcileCommands(s *service) bool {
 	}
 	p.out.wakeAt(s.command.SignedAt.Add(cluster.RunRequestAge + clockSlack))
 	if i := slices.IndexFunc(s.replicas, p.remains); i >= 0 {
-		s.addReason(reasonGate, otherReason("waiting for the previous command to end on node "+s.replicas[i].Node))
+		s.addReason(reasonGate, waitReason(cluster.ServiceAwaitingRun, "waiting for the previous command to end on node "+s.replicas[i].Node))
 	} else if why := p.startCommand(s); why != "" {
-		s.addReason(reasonGate, otherReason(why))
+		s.addReason(reasonGate, waitReason(cluster.ServiceOther, why))
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -50,5 +51,9 @@ func (p *pass) reportHold(d *DeploymentHealth) {
 	if !hold.CanRestart() {
 		reason += "; until then, the services that it changes are not restarted or failed over, because the running revision may no longer be started"
 	}
-	d.setHeld(p.services, reason, failing)
+	code := status.CodeAwaitingBackup
+	if failing {
+		code = status.CodeBackupFailed
+	}
+	d.setHeld(p.services, code, reason, failing)
 }

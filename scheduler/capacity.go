@@ -186,7 +186,7 @@ func (pl *placer) fitsLater(q *request) bool {
 func (p *pass) handleUnplaced(s *service, q *request) {
 	sl := q.slot
 	if sl.drains || s.isMoving(sl) && sl.old != nil { // the target has filled up, so the old replica keeps running
-		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d is waiting for free capacity on another node", sl.number))
+		s.addReason(reasonLimit, reasonf(cluster.ServiceAwaitingCapacity, "slot %d is waiting for free capacity on another node", sl.number))
 		return
 	}
 	if p.placer.fitsLater(q) || sl.old != nil && !q.stopsFirst && !p.placer.fitsWithout(q, sl.old, false) && p.placer.fitsWithout(q, sl.old, true) {
@@ -219,7 +219,7 @@ func (pl *placer) recheckStuck(s *service, sl *slot) bool {
 }
 
 func (s *service) addCapacityWait(sl *slot) {
-	s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d is waiting for stopping replicas to free their resources", sl.number))
+	s.addReason(reasonLimit, reasonf(cluster.ServiceAwaitingCapacity, "slot %d is waiting for stopping replicas to free their resources", sl.number))
 }
 
 // orderAdvice is appended to a service's reason when the node has no room for the old and the new

@@ -133,7 +133,7 @@ func (ds *dependencies) restartDependents() {
 			switch {
 			case !d.changed:
 			case changing || !d.on.anyUp(true, ds.nodes):
-				s.addReason(reasonGate, otherReason(why))
+				s.addReason(reasonGate, waitReason(cluster.ServiceDependency, why))
 			default:
 				s.rec.Dependencies[i].Digest, s.rec.ReplaceBefore = d.digest, s.rec.NextSerial
 				s.restart.dependencies[i].changed = false

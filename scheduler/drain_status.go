@@ -66,7 +66,7 @@ func (p *pass) addDrainStatus(s *service, drains map[string]*status.Drain) {
 		}
 		why := p.drainBlocker(s, r, d)
 		if why != "" {
-			d.Stays = append(d.Stays, status.StayingReplica{Replica: replicaName(r), Reason: why})
+			d.Stays = append(d.Stays, status.StayingReplica{Replica: replicaName(r), Reason: why, Code: status.CodeCannotMove})
 		}
 		if why == "" || s.spec != nil && s.spec.Job { // the drain waits for a job, which may not have started yet
 			d.Moving++

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ type DeploymentHealth struct {
 	State      status.HealthAxis
 	// Reason explains State. It is empty if the deployment is healthy.
 	Reason   string
+	Code     status.Code
 	Services []ServiceHealth // sorted by name; includes services that are still being removed
 }
 
@@ -24,6 +26,7 @@ type ServiceHealth struct {
 	Service string
 	State   status.HealthAxis
 	Reason  string
+	Code    status.Code
 	// Desired is the desired number of replicas. A global service has one per eligible node.
 	Desired int
 	// Running, Healthy and Updated are numbers of slots, not containers.
@@ -33,8 +36,6 @@ type ServiceHealth struct {
 	//
 	// A slot whose job has completed counts in all three.
 	Running, Healthy, Updated int
-
-	code cluster.ServiceReason // the kind of Reason, if the service is Missing
 }
 
 // Health returns the health of every deployment that is in the view or is still being removed,
@@ -75,7 +76,7 @@ func Health(in Input) []DeploymentHealth {
 		d.Services = append(d.Services, p.serviceHealth(s))
 	}
 	for name, d := range byName {
-		d.State, d.Reason = combineHealth(d.Services)
+		d.State, d.Code, d.Reason = combineHealth(d.Services)
 		if d.State == status.HealthSuspended && slices.ContainsFunc(p.services.of(name), (*service).triggered) {
 			d.State = status.HealthHealthy
 		}
@@ -93,36 +94,43 @@ func Health(in Input) []DeploymentHealth {
 // combineHealth derives a deployment's state and reason from the worst state of its services. If
 // only some services are Missing, the deployment is Progressing. It is Degraded instead if a
 // Missing service has a persistent fault.
-func combineHealth(services []ServiceHealth) (status.HealthAxis, string) {
+func combineHealth(services []ServiceHealth) (status.HealthAxis, status.Code, string) {
 	count := map[status.HealthAxis]int{}
-	reasons := map[status.HealthAxis]string{}
-	stuck := ""
-	for _, s := range services {
+	first := map[status.HealthAxis]*ServiceHealth{} // the first service in each state that has a reason
+	var stuck *ServiceHealth
+	for i := range services {
+		s := &services[i]
 		count[s.State]++
-		if s.State == status.HealthMissing && IsFault(s.code) && stuck == "" {
-			stuck = s.Service + ": " + s.Reason
+		if s.State == status.HealthMissing && IsFault(cluster.ServiceReason(s.Code)) && stuck == nil {
+			stuck = s
 		}
-		if _, ok := reasons[s.State]; !ok && s.Reason != "" {
-			reasons[s.State] = s.Service + ": " + s.Reason
+		if first[s.State] == nil && s.Reason != "" {
+			first[s.State] = s
 		}
+	}
+	because := func(state status.HealthAxis, s *ServiceHealth) (status.HealthAxis, status.Code, string) {
+		if s == nil {
+			return state, "", ""
+		}
+		return state, s.Code, s.Service + ": " + s.Reason
 	}
 	switch {
 	case len(services) == 0:
-		return status.HealthMissing, "the deployment has no services"
+		return status.HealthMissing, status.CodeOther, "the deployment has no services"
 	case count[status.HealthDegraded] > 0:
-		return status.HealthDegraded, reasons[status.HealthDegraded]
+		return because(status.HealthDegraded, first[status.HealthDegraded])
 	case count[status.HealthMissing] == len(services)-count[status.HealthSuspended] && count[status.HealthMissing] > 0:
-		return status.HealthMissing, reasons[status.HealthMissing]
-	case stuck != "":
-		return status.HealthDegraded, stuck
+		return because(status.HealthMissing, first[status.HealthMissing])
+	case stuck != nil:
+		return because(status.HealthDegraded, stuck)
 	case count[status.HealthProgressing] > 0:
-		return status.HealthProgressing, reasons[status.HealthProgressing]
+		return because(status.HealthProgressing, first[status.HealthProgressing])
 	case count[status.HealthMissing] > 0:
-		return status.HealthProgressing, reasons[status.HealthMissing]
+		return because(status.HealthProgressing, first[status.HealthMissing])
 	case count[status.HealthSuspended] == len(services):
-		return status.HealthSuspended, ""
+		return status.HealthSuspended, "", ""
 	}
-	return status.HealthHealthy, ""
+	return status.HealthHealthy, "", ""
 }
 
 // noValidRevision is the reason of a service whose deployment has never compiled.
@@ -131,7 +139,7 @@ const noValidRevision = "the deployment has no valid revision; fix its files and
 func (p *pass) serviceHealth(s *service) ServiceHealth {
 	h := ServiceHealth{Service: s.key.Service, Desired: len(s.slots)}
 	if s.spec == nil {
-		h.State, h.Reason = status.HealthProgressing, "the service is being removed"
+		h.State, h.Code, h.Reason = status.HealthProgressing, status.CodeRemoving, "the service is being removed"
 		for _, r := range s.replicas {
 			if why := p.migrations.migrationWait(r); why != "" {
 				h.Reason += ": " + why
@@ -139,34 +147,35 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 			}
 		}
 		if s.untouchable {
-			h.State, h.Reason = status.HealthMissing, noValidRevision
+			h.State, h.Code, h.Reason = status.HealthMissing, status.CodeInvalid, noValidRevision
 		}
 		return h
 	}
 	if s.triggered() {
 		h.Desired, h.State = 0, status.HealthSuspended
 		if IsFault(s.rec.Code()) {
-			h.State, h.Reason = status.HealthDegraded, s.rec.Reason
+			h.State, h.Code, h.Reason = status.HealthDegraded, status.ServiceCode(&s.rec), s.rec.Reason
 		}
 		return h
 	}
 	whole := p.countSlots(s, &h)
 	silence := s.silenceReason(p.nodes, p.now)
-	switch trouble := p.degradedReason(s); {
-	case trouble.text != "" && h.Running == 0 && s.lostToOutage():
-		h.State, h.Reason, h.code = status.HealthMissing, trouble.text, trouble.code
-	case trouble.text != "":
-		h.State, h.Reason = status.HealthDegraded, trouble.text
+	switch code, trouble := p.degradedReason(s); {
+	case trouble != "" && h.Running == 0 && s.lostToOutage():
+		h.State, h.Code, h.Reason = status.HealthMissing, code, trouble
+	case trouble != "":
+		h.State, h.Code, h.Reason = status.HealthDegraded, code, trouble
 	case silence != "":
-		h.State, h.Reason = status.HealthProgressing, silence
+		h.State, h.Code, h.Reason = status.HealthProgressing, status.CodeNodeSilent, silence
 	case h.Desired == 0 && whole:
 		h.State = status.HealthSuspended
 	case whole && s.rec.Rollout.SpecHash == s.spec.SpecHash, s.move != nil && h.Healthy == h.Desired:
 		h.State = status.HealthHealthy
 	case len(s.replicas) == 0 && s.rec.Reason == "":
-		h.State, h.Reason = status.HealthMissing, "no replica has been created yet"
+		h.State, h.Code, h.Reason = status.HealthMissing, status.CodeInProgress, "no replica has been created yet"
 	default:
-		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)+s.portWaitSuffix()
+		code, progress := s.describeProgress(h)
+		h.State, h.Code, h.Reason = status.HealthProgressing, code, progress+s.portWaitSuffix()
 	}
 	return h
 }
@@ -196,35 +205,35 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 	return p.inDesiredState(s)
 }
 
-// degradedReason returns why the service is degraded, or the zero reason if it is not.
-func (p *pass) degradedReason(s *service) reason {
+// degradedReason returns why the service is degraded, or "" if it is not.
+func (p *pass) degradedReason(s *service) (status.Code, string) {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
-		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.actions.resumeAdvice(s))
+		return status.CodeRolloutPaused, "rollout paused: " + s.rec.Rollout.Reason + p.actions.resumeAdvice(s)
 	}
 	switch recorded := (reason{code: s.rec.Code(), text: s.rec.Reason}); {
 	case recorded.code == cluster.ServiceCrashLoop && s.rec.Rollout.SpecHash != s.spec.SpecHash:
 		// The record is about the previous spec, and the next plan clears it.
 	case IsFault(recorded.code):
-		return recorded
+		return status.Code(recorded.code), recorded.text
 	case recorded.code == cluster.ServiceVolumeMoving:
-		return reason{}
+		return "", ""
 	}
 	p.addWaitReasons(s)
 	if r := s.topReason(); r.text != "" {
-		return r
+		return status.Code(r.code), r.text
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		for _, r := range []*cluster.Replica{sl.current, sl.old} {
 			if r != nil && r.Phase == cluster.Unhealthy {
-				return reasonf(cluster.ServiceOther, "slot %d on node %s is unhealthy%s%s", sl.number, r.Node, causeSuffix(r), p.healer.advice(s, sl, r))
+				return cmp.Or(status.ReplicaCode(r), status.CodeUnhealthy), fmt.Sprintf("slot %d on node %s is unhealthy%s%s", sl.number, r.Node, causeSuffix(r), p.healer.advice(s, sl, r))
 			}
 		}
 		if r := sl.last; sl.current == nil && r != nil && !r.Stop && r.Phase != cluster.Lost && r.SpecHash == s.spec.SpecHash && !s.completed(sl) {
-			return reasonf(cluster.ServiceOther, "slot %d on node %s failed%s", sl.number, r.Node, causeSuffix(r))
+			return cmp.Or(status.ReplicaCode(r), status.CodeExited), fmt.Sprintf("slot %d on node %s failed%s", sl.number, r.Node, causeSuffix(r))
 		}
 	}
-	return otherReason(s.outageReason(p.nodes))
+	return s.outageReason(p.nodes)
 }
 
 // lostToOutage reports whether the service lacks replicas because nodes or volumes are unavailable.
@@ -236,12 +245,12 @@ func (s *service) lostToOutage() bool {
 }
 
 // describeProgress describes the progress of a service that is Progressing.
-func (s *service) describeProgress(h ServiceHealth) string {
+func (s *service) describeProgress(h ServiceHealth) (status.Code, string) {
 	if s.rec.Reason != "" {
-		return s.rec.Reason
+		return status.ServiceCode(&s.rec), s.rec.Reason
 	}
 	if s.move != nil {
-		return s.move.String()
+		return status.CodeMoving, s.move.String()
 	}
 	text := fmt.Sprintf("%d of %d healthy", h.Healthy, h.Desired)
 	if s.spec.Job {
@@ -257,15 +266,15 @@ func (s *service) describeProgress(h ServiceHealth) string {
 	}
 	for i := range s.slots {
 		if r := s.slots[i].current; r != nil && !r.Phase.Live() && r.Reason != "" {
-			return fmt.Sprintf("%s; slot %d on node %s is %s: %s", text, r.Slot, r.Node, r.Phase, r.Reason)
+			return status.ReplicaCode(r), fmt.Sprintf("%s; slot %d on node %s is %s: %s", text, r.Slot, r.Node, r.Phase, r.Reason)
 		}
 	}
 	if h.Healthy == h.Desired { // the counts would not show what the service is waiting for
 		if i := slices.IndexFunc(s.replicas, func(r *cluster.Replica) bool { return r.Stop && active(r) }); i >= 0 {
-			return fmt.Sprintf("%s; a replica of slot %d on node %s is being stopped", text, s.replicas[i].Slot, s.replicas[i].Node)
+			return status.CodeInProgress, fmt.Sprintf("%s; a replica of slot %d on node %s is being stopped", text, s.replicas[i].Slot, s.replicas[i].Node)
 		}
 	}
-	return text
+	return status.CodeInProgress, text
 }
 
 // daemonRestartTimeout is how long the replicas of a node count as healthy after its jacod has
@@ -273,13 +282,14 @@ func (s *service) describeProgress(h ServiceHealth) string {
 const daemonRestartTimeout = 20 * time.Second
 
 // outageReason describes a slot whose replica is on a node with an outage, or returns "".
-func (s *service) outageReason(nodes *nodeSet) string {
+func (s *service) outageReason(nodes *nodeSet) (status.Code, string) {
 	for _, r := range s.replicas {
 		if r.Phase.Live() && !r.Stop && nodes.hasOutage(r.Node) {
-			return fmt.Sprintf("slot %d is not known to be running, because %s", r.Slot, nodes.named(r.Node).record.Outage())
+			n := nodes.named(r.Node).record
+			return status.OutageCode(n), fmt.Sprintf("slot %d is not known to be running, because %s", r.Slot, n.Outage())
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // silenceReason describes a slot whose replica may have stopped unnoticed, because its node has

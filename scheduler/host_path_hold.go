@@ -36,19 +36,20 @@ func (holds pathHolds) freeze(services *serviceSet) {
 func (holds pathHolds) report(d *DeploymentHealth, services *serviceSet, nodes *nodeSet) {
 	if hold := holds[d.Deployment]; hold != nil {
 		stuck := len(hold.Empty) > 0 || slices.ContainsFunc(hold.Unchecked, func(s verified.PathSwitch) bool { return !nodes.isReady(s.Node) })
-		d.setHeld(services, fmt.Sprintf("revision %s is held: %s", hold.Revision.Short(), hold.Verdict()), stuck)
+		d.setHeld(services, status.CodeDataHeld, fmt.Sprintf("revision %s is held: %s", hold.Revision.Short(), hold.Verdict()), stuck)
 	}
 }
 
 // setHeld sets the health of a deployment whose newest revision may not roll out yet. The parameter stuck is true if the
 // hold does not end without intervention.
-func (d *DeploymentHealth) setHeld(services *serviceSet, reason string, stuck bool) {
+func (d *DeploymentHealth) setHeld(services *serviceSet, code status.Code, reason string, stuck bool) {
+	d.Code = code
 	for i := range d.Services {
 		if h := &d.Services[i]; services.find(d.Deployment, h.Service).untouchable {
-			h.State, h.Reason = status.HealthProgressing, reason
+			h.State, h.Code, h.Reason = status.HealthProgressing, code, reason
 		}
 	}
-	switch state, trouble := combineHealth(d.Services); {
+	switch state, _, trouble := combineHealth(d.Services); {
 	case state == status.HealthDegraded, state == status.HealthMissing:
 		d.State, d.Reason = state, reason+"; "+trouble
 	case stuck:

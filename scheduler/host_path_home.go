@@ -247,7 +247,7 @@ func (h *hostPaths) contentNodes(u *pathUser, path string) (nodes []string, wait
 		switch {
 		case checked || n.removed || h.in.Preview && n.state == cluster.NodeReady:
 		case n.state == cluster.NodeReady:
-			wait = cmp.Or(wait, otherReason(fmt.Sprintf("waiting for node %s to check host path %s", n.name, path)))
+			wait = cmp.Or(wait, waitReason(cluster.ServiceAwaitingNode, fmt.Sprintf("waiting for node %s to check host path %s", n.name, path)))
 		default:
 			return nil, reasonf(cluster.ServiceVolumeUnavailable, "host path %s may have data on node %s, which is %s; bring the node back, or choose a node with %s",
 				path, n.name, n.stateText(), constraintAdvice("NODE"))
@@ -479,7 +479,7 @@ func (h *hostPaths) unavailable(u *pathUser, home pathHome, running bool) reason
 					"host path %s had data on node %s, but is empty or not mounted now; mount its disk, or %s; to start empty, mount another path%s",
 					r.Path, r.Node, cluster.RefillAdvice(r.Path, r.Node), h.filledNodes(r.Path))
 			case r.HadData() && !r.Checked(h.in.Era):
-				return otherReason(fmt.Sprintf("waiting for node %s to check host path %s", r.Node, r.Path))
+				return waitReason(cluster.ServiceAwaitingNode, fmt.Sprintf("waiting for node %s to check host path %s", r.Node, r.Path))
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func (j *jobRunner) runJob(s *service) {
 		return
 	}
 	if j.in.Format < cluster.FormatRelease2 && !j.in.Preview {
-		s.addReason(reasonGate, otherReason("waiting until all nodes run a version of jacod that supports scheduled and requested jobs"))
+		s.addReason(reasonGate, waitReason(cluster.ServiceOther, "waiting until all nodes run a version of jacod that supports scheduled and requested jobs"))
 		return
 	}
 	if j.in.Preview {
@@ -166,7 +166,7 @@ func alreadyRan(sl *slot, due time.Time) bool {
 // the reason to s.
 func (j *jobRunner) startRun(s *service, sl *slot, v startDecision) bool {
 	if why := j.dependencies.unreadyDependency(s); why != "" {
-		s.addReason(reasonGate, otherReason(why))
+		s.addReason(reasonGate, waitReason(cluster.ServiceDependency, why))
 		return false
 	}
 	if why := j.mesh.missingAddresses(s); why != "" {

@@ -138,7 +138,7 @@ func (ms *migrations) migrationWait(r *cluster.Replica) string {
 // to s.
 func (ms *migrations) keepsForMigration(s *service, r *cluster.Replica) bool {
 	why := ms.migrationWait(r)
-	s.addReason(reasonGate, otherReason(why))
+	s.addReason(reasonGate, waitReason(cluster.ServiceAwaitingRun, why))
 	return why != ""
 }
 

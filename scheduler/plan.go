@@ -290,7 +290,7 @@ func degradation(name string, was, is cluster.Service) string {
 // sameRecord reports whether two service records are equal in the fields that the scheduler writes.
 // A record from before cluster.FormatRelease3 equals the same record with a typed reason code.
 // Raising the log format therefore rewrites only the records whose reason text has a legacy prefix
-// to drop.
+// to drop. Likewise, a more detailed code for the same text is no change.
 func sameRecord(a, b cluster.Service) bool {
 	x, y := a.Rollout, b.Rollout
 	x.SlotMove, y.SlotMove = moveOrZero(&x), moveOrZero(&y)
@@ -300,7 +300,8 @@ func sameRecord(a, b cluster.Service) bool {
 	gate := a.RerunFrom == b.RerunFrom && slices.Equal(a.GateData, b.GateData)
 	restart := a.Request == b.Request && a.ReplaceBefore == b.ReplaceBefore && slices.Equal(a.Dependencies, b.Dependencies)
 	kind := a.Completes == b.Completes && a.Depth == b.Depth && a.Heals == b.Heals
-	return times && gate && restart && kind && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason && a.Code() == b.Code()
+	sameCode := a.Code().WithoutDetail() == b.Code().WithoutDetail()
+	return times && gate && restart && kind && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason && sameCode
 }
 
 func moveOrZero(ro *cluster.Rollout) cluster.SlotMove {

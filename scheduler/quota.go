@@ -73,10 +73,10 @@ func (s *service) withinQuota(sl *slot) bool {
 	}
 	switch {
 	case have >= q.limit.Replicas:
-		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d is waiting for other replicas to stop: the service has %d%s, and its limit is %d",
+		s.addReason(reasonLimit, reasonf(cluster.ServiceAwaitingCapacity, "slot %d is waiting for other replicas to stop: the service has %d%s, and its limit is %d",
 			sl.number, have, where, q.limit.Replicas))
 	case sl.old != nil && q.pairs >= q.surge:
-		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d is waiting for other slots to be updated: %d in progress, and the limit is %d at a time",
+		s.addReason(reasonLimit, reasonf(cluster.ServiceAwaitingCapacity, "slot %d is waiting for other slots to be updated: %d in progress, and the limit is %d at a time",
 			sl.number, q.pairs, q.surge))
 	default:
 		return true

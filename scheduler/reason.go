@@ -22,8 +22,10 @@ func reasonf(code cluster.ServiceReason, format string, args ...any) reason {
 	return reason{code: code, text: fmt.Sprintf(format, args...)}
 }
 
-// otherReason returns a reason that is only for display and affects no scheduling decision.
-func otherReason(text string) reason { return reason{code: cluster.ServiceOther, text: text} }
+// waitReason returns a reason that is only for display and affects no scheduling decision.
+func waitReason(code cluster.ServiceReason, text string) reason {
+	return reason{code: code, text: text}
+}
 
 // volumeReason returns the reason of a slot that cannot use its volume.
 func volumeReason(text string) reason {

@@ -41,7 +41,7 @@ func (p *pass) fillSlots(s *service) {
 		spec := p.specToFill(s, sl, gate)
 		if spec == nil {
 			if !s.completed(sl) {
-				s.addReason(reasonGate, otherReason(gate))
+				s.addReason(reasonGate, waitReason(cluster.ServiceDependency, gate))
 			}
 			continue
 		}

@@ -33,8 +33,13 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			parts = append(parts, rs.retryAdvice(a, d))
 		}
 		h.Reason = strings.Join(slices.Insert(parts, 1, running), "\n")
-		if !d.OnRequest {
-			h.State = status.HealthDegraded
+		switch {
+		case d.OnRequest:
+			h.Code = status.CodeRolledBackOnRequest
+		case len(d.Awaits) > 0:
+			h.State, h.Code = status.HealthDegraded, status.CodeDataHeld
+		default:
+			h.State, h.Code = status.HealthDegraded, status.CodeRolledBack
 		}
 	}
 }

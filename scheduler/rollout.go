@@ -36,7 +36,7 @@ func (p *pass) rollOut(s *service) {
 		return
 	}
 	if why := cmp.Or(p.dependencies.unreadyDependency(s), s.restart.wait); why != "" {
-		s.addReason(reasonGate, otherReason(why))
+		s.addReason(reasonGate, waitReason(cluster.ServiceDependency, why))
 		return
 	}
 	p.retryReplacements(s)
@@ -247,7 +247,7 @@ func (p *pass) progress(s *service) progress {
 // addUnresponsiveReason adds the reason that a slot is waiting for the node of r to respond.
 func (s *service) addUnresponsiveReason(sl *slot, r *cluster.Replica, nodes *nodeSet) {
 	if n := nodes.named(r.Node); n != nil {
-		s.addReason(reasonUnresponsive, reasonf(cluster.ServiceOther, "slot %d is waiting for node %s, which is %s", sl.number, n.name, n.stateText()))
+		s.addReason(reasonUnresponsive, reasonf(cluster.ServiceAwaitingNode, "slot %d is waiting for node %s, which is %s", sl.number, n.name, n.stateText()))
 	}
 }
 
@@ -342,7 +342,7 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 		default:
 			why = p.images.prefetch(s, sl, p.nodes.all[i].name)
 		}
-		s.addReason(reasonGate, otherReason(why))
+		s.addReason(reasonGate, waitReason(cluster.ServiceAwaitingImage, why))
 		return why == ""
 	}
 	p.handleUnplaced(s, q)

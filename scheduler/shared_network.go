@@ -65,7 +65,7 @@ func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
 	switch {
 	case sl.waits: // already waiting for its data
 	case at == "" && s.dependencyProof() != nil:
-		sl.waits, sl.why, sl.waitsForOwner = true, reasonf(cluster.ServiceOther, "waiting for service %s, whose network this service shares", on.key.Service), true
+		sl.waits, sl.why, sl.waitsForOwner = true, reasonf(cluster.ServiceDependency, "waiting for service %s, whose network this service shares", on.key.Service), true
 	case at == "":
 	case sl.home != nil && sl.home.Node != at:
 		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but this service shares the network of service %s on node %s; "+

@@ -397,7 +397,7 @@ func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool 
 		return true
 	}
 	if why := p.volumes.newSlotInventoryWait(sl); why != "" {
-		s.addReason(reasonVolume, otherReason(why))
+		s.addReason(reasonVolume, waitReason(cluster.ServiceAwaitingNode, why))
 		return false
 	}
 	var homes []*volumeCopy

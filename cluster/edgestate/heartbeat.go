@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // MaxReportedPeers is the maximum number of peers in a heartbeat. Broken peers are selected first,
@@ -73,8 +75,9 @@ func (m *MeshStatus) KeepPeers(old *MeshStatus) {
 type FirewallStatus struct {
 	// Ready is true if the rules were read back from the kernel and are correct. No container
 	// starts while it is false.
-	Ready  bool   `json:"ready"`
-	Reason string `json:"reason"` // why Ready is false
+	Ready  bool               `json:"ready"`
+	Reason string             `json:"reason"`         // why Ready is false
+	Code   cluster.ReasonCode `json:"code,omitempty"` // set only in the output of jaco status
 	// Generation is the number of times that the firewall rules have been written.
 	Generation uint64 `json:"generation"`
 	// Blocked describes traffic that another firewall on the machine drops, or is "" if none was
@@ -87,8 +90,9 @@ type FirewallStatus struct {
 // IngressStatus describes the ingress on one node.
 type IngressStatus struct {
 	// Ready is true if the ingress listens on every port that its routes need.
-	Ready  bool   `json:"ready"`
-	Reason string `json:"reason"` // why Ready is false
+	Ready  bool               `json:"ready"`
+	Reason string             `json:"reason"`         // why Ready is false
+	Code   cluster.ReasonCode `json:"code,omitempty"` // set only in the output of jaco status
 	// Ports lists the TCP ports that the ingress listens on, sorted.
 	Ports []uint16 `json:"ports"`
 	// PasswordProblems lists up to MaxPasswordProblems htpasswd files that the ingress cannot use.
@@ -113,7 +117,8 @@ type PeerStatus struct {
 	// Mode is the WireGuard implementation at this end: "kernel" or "userspace".
 	Mode string `json:"mode"`
 	// Reason describes what is broken and how to fix it. It is "" if the connection works.
-	Reason string `json:"reason"`
+	Reason string             `json:"reason"`
+	Code   cluster.ReasonCode `json:"code,omitempty"` // set only in the output of jaco status
 	// Unreachable is true if no traffic reached the peer or its containers in two consecutive rounds of
 	// probes, although the peer is not Down.
 	Unreachable bool `json:"unreachable,omitempty"`

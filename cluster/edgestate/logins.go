@@ -41,9 +41,10 @@ const MaxPasswordProblems = 64
 
 // PasswordProblem is an htpasswd file that a node cannot use.
 type PasswordProblem struct {
-	Deployment string `json:"deployment"`
-	Secret     string `json:"secret"`
-	Reason     string `json:"reason"` // never quotes the file
+	Deployment string             `json:"deployment"`
+	Secret     string             `json:"secret"`
+	Reason     string             `json:"reason"`         // never quotes the file
+	Code       cluster.ReasonCode `json:"code,omitempty"` // set only in the output of jaco status
 	// Partial is set if only some lines are invalid. The other users can log in.
 	Partial bool `json:"partial,omitempty"`
 }

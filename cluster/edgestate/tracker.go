@@ -54,9 +54,6 @@ type Tracker struct {
 	lastLoggedEvent uint64
 }
 
-// NotConnectedYet is the firewall's reason until jacod has first tried to reach the edge.
-const NotConnectedYet = "jacod has not connected to the edge yet"
-
 // NewTracker returns a tracker for a jacod process that started at the given time.
 func NewTracker(now time.Time) *Tracker {
 	return &Tracker{disconnectReason: NotConnectedYet, problem: NotConnectedYet, problemSince: now}

@@ -216,7 +216,8 @@ type UpgradeStatus struct {
 	// Failed is true if the binary could not be downloaded or verified. The node retries.
 	Failed bool `json:"failed,omitempty"`
 	// Reason explains why the upgrade was rolled back or is delayed.
-	Reason string `json:"reason,omitempty"`
+	Reason string             `json:"reason,omitempty"`
+	Code   cluster.ReasonCode `json:"code,omitempty"` // set only in the output of jaco status
 }
 
 // Text describes the upgrade for an operator. It returns "" if there is nothing to report.

@@ -19,6 +19,7 @@ type Action struct {
 	Signers []string       `json:"signers"`
 	State   TagState       `json:"state"`
 	Reason  string         `json:"reason"`
+	Code    Code           `json:"code,omitempty"`
 	// The remaining fields are set only for a one-off command. A rollback has Need and Approve too.
 	Command string `json:"command,omitempty"`
 	Need    int    `json:"need,omitempty"`    // the required number of signers
@@ -48,15 +49,15 @@ func addActions(in Input, deployments []Deployment) {
 }
 
 // actionWarnings returns warnings for the tags of actions that were refused within the last day.
-func actionWarnings(in Input) []string {
-	var out []string
+func actionWarnings(in Input) causes {
+	var out causes
 	for _, q := range unresolvedRefusals(in) {
 		if q.Action() != "" {
-			out = append(out, fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused))
+			out.addTag(CodeTagRefused, q.Tag, fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused))
 		}
 	}
 	if more := len(out) - maxTagWarnings; more > 0 {
-		out = append(out[:maxTagWarnings], fmt.Sprintf("%d more %s refused\nRun `jaco audit --type %s` to list them.",
+		out.truncate(maxTagWarnings, fmt.Sprintf("%d more %s refused\nRun `jaco audit --type %s` to list them.",
 			more, cluster.OneOrMany(more, "tag was", "tags were"), cluster.EventActionRefused))
 	}
 	return out
@@ -102,6 +103,7 @@ func actionStatus(in Input, q *cluster.TagRequest, all []cluster.TagRequest) Act
 		service, _ := in.Snapshot.Service(q.Deployment, cluster.ExecService(q.Service))
 		a.State, a.Reason = TagPending, cluster.JoinReasons("the command has not started", service.Reason)
 	}
+	a.Code = codeIf(a.Reason, requestCode(in, q, a.State, a.Approve != ""))
 	return a
 }
 

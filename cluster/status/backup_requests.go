@@ -35,6 +35,7 @@ type BackupRequest struct {
 	SavedAt   *time.Time `json:"saved_at"`
 	KeepUntil *time.Time `json:"keep_until"`
 	Reason    string     `json:"reason"` // why it failed
+	Code      Code       `json:"code,omitempty"`
 }
 
 // backupRequestStatuses lists the unscheduled backups by deployment. The latest before_update
@@ -71,7 +72,7 @@ func backupRequestStatuses(in Input) []BackupRequest {
 	for i := range out {
 		// A node that cannot store the log never receives the request, so it reports no failure.
 		if s, soft := &out[i], in.Soft.FromLeader; s.State == BackupRequestWaiting && soft != nil && soft.Nodes[s.Node].Fault != "" {
-			s.State, s.Reason = BackupRequestFailed, fmt.Sprintf("node %s is behind the cluster: %s", s.Node, soft.Nodes[s.Node].Fault)
+			s.State, s.Code, s.Reason = BackupRequestFailed, CodeBackupFailed, fmt.Sprintf("node %s is behind the cluster: %s", s.Node, soft.Nodes[s.Node].Fault)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b BackupRequest) int { return cmp.Compare(a.Deployment, b.Deployment) })
@@ -109,7 +110,7 @@ func backupTagStatuses(s *verified.HoldState, q *cluster.TagRequest, a *verified
 func (s BackupRequest) pending(b verified.PendingBackup) BackupRequest {
 	s.Volume, s.Node, s.State, s.Reason = b.Volume, b.Node, BackupRequestWaiting, b.Problem
 	if b.Problem != "" {
-		s.State = BackupRequestFailed
+		s.State, s.Code = BackupRequestFailed, CodeBackupFailed
 	}
 	return s
 }
@@ -122,15 +123,15 @@ func (s BackupRequest) done(r *cluster.BackupResult) BackupRequest {
 // backupTagWarnings reports the backup tags that were refused within the last day, and the tags
 // whose backup failed. Backups for before_update are not included, because the deployment's health
 // reports them.
-func backupTagWarnings(in Input) []string {
-	var out []string
+func backupTagWarnings(in Input) causes {
+	var out causes
 	for _, q := range unresolvedRefusals(in) {
 		if q.IsBackup() {
-			out = append(out, fmt.Sprintf("the backup tag %s was refused: %s", q.Tag, q.Refused))
+			out.addTag(CodeTagRefused, q.Tag, fmt.Sprintf("the backup tag %s was refused: %s", q.Tag, q.Refused))
 		}
 	}
 	if more := len(out) - maxTagWarnings; more > 0 {
-		out = append(out[:maxTagWarnings], fmt.Sprintf("%d more backup %s refused\nRun `jaco audit --type %s` to list them.",
+		out.truncate(maxTagWarnings, fmt.Sprintf("%d more backup %s refused\nRun `jaco audit --type %s` to list them.",
 			more, cluster.OneOrMany(more, "tag was", "tags were"), cluster.EventBackupRefused))
 	}
 	if !slices.ContainsFunc(in.Snapshot.TagRequests(), func(q cluster.TagRequest) bool { return q.IsBackup() && q.Refused == "" }) {
@@ -138,10 +139,10 @@ func backupTagWarnings(in Input) []string {
 	}
 	failed := slices.DeleteFunc(backupRequestStatuses(in), func(s BackupRequest) bool { return s.Tag == "" || s.State != BackupRequestFailed })
 	for _, s := range failed[:min(len(failed), maxTagWarnings)] {
-		out = append(out, fmt.Sprintf("the backup of %s/%s for tag %s failed: %s", in.View.DisplayName(s.Deployment), s.Volume, s.Tag, s.Reason))
+		out.add(CodeBackupFailed, fmt.Sprintf("the backup of %s/%s for tag %s failed: %s", in.View.DisplayName(s.Deployment), s.Volume, s.Tag, s.Reason))
 	}
 	if more := len(failed) - maxTagWarnings; more > 0 {
-		out = append(out, fmt.Sprintf("%d more requested %s failed\nRun `jaco status backup-requests` to list them.",
+		out.add(CodeBackupFailed, fmt.Sprintf("%d more requested %s failed\nRun `jaco status backup-requests` to list them.",
 			more, cluster.OneOrMany(more, "backup", "backups")))
 	}
 	return out

@@ -36,6 +36,7 @@ type Backup struct {
 	Kept         []time.Time          `json:"kept"` // this cluster's backups, newest first
 	State        BackupState          `json:"state"`
 	Reason       string               `json:"reason"`
+	Code         Code                 `json:"code,omitempty"`
 	// Warnings lists possible problems with the newest backup. Only cluster.BackupNotVerified
 	// affects State.
 	Warnings []cluster.BackupWarning `json:"warnings"`
@@ -88,6 +89,7 @@ type BackupEntry struct {
 	Verification cluster.Verification `json:"verification"`
 	KeepUntil    *time.Time           `json:"keep_until"` // null unless the backup is currently exempt from retention
 	Reason       string               `json:"reason,omitempty"`
+	Code         Code                 `json:"code,omitempty"`
 	FormerName   string               `json:"former_name,omitempty"`
 	// Target is set if the backup is in the volume's previous target.
 	Target string `json:"target,omitempty"`
@@ -145,6 +147,9 @@ func backupStatuses(in Input) []Backup {
 				out = append(out, stateBackupStatus(in, node, b.Cluster))
 			}
 		}
+	}
+	for i := range out {
+		out[i].Code = backupCodes[out[i].State]
 	}
 	slices.SortFunc(out, func(a, b Backup) int {
 		return cmp.Or(cmp.Compare(a.Deployment, b.Deployment), cmp.Compare(a.Volume, b.Volume))
@@ -231,6 +236,7 @@ func backupStatus(in Input, record *cluster.Backup, plan *desired.VolumeBackup, 
 	}
 	for _, e := range record.Listed() {
 		entry := BackupEntry{At: e.At, Size: e.Size, Cluster: e.Cluster, Verification: e.Verification, Reason: e.Reason, FormerName: e.FormerName}
+		entry.Code = codeIf(e.Reason, CodeBackupUnscheduled)
 		if target, err := in.View.Cluster.BackupTarget(plan.Target); err == nil && target.Name != record.Target {
 			entry.Target = record.Target
 		}
@@ -288,32 +294,32 @@ var backupProblems = map[BackupState]string{
 }
 
 // backupWarnings returns the status warnings about backups, failures first.
-func backupWarnings(in Input) []string {
-	var out, others []string
+func backupWarnings(in Input) causes {
+	var out, others causes
 	for _, s := range backupStatuses(in) {
 		if problem, found := backupProblems[s.State]; found {
 			last := "no backup exists yet"
 			if s.SavedAt != nil {
 				last = "newest backup: " + s.SavedAt.UTC().Format(time.RFC3339)
 			}
-			out = append(out, fmt.Sprintf("backup of %s/%s %s (%s): %s", in.View.DisplayName(s.Deployment), s.Volume, problem, last, s.Reason))
+			out.add(s.Code, fmt.Sprintf("backup of %s/%s %s (%s): %s", in.View.DisplayName(s.Deployment), s.Volume, problem, last, s.Reason))
 		}
 		for _, w := range s.OtherWarnings() {
-			others = append(others, fmt.Sprintf("backup of %s/%s: %s", in.View.DisplayName(s.Deployment), s.Volume, w))
+			others.add(CodeBackupDoubtful, fmt.Sprintf("backup of %s/%s: %s", in.View.DisplayName(s.Deployment), s.Volume, w))
 		}
 	}
 	records := in.Snapshot.Backups()
 	for _, v := range in.Snapshot.Volumes() {
 		if declared := in.View.DeclaredVolume(cluster.DataName{Deployment: v.Deployment, Volume: v.Name}); v.PinsService() && declared != nil &&
 			declared.EngineName(v.Deployment) == v.DockerName && isFromFailedBackup(&v, records) {
-			out = append(out, fmt.Sprintf("volume %s/%s was restored from the backup of %s, which failed verification: check the data, or restore another backup (see jaco status backups %[1]s)",
+			out.add(CodeBackupDoubtful, fmt.Sprintf("volume %s/%s was restored from the backup of %s, which failed verification: check the data, or restore another backup (see jaco status backups %[1]s)",
 				v.Deployment, v.Name, v.AsOf.UTC().Format(time.RFC3339)))
 		}
 	}
 	out = append(out, others...)
 	const limit = 5
 	if more := len(out) - limit; more > 0 {
-		out = append(out[:limit], fmt.Sprintf("%d more backup %s\nRun `jaco status backups` to list them.", more, cluster.OneOrMany(more, "warning", "warnings")))
+		out.truncate(limit, fmt.Sprintf("%d more backup %s\nRun `jaco status backups` to list them.", more, cluster.OneOrMany(more, "warning", "warnings")))
 	}
 	return out
 }

@@ -33,6 +33,7 @@ type Input struct {
 type DeploymentHealth struct {
 	Health HealthAxis
 	Reason string
+	Code   Code
 }
 
 // Soft holds the inputs that are not stored in the raft log.
@@ -118,9 +119,10 @@ func Build(in Input) *Status {
 	}
 	if !in.partial {
 		status.Certificates, status.Backups, status.BackupRequests = certificateStatuses(in), backupStatuses(in), backupRequestStatuses(in)
-		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), clusterWarnings(in, status.Nodes)
-		if text := stateBackupWarning(in.View, status.Backups); text != "" && in.Soft.CutOff == "" {
-			status.Cluster.Warnings = append(status.Cluster.Warnings, text)
+		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), []string{}
+		status.Cluster.addWarnings(clusterWarnings(in, status.Nodes))
+		if in.Soft.CutOff == "" {
+			status.Cluster.Warn(CodeNoStateBackup, stateBackupWarning(in.View, status.Backups))
 		}
 		status.Unprotected = unprotectedData(in, status.Volumes)
 		addHostPaths(in, status)
@@ -153,7 +155,7 @@ func Build(in Input) *Status {
 func syncStatus(in Input) Sync {
 	stored := in.Snapshot.Sync()
 	s := Sync{
-		State: stored.State, Reason: stored.Reason, Head: hashText(stored.Head),
+		State: stored.State, Reason: stored.Reason, Code: codeIf(stored.Reason, syncCode(in.Snapshot)), Head: hashText(stored.Head),
 		Signers: []string{}, Refused: []Refusal{},
 	}
 	if meta := in.Snapshot.Meta(); meta != nil {
@@ -182,7 +184,7 @@ func syncStatus(in Input) Sync {
 		s.Accepted, s.Claim, s.Anchor = hashText(v.Commit), v.Claim, hashText(v.Anchor)
 		s.Signers, s.ImageTagsBy = append(s.Signers, v.Signers...), v.ImageTagRules
 		if v.ClusterInvalid != nil {
-			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason}
+			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason, Code: CodeInvalid}
 		}
 		s.Tags = tagStatuses(in)
 	}
@@ -246,7 +248,7 @@ func deploymentStatuses(in Input) []Deployment {
 func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending *Pending) Deployment {
 	state := Deployment{Name: name, Signers: []string{}, Services: []Service{}, Ignored: []IgnoredField{}, Sync: AxisOutOfSync}
 	health := in.Health[name]
-	state.Health, state.Reason = health.Health, health.Reason
+	state.Health, state.Reason, state.Code = health.Health, health.Reason, codeIf(health.Reason, cmp.Or(health.Code, CodeOther))
 	if state.Health == "" {
 		state.Health = HealthMissing
 	}
@@ -276,7 +278,9 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 			}
 			for _, n := range running.Desired.Notes(accepted.Allowed) {
 				if !isRestoreNote(running.Desired, &n) {
-					state.Ignored = append(state.Ignored, IgnoredField{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Warning: n.Warning})
+					state.Ignored = append(state.Ignored, IgnoredField{
+						File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Code: FieldCode(n.Warning), Warning: n.Warning,
+					})
 				}
 			}
 		}
@@ -302,22 +306,22 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 // take precedence over an unfinished rollout.
 func setSyncAxis(state *Deployment, accepted *verified.Accepted, pending *Pending) {
 	if accepted != nil && accepted.Invalid != nil {
-		state.Sync, state.Reason = AxisInvalid, accepted.Invalid.Reason
+		state.Sync, state.Code, state.Reason = AxisInvalid, CodeInvalid, accepted.Invalid.Reason
 		return
 	}
 	if pending != nil {
-		state.Sync, state.Reason = AxisAwaitingApproval, approvalReason(*pending)
+		state.Sync, state.Code, state.Reason = AxisAwaitingApproval, CodeAwaitingApproval, approvalReason(*pending)
 		return
 	}
 	if accepted != nil && accepted.Outdated != nil {
-		state.Sync, state.Reason = AxisPolicyOutdated, accepted.Outdated.Reason
+		state.Sync, state.Code, state.Reason = AxisPolicyOutdated, CodePolicyOutdated, accepted.Outdated.Reason
 		if accepted.Outdated.Suspect {
-			state.Sync = AxisSuspect
+			state.Sync, state.Code = AxisSuspect, CodeSuspect
 		}
 		return
 	}
 	if accepted != nil && accepted.Removed {
-		state.Sync, state.Reason = AxisHeld, "the deployment was removed, and keeps running while another deployment waits for its data"
+		state.Sync, state.Code, state.Reason = AxisHeld, CodeDataHeld, "the deployment was removed, and keeps running while another deployment waits for its data"
 		return
 	}
 	if accepted != nil && state.Revision == state.Target {
@@ -347,7 +351,7 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 	s := Service{Name: name, Replicas: []Replica{}}
 	record, found := in.Snapshot.Service(deployment, name)
 	if found {
-		s.Rollout, s.Reason = rolloutStatus(viewOfRollout(in, &record), &record, spec)
+		s.Rollout, s.Code, s.Reason = rolloutStatus(viewOfRollout(in, &record), &record, spec)
 	}
 	if spec != nil {
 		s.Mode, s.Image, s.Desired = string(spec.Mode), spec.Container.Image, spec.Replicas
@@ -392,7 +396,9 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 		if r.Phase != cluster.Lost || !hasLiveReplacement(replicas[i+1:], r.Slot) {
 			status := replicaStatus(r, own)
 			correctPhase(in, r, &status)
-			status.Reason = cmp.Or(status.Reason, record.Rollout.DescribeMove(r))
+			if move := record.Rollout.DescribeMove(r); status.Reason == "" && move != "" {
+				status.Code, status.Reason = CodeMoving, move
+			}
 			s.Replicas = append(s.Replicas, status)
 		}
 	}
@@ -401,7 +407,7 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 
 // rolloutStatus returns the rollout state and reason to show for a service. spec is the service's
 // current spec, or nil if the service was removed or its spec is unknown.
-func rolloutStatus(view *verified.View, record *cluster.Service, spec *desired.Service) (state cluster.RolloutState, reason string) {
+func rolloutStatus(view *verified.View, record *cluster.Service, spec *desired.Service) (state cluster.RolloutState, code Code, reason string) {
 	var accepted *verified.Accepted
 	if view != nil {
 		accepted = view.Deployments[record.Deployment]
@@ -409,17 +415,23 @@ func rolloutStatus(view *verified.View, record *cluster.Service, spec *desired.S
 	ro := &record.Rollout
 	switch {
 	case spec == nil && view != nil && (accepted == nil || accepted.Desired != nil):
-		return cluster.RolloutNone, "the service is being removed"
+		return cluster.RolloutNone, CodeRemoving, "the service is being removed"
 	case spec != nil && spec.SpecHash != ro.SpecHash:
 		// The recorded rollout is for an earlier spec. The scheduler has not started on this spec
 		// yet.
-		return cluster.RolloutNone, record.Reason
+		return cluster.RolloutNone, codeIf(record.Reason, ServiceCode(record)), record.Reason
 	case spec != nil && ro.State == cluster.RolloutPaused && ro.Revision != accepted.RevisionOf(record.Name):
-		return cluster.RolloutProgressing, record.Reason // a newer revision resumes the rollout
+		return cluster.RolloutProgressing, codeIf(record.Reason, ServiceCode(record)), record.Reason // a newer revision resumes the rollout
 	case record.Reason != "":
-		return ro.State, record.Reason
+		return ro.State, codeIf(record.Reason, ServiceCode(record)), record.Reason
+	case ro.State == cluster.RolloutPaused:
+		return ro.State, codeIf(ro.Reason, CodeRolloutPaused), ro.Reason
+	case ro.Move() != nil:
+		return ro.State, codeIf(ro.Reason, CodeMoving), ro.Reason
+	case ro.State == cluster.RolloutDone:
+		return ro.State, codeIf(ro.Reason, CodeFinished), ro.Reason
 	}
-	return ro.State, ro.Reason
+	return ro.State, codeIf(ro.Reason, CodeInProgress), ro.Reason
 }
 
 // countSlots returns the number of distinct slots among the replicas. That can be less than the
@@ -439,8 +451,8 @@ func hasLiveReplacement(later []cluster.Replica, slot int) bool {
 
 func replicaStatus(r *cluster.Replica, spec *desired.Service) Replica {
 	s := Replica{
-		ID: r.ID, Slot: r.Slot, Node: r.Node, Phase: r.ShownPhase(spec), Reason: r.Reason, Revision: hashText(r.Revision),
-		SpecHash: r.SpecHash, ContainerID: r.ContainerID, Address: r.Address, Restarts: restartStatus(r.Restarts),
+		ID: r.ID, Slot: r.Slot, Node: r.Node, Phase: r.ShownPhase(spec), Reason: r.Reason, Code: codeIf(r.Reason, ReplicaCode(r)),
+		Revision: hashText(r.Revision), SpecHash: r.SpecHash, ContainerID: r.ContainerID, Address: r.Address, Restarts: restartStatus(r.Restarts),
 	}
 	if spec != nil {
 		s.Image = spec.Container.Image

@@ -71,12 +71,12 @@ func certificateStatuses(in Input) []Certificate {
 			s.Root = root.Note.Root
 		}
 		if err := in.View.Cluster.Ingress.DNSZones().CheckWildcard(domain); err != nil && !internal {
-			if s.Reason = err.Error(); s.State == CertificatePending {
+			if s.Code, s.Reason = CodeOrderFailed, err.Error(); s.State == CertificatePending {
 				s.State = CertificateFailing
 			}
 		}
 		if disabled && tls.Mode == desired.TLSAuto && s.State != CertificateValid {
-			s.Reason = "no certificate is ordered, because ingress.acme.enabled is false in cluster.yaml"
+			s.Code, s.Reason = CodeACMEDisabled, "no certificate is ordered, because ingress.acme.enabled is false in cluster.yaml"
 		}
 		out = append(out, s)
 	}
@@ -151,7 +151,7 @@ func (s *Certificate) setSuppliedState(now time.Time, tls routeTLS, expiring edg
 	if !now.Before(expiring.NotAfter) {
 		s.State = CertificateExpired
 	}
-	s.Reason = fmt.Sprintf("JACO does not renew certificates that you supply; commit a renewed certificate as secret %s of deployment %s",
+	s.Code, s.Reason = CodeCertificateExpiring, fmt.Sprintf("JACO does not renew certificates that you supply; commit a renewed certificate as secret %s of deployment %s",
 		tls.Secret, tls.deployment)
 }
 
@@ -182,7 +182,7 @@ func issuedCertificates(s *cluster.Snapshot) map[issuedName]cluster.CertificateN
 // issued describes the current certificate, and is the zero value if no certificate exists. The
 // parameter order describes the order for the next certificate.
 func (s *Certificate) setManagedState(now time.Time, issued, order cluster.CertificateNote) {
-	s.Reason = order.Reason
+	s.Code, s.Reason = codeIf(order.Reason, CodeOrderFailed), order.Reason
 	if order.Reason != "" && order.Next.After(now) {
 		s.Reason += fmt.Sprintf("; the order will be retried by %s", order.Next.UTC().Format(time.RFC3339))
 	}
@@ -204,6 +204,6 @@ func (s *Certificate) setManagedState(now time.Time, issued, order cluster.Certi
 		return
 	}
 	if s.Reason == "" {
-		s.Reason = "the certificate was not renewed in time; check that an ingress node is running and can reach the issuer"
+		s.Code, s.Reason = CodeCertificateExpiring, "the certificate was not renewed in time; check that an ingress node is running and can reach the issuer"
 	}
 }

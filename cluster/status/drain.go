@@ -22,6 +22,7 @@ type Drain struct {
 type StayingReplica struct {
 	Replica string `json:"replica"` // DEPLOYMENT/SERVICE.SLOT
 	Reason  string `json:"reason"`  // why it cannot move, and what to do
+	Code    Code   `json:"code,omitempty"`
 }
 
 // Text describes the drain's progress for display, including why replicas stay on the node.

@@ -5,7 +5,7 @@ package status
 func encryptedFileWarnings(in Input, deployment string) (warnings []IgnoredField) {
 	if leader := in.Soft.FromLeader; leader != nil {
 		for _, w := range leader.EncryptedFiles[deployment] {
-			warnings = append(warnings, IgnoredField{File: w.File, Field: w.Field, Message: w.Message, Warning: true})
+			warnings = append(warnings, IgnoredField{File: w.File, Field: w.Field, Message: w.Message, Code: CodeRiskyField, Warning: true})
 		}
 	}
 	return warnings

@@ -21,6 +21,7 @@ type HostPath struct {
 	// UsedBy lists the replicas on the node that mount the path, a path inside it or a parent.
 	UsedBy []string `json:"used_by"`
 	Reason string   `json:"reason"` // explains the state, and what to do
+	Code   Code     `json:"code,omitempty"`
 }
 
 // HostPathState is the role of a host path on a node.
@@ -112,7 +113,7 @@ func addHostPaths(in Input, status *Status) {
 	}
 	records, mounts := in.Snapshot.HostPaths(), PathMounts(in.View, in.Snapshot.Replicas())
 	detected := cluster.DetectedPaths(records, in.Snapshot.Nodes())
-	status.Cluster.Warnings = append(status.Cluster.Warnings, SplitPathWarnings(in.View, mounts, detected)...)
+	status.Cluster.Warn(CodeDataSplit, SplitPathWarnings(in.View, mounts, detected)...)
 	for i := range records {
 		h := &records[i]
 		local := detected[h.Path] == "" && in.View.Cluster.MayHoldData(h.Path)
@@ -131,7 +132,7 @@ func addHostPaths(in Input, status *Status) {
 		slices.Sort(p.Writers)
 		slices.Sort(p.UsedBy)
 		p.UsedBy = slices.Compact(p.UsedBy)
-		p.State, p.Reason = hostPathState(in, h, local)
+		p.State, p.Code, p.Reason = hostPathState(in, h, local)
 		status.HostPaths = append(status.HostPaths, p)
 	}
 	slices.SortStableFunc(status.HostPaths, func(a, b HostPath) int { return strings.Compare(a.Path, b.Path) })
@@ -139,7 +140,7 @@ func addHostPaths(in Input, status *Status) {
 
 // hostPathState returns the state of a record and its reason. The last parameter is false for shared
 // storage.
-func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, string) {
+func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, Code, string) {
 	_, member := in.Snapshot.Node(h.Node)
 	var named []string // by revisions whose writes the recovered state may lack
 	for _, past := range in.View.PastChoices.Paths {
@@ -150,19 +151,19 @@ func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, st
 	others := slices.DeleteFunc(slices.Clone(named), func(node string) bool { return node == h.Node })
 	switch {
 	case !local:
-		return HostPathShared, ""
+		return HostPathShared, "", ""
 	case len(h.Writers) == 0 && slices.Contains(named, h.Node):
-		return HostPathUnused, "may have the newest data, because a commit named this node before the recovery; compare the copies before you choose a node"
+		return HostPathUnused, CodeDataSplit, "may have the newest data, because a commit named this node before the recovery; compare the copies before you choose a node"
 	case len(h.Writers) > 0 && !h.Missing && len(others) > 0:
-		return HostPathLive, "may be outdated, because a commit named " + cluster.ListNames(others) + " before the recovery; compare the copies before you choose a node"
+		return HostPathLive, CodeDataSplit, "may be outdated, because a commit named " + cluster.ListNames(others) + " before the recovery; compare the copies before you choose a node"
 	case len(h.Writers) == 0:
-		return HostPathUnused, "has content that no service has selected; JACO never deletes a host path"
+		return HostPathUnused, CodeDataUnused, "has content that no service has selected; JACO never deletes a host path"
 	case h.Missing:
-		return HostPathMissing, "is empty or not mounted, but had data; mount its disk, or " + cluster.RefillAdvice(h.Path, h.Node) + "; to start empty, mount another path"
+		return HostPathMissing, CodeDataLost, "is empty or not mounted, but had data; mount its disk, or " + cluster.RefillAdvice(h.Path, h.Node) + "; to start empty, mount another path"
 	case !member:
-		return HostPathLive, "the node is no longer a cluster member; copy the data to another node, and name that node in a node.hostname constraint"
+		return HostPathLive, CodeDataNodeRemoved, "the node is no longer a cluster member; copy the data to another node, and name that node in a node.hostname constraint"
 	}
-	return HostPathLive, fmt.Sprintf("its services run only on this node; if the path is shared storage, set `%s` in cluster.yaml",
+	return HostPathLive, CodeDataPinned, fmt.Sprintf("its services run only on this node; if the path is shared storage, set `%s` in cluster.yaml",
 		cluster.SharedPathSetting(&in.View.Cluster, h.Path))
 }
 

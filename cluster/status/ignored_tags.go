@@ -75,7 +75,7 @@ func addIgnoredTags(in Input, s *Status) {
 
 // ignoredTagWarnings returns a warning about the tags that would matter now if they had a valid signature. These
 // are approvals of a waiting change, and requests that have neither expired nor been handled.
-func ignoredTagWarnings(in Input) []string {
+func ignoredTagWarnings(in Input) causes {
 	reported := reportedTags(in)
 	if len(reported.Tags) == 0 {
 		return nil
@@ -100,7 +100,7 @@ func ignoredTagWarnings(in Input) []string {
 	if reported.Omitted > 0 {
 		count = "at least " + count
 	}
-	return []string{fmt.Sprintf("%s ignored for lack of a valid signature by a signer in trust.yaml, such as %q: %s\n"+
+	return causes{{Code: CodeTagIgnored, Tag: current[0].Name, Message: fmt.Sprintf("%s ignored for lack of a valid signature by a signer in trust.yaml, such as %q: %s\n"+
 		"Create tags with `git tag -s`. List the ignored tags with `jaco status sync -o wide`, and delete a tag with `git push --delete origin TAG`.",
-		count, current[0].Name, current[0].Reason)}
+		count, current[0].Name, current[0].Reason)}}
 }

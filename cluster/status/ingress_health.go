@@ -13,13 +13,13 @@ import (
 
 // failRoutes marks the routes for which "why" returns a reason as not ready, and their deployments as
 // degraded. The replicas of such a deployment may be healthy, but its clients get errors.
-func failRoutes(status *Status, why func(*Route) string) {
+func failRoutes(status *Status, code Code, why func(*Route) string) {
 	reasons := map[string]string{} // by deployment
 	for i := range status.Routes {
 		r := &status.Routes[i]
 		if reason := why(r); reason != "" {
 			if r.Ready = false; !strings.Contains(r.Reason, reason) {
-				r.Reason = cluster.JoinReasons(reason, r.Reason)
+				r.Code, r.Reason = code, cluster.JoinReasons(reason, r.Reason)
 			}
 			if reasons[r.Deployment] == "" {
 				reasons[r.Deployment] = "route " + r.Domain + r.Path + r.Listen + ": " + reason
@@ -28,7 +28,8 @@ func failRoutes(status *Status, why func(*Route) string) {
 	}
 	for i := range status.Deployments {
 		if d := &status.Deployments[i]; d.Health == HealthHealthy && reasons[d.Name] != "" {
-			d.Health, d.Reason = HealthDegraded, cluster.JoinReasons(d.Reason, reasons[d.Name])
+			d.Health = HealthDegraded
+			d.addCause(code, reasons[d.Name])
 		}
 	}
 }
@@ -65,7 +66,7 @@ func addIngressFailures(in Input, status *Status) {
 			}
 		}
 	}
-	failRoutes(status, func(r *Route) string {
+	failRoutes(status, CodeIngressNotReady, func(r *Route) string {
 		return reasons[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}]
 	})
 	addMissingEndpoints(in, status)

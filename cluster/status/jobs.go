@@ -26,6 +26,7 @@ type Job struct {
 	// Reason reports a problem: a due run has not started, a run was skipped, or the last run
 	// failed.
 	Reason string `json:"reason"`
+	Code   Code   `json:"code,omitempty"`
 	Runs   []Run  `json:"runs"` // newest first
 }
 
@@ -52,6 +53,7 @@ type Run struct {
 	EndedAt   *time.Time    `json:"ended_at"`
 	Revision  string        `json:"revision"`
 	Reason    string        `json:"reason"`
+	Code      Code          `json:"code,omitempty"`
 }
 
 // jobStatuses lists the jobs of the running revisions, and the one-shot jobs that a rolled-back
@@ -98,7 +100,7 @@ func jobStatus(in Input, deployment string, spec *desired.Service, runs []cluste
 		}
 	}
 	if record, found := in.Snapshot.Service(deployment, spec.Name); found {
-		s.Reason = record.Reason
+		s.Code, s.Reason = codeIf(record.Reason, ServiceCode(&record)), record.Reason
 	}
 	for i := range spec.Schedules {
 		s.Schedule = append(s.Schedule, spec.Schedules[i].String())
@@ -120,7 +122,7 @@ func jobStatus(in Input, deployment string, spec *desired.Service, runs []cluste
 func runStatus(r *cluster.Replica) Run {
 	s := Run{
 		ID: r.ID, Due: optionalTime(r.Due), Node: r.Node, Phase: r.ShownPhase(nil), StartedAt: optionalTime(r.StartedAt), EndedAt: optionalTime(r.FinishedAt),
-		Revision: hashText(r.Revision), Reason: r.Reason,
+		Revision: hashText(r.Revision), Reason: r.Reason, Code: codeIf(r.Reason, ReplicaCode(r)),
 	}
 	if r.Phase == cluster.Failed && !r.StartedAt.IsZero() {
 		s.ExitCode = &r.ExitCode
@@ -154,8 +156,8 @@ const (
 
 // runTagWarnings returns warnings for the run tags that were refused or expired within the last
 // day, followed by the result of actionWarnings.
-func runTagWarnings(in Input) []string {
-	var out []string
+func runTagWarnings(in Input) causes {
+	var out causes
 	unresolved := unresolvedRefusals(in)
 	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
 		if q.IsBackup() || q.Action() != "" {
@@ -165,15 +167,15 @@ func runTagWarnings(in Input) []string {
 		switch {
 		case q.Refused != "":
 			if slices.ContainsFunc(unresolved, func(o cluster.TagRequest) bool { return o.ID == q.ID }) {
-				out = append(out, fmt.Sprintf("the run tag %s was refused: %s", q.Tag, q.Refused))
+				out.addTag(CodeTagRefused, q.Tag, fmt.Sprintf("the run tag %s was refused: %s", q.Tag, q.Refused))
 			}
 		case q.Replica == "" && !q.Waits(in.Now) && in.Now.Sub(expiry) < tagWarningPeriod:
-			out = append(out, fmt.Sprintf("the run tag %s expired, because its job could not start within %s\n"+
+			out.addTag(CodeTagExpired, q.Tag, fmt.Sprintf("the run tag %s expired, because its job could not start within %s\n"+
 				"Run `jaco status jobs` to see why, then push a new tag.", q.Tag, cluster.RunRequestAge))
 		}
 	}
 	if more := len(out) - maxTagWarnings; more > 0 {
-		out = append(out[:maxTagWarnings], fmt.Sprintf("%d more %s did not start a job run\nRun `jaco audit --type %s` to list the refused tags.",
+		out.truncate(maxTagWarnings, fmt.Sprintf("%d more %s did not start a job run\nRun `jaco audit --type %s` to list the refused tags.",
 			more, cluster.OneOrMany(more, "tag", "tags"), cluster.EventRunRefused))
 	}
 	return append(out, actionWarnings(in)...)

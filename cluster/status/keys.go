@@ -28,6 +28,7 @@ type Key struct {
 	// Rotating is set from the commit that requests a rotation until the old key is retired.
 	Rotating bool   `json:"rotating"`
 	Reason   string `json:"reason"` // what the rotation waits for
+	Code     Code   `json:"code,omitempty"`
 }
 
 // CA describes the cluster CA.
@@ -90,6 +91,7 @@ func keysStatus(in Input) Keys {
 			secret.Rotating, secret.Reason = true, "waiting for the CA rotation to finish; the cluster's state is not backed up until then"
 		}
 	}
+	ca.Code, secret.Code = codeIf(ca.Reason, CodeKeyRotation), codeIf(secret.Reason, CodeKeyRotation)
 	return status
 }
 
@@ -134,26 +136,26 @@ func ShellQuote(text string) string {
 }
 
 // keyWarnings reports key rotations that are delayed, and steps that an operator has missed.
-func keyWarnings(in Input) []string {
+func keyWarnings(in Input) causes {
 	meta := in.Snapshot.Meta()
 	if meta == nil || in.View == nil {
 		return nil
 	}
-	var out []string
+	var out causes
 	status := keysStatus(in)
 	if status.CA.Reason != "" {
-		out = append(out, "rotation of the cluster CA: "+status.CA.Reason)
+		out.add(CodeKeyRotation, "rotation of the cluster CA: "+status.CA.Reason)
 	}
 	if status.Secret.Reason != "" {
-		out = append(out, "rotation of the cluster secret: "+status.Secret.Reason)
+		out.add(CodeKeyRotation, "rotation of the cluster secret: "+status.Secret.Reason)
 	}
 	if fields := in.Soft.Undecryptable; len(fields) > 0 {
-		out = append(out, "the cluster cannot decrypt "+cluster.ListNames(fields)+
+		out.add(CodeUndecryptable, "the cluster cannot decrypt "+cluster.ListNames(fields)+
 			" in cluster.yaml\nEncrypt each value to the recipient that `jaco status recipient cluster` prints.")
 	}
 	backup := in.View.Cluster.Backup
 	if meta.Keys.Secret.BackupKeyUnread && backup != nil && slices.ContainsFunc(backup.Targets, func(t desired.BackupTarget) bool { return t.Password == "" }) {
-		out = append(out, "the rotation of the cluster secret changed the password of new backups\n"+
+		out.add(CodeKeyRotation, "the rotation of the cluster secret changed the password of new backups\n"+
 			"Run `jaco bootstrap backup key` on a voter, and store the output outside the cluster.")
 	}
 	return out

@@ -31,7 +31,7 @@ func addLoginGaps(in Input, status *Status) {
 	names := strings.Join(slices.Sorted(maps.Keys(protected)), ", ")
 	for _, gap := range loginGaps(in, status.Nodes) {
 		reasons = append(reasons, gap.problem+": "+gap.fix)
-		status.Cluster.Warnings = append(status.Cluster.Warnings, fmt.Sprintf("%s (deployments: %s)\nTo fix this, %s.", gap.problem, names, gap.fix))
+		status.Cluster.Warn(CodeOldVersion, fmt.Sprintf("%s (deployments: %s)\nTo fix this, %s.", gap.problem, names, gap.fix))
 	}
 	if len(reasons) == 0 {
 		return
@@ -39,12 +39,12 @@ func addLoginGaps(in Input, status *Status) {
 	reason := cluster.JoinReasons(reasons...)
 	for i := range status.Deployments {
 		if d := &status.Deployments[i]; protected[d.Name] != nil && d.Sync == AxisSynced {
-			d.Sync, d.Reason = AxisOutOfSync, cluster.JoinReasons(reason, d.Reason)
+			d.Sync, d.Code, d.Reason = AxisOutOfSync, CodeOldVersion, cluster.JoinReasons(reason, d.Reason)
 		}
 	}
 	for i := range status.Routes {
 		if r := &status.Routes[i]; protected[r.Deployment][routePlace{r.Domain, r.Path}] {
-			r.Ready, r.Reason = false, cluster.JoinReasons(reason, r.Reason)
+			r.Ready, r.Code, r.Reason = false, CodeOldVersion, cluster.JoinReasons(reason, r.Reason)
 		}
 	}
 }

@@ -56,23 +56,25 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	}
 	soft, refusal := s.addSoft(in)
 	s.dropUnfoundedProbes(in)
+	s.addReportCodes()
 	removed := s.Availability == string(desired.NodeRemoved) && in.View.Removes(n.Name, in.Snapshot.Nodes())
 	impact := "" // what removing the node would mean for the services that use its data
 	if removed || n.State == cluster.NodeDown {
 		impact = cluster.JoinReasons(removalImpact(in.View, uses.boundVolumes(n.Name)), hostPathImpact(in, n.Name))
 	}
-	reasons := []string{stateReason(n, soft, downReason(n, replicas, removed, impact))}
+	var reasons causes
+	reasons.add(nodeCode(&n), stateReason(n, soft, downReason(n, replicas, removed, impact)))
 	if delay := in.View.RescheduleDelay(n.Name); n.Cause == cluster.NodeSilent && replicas > 0 && delay > 0 {
-		reasons = append(reasons, fmt.Sprintf("traffic prefers other nodes, and its replicas are rescheduled after %s without a heartbeat (`reschedule.after` in cluster.yaml)", delay))
+		reasons.add(CodeNodeSilent, fmt.Sprintf("traffic prefers other nodes, and its replicas are rescheduled after %s without a heartbeat (`reschedule.after` in cluster.yaml)", delay))
 	}
 	if n.State != cluster.NodeDown {
-		reasons = append(reasons, refusal)
+		reasons.add(CodeLeaderRefused, refusal)
 	}
 	if n.Name == in.Soft.Node {
 		// Add local problems that the record lacks. The node may be unable to update its record.
-		for _, own := range []string{in.Soft.CutOff, in.Soft.Problem, in.Soft.Fault} {
-			if own != "" && !strings.Contains(n.Reason, own) {
-				s.State, reasons = cluster.NodeNotReady, append([]string{own}, reasons...)
+		for _, own := range slices.Concat(withCode(CodeCutOff, in.Soft.CutOff), withCode(CodeStateDiverged, in.Soft.Problem), withCode(CodeDiskFault, in.Soft.Fault)) {
+			if !strings.Contains(n.Reason, own.Message) {
+				s.State, reasons = cluster.NodeNotReady, append(causes{own}, reasons...)
 			}
 		}
 	}
@@ -80,32 +82,32 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	unheard := soft == nil || soft.Age > maxUnrecordedSilence
 	if (!in.Soft.Quorum || unheard) && s.State.Alive() && in.Soft.Mesh != nil &&
 		slices.ContainsFunc(in.Soft.Mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == n.Name && p.Unreachable }) {
-		s.State, reasons = cluster.NodeSuspect, []string{"node " + in.Soft.Node + " cannot reach it"}
+		s.State, reasons = cluster.NodeSuspect, withCode(CodeNodeSilent, "node "+in.Soft.Node+" cannot reach it")
 	}
 	if s.Lag != nil && *s.Lag > lagThreshold {
-		reasons = append(reasons, fmt.Sprintf("%d log entries behind the leader", *s.Lag))
+		reasons.add(CodeNodeLagging, fmt.Sprintf("%d log entries behind the leader", *s.Lag))
 	}
 	if removed {
-		reasons = append(reasons, "marked as removed in cluster.yaml; waiting for the leader to remove it from the cluster", impact)
+		reasons.add(CodeNodeRemoved, "marked as removed in cluster.yaml; waiting for the leader to remove it from the cluster", impact)
 	}
 	if soft != nil && n.State != cluster.NodeDown {
-		reasons = append(reasons, soft.Upgrade.Text())
+		reasons.add(s.upgradeCode(), soft.Upgrade.Text())
 	}
 	if s.Drain != nil {
-		reasons = append(reasons, s.Drain.Text())
+		reasons.add(CodeDraining, s.Drain.Text())
 	}
 	if f := s.Firewall; f != nil && !f.Ready && n.State != cluster.NodeDown && f.Reason != "" && !strings.Contains(n.Reason, f.Reason) {
-		reasons = append(reasons, "containers cannot start: "+f.Reason) // the node's record includes this problem only if it persists
+		reasons.add(CodeFirewallNotReady, "containers cannot start: "+f.Reason) // the node's record includes this problem only if it persists
 	}
 	if f := s.Firewall; f != nil && n.State != cluster.NodeDown {
-		reasons = append(reasons, f.Blocked)
+		reasons.add(CodeTrafficBlocked, f.Blocked)
 	}
 	if i := s.Ingress; i != nil && !i.Ready && n.State != cluster.NodeDown {
-		reasons = append(reasons, "the ingress is not ready: "+i.Reason)
+		reasons.add(CodeIngressNotReady, "the ingress is not ready: "+i.Reason)
 	}
-	reasons = append(reasons, historyReasons(in, &n, soft, removed))
-	reasons = append(reasons, brokenConnectionReasons(in, s)...)
-	s.Reason = cluster.JoinReasons(reasons...)
+	reasons.add(CodeHistoryGaps, historyReasons(in, &n, soft, removed))
+	reasons.add(CodeMeshBroken, brokenConnectionReasons(in, s)...)
+	s.Code, s.Reason = reasons.join()
 	return s
 }
 

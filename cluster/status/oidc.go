@@ -34,10 +34,10 @@ func addOIDCFailures(in Input, status *Status) {
 	if len(reasons) == 0 {
 		return
 	}
-	status.Cluster.Warnings = append(status.Cluster.Warnings, reasons...)
+	status.Cluster.Warn(CodeLoginFailed, reasons...)
 	for i := range status.Routes {
 		if r := &status.Routes[i]; places[routePlace{r.Domain, r.Path}] {
-			r.Ready, r.Reason = false, cluster.JoinReasons(cluster.JoinReasons(reasons...), r.Reason)
+			r.Ready, r.Code, r.Reason = false, CodeLoginFailed, cluster.JoinReasons(cluster.JoinReasons(reasons...), r.Reason)
 		}
 	}
 }

@@ -17,11 +17,12 @@ func outdatedStatuses(view *verified.View) []Outdated {
 	var list []Outdated
 	for _, r := range view.Outdated {
 		status := Outdated{Sync: AxisPolicyOutdated, Pending: pendingStatus(r.Pending)}
+		status.Code = CodePolicyOutdated
 		if r.Command != "" {
 			status.Review = verified.ApproveCommand(view.DisplayName(r.Unit))
 		}
 		if r.Suspect {
-			status.Sync = AxisSuspect
+			status.Sync, status.Code = AxisSuspect, CodeSuspect
 		}
 		list = append(list, status)
 	}
@@ -30,13 +31,13 @@ func outdatedStatuses(view *verified.View) []Outdated {
 
 // clusterFileWarnings reports missing approvals of cluster.yaml. Unlike a deployment, cluster.yaml
 // has no row in the status output that could show them.
-func clusterFileWarnings(view *verified.View) []string {
+func clusterFileWarnings(view *verified.View) causes {
 	if view == nil {
 		return nil
 	}
-	var warnings []string
+	var warnings causes
 	if view.SectionsUnguarded {
-		warnings = append(warnings, "signers who may approve cluster.yaml can also change its upgrade and backup sections, "+
+		warnings.add(CodeOldVersion, "signers who may approve cluster.yaml can also change its upgrade and backup sections, "+
 			"which give root access to every node\nUpgrade every node to end this. See docs/operate/upgrade.md.")
 	}
 	for _, r := range view.Outdated {
@@ -47,7 +48,7 @@ func clusterFileWarnings(view *verified.View) []string {
 		if r.Command != "" {
 			text += "\n" + verified.ApproveCommand(view.DisplayName(r.Unit))
 		}
-		warnings = append(warnings, text)
+		warnings.add(CodePolicyOutdated, text)
 	}
 	return warnings
 }

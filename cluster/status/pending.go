@@ -33,10 +33,14 @@ func pendingStatus(p signing.Pending) Pending {
 	for _, commit := range p.Unsigned {
 		unsigned = append(unsigned, hashText(commit))
 	}
+	code := CodeAwaitingApproval
+	if p.Invalid {
+		code = CodeInvalid
+	}
 	return Pending{
 		Deployment: p.Unit, Revision: hashText(p.Revision), Have: emptyNotNil(p.Have), Need: p.Need,
 		Eligible: emptyNotNil(p.Eligible), Command: p.Command, Reason: p.Reason, ProposedBy: p.ProposedBy,
-		Unsigned: unsigned, Invalid: p.Invalid,
+		Unsigned: unsigned, Invalid: p.Invalid, Code: code,
 	}
 }
 

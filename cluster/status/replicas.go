@@ -14,15 +14,15 @@ func correctPhase(in Input, r *cluster.Replica, shown *Replica) {
 	if !shown.Phase.Live() {
 		return
 	}
-	if outage := outageOf(in.Snapshot, r.Node); outage != "" {
-		shown.Phase, shown.Reason = cluster.Unknown, outage
+	if n, known := in.Snapshot.Node(r.Node); known && n.Outage() != "" {
+		shown.Phase, shown.Code, shown.Reason = cluster.Unknown, OutageCode(&n), n.Outage()
 		return
 	}
 	port := closedPort(in, r)
 	if port == 0 || r.Phase == cluster.Unhealthy {
 		return
 	}
-	shown.Phase, shown.Reason = cluster.Running, r.Ports.Describe(port)
+	shown.Phase, shown.Code, shown.Reason = cluster.Running, CodePortClosed, r.Ports.Describe(port)
 	if r.Ports.Dropped.Has(port) {
 		shown.Phase = cluster.Unhealthy
 	}
@@ -49,6 +49,7 @@ type Restarts struct {
 	Count    int       `json:"count"`
 	Since    time.Time `json:"since"` // when the exit that caused the first restart was recorded
 	Reason   string    `json:"reason"`
+	Code     Code      `json:"code,omitempty"`
 	ExitCode int       `json:"exit_code"` // ExitCode and Reason describe the most recent exit
 	OOMKills int       `json:"oom_kills"` // the restarts that followed an out-of-memory kill
 }
@@ -57,7 +58,7 @@ func restartStatus(r cluster.Restarts) *Restarts {
 	if r.Count == 0 {
 		return nil
 	}
-	return &Restarts{Count: r.Count, Since: r.Since, Reason: r.Reason, ExitCode: r.ExitCode, OOMKills: r.OOMKills}
+	return &Restarts{Count: r.Count, Since: r.Since, Reason: r.Reason, Code: codeIf(r.Reason, restartsCode(&r)), ExitCode: r.ExitCode, OOMKills: r.OOMKills}
 }
 
 // countRestarts sets the restart totals of s from the newest replica in each slot. The replicas must

@@ -62,7 +62,7 @@ func (r Reader) Status(all *Status) *Status {
 	}
 	const hidden = "a reader with access to the whole cluster can see the cause"
 	if s.Reason != "" {
-		part.Sync.Reason = hidden
+		part.Sync.Code, part.Sync.Reason = s.Code, hidden
 	}
 	for _, refusal := range s.Refused {
 		part.Sync.Refused = append(part.Sync.Refused, Refusal{Revision: refusal.Revision, At: refusal.At, Head: refusal.Head, Code: refusal.Code, Reason: hidden})

@@ -18,6 +18,7 @@ type Rollback struct {
 	Kept    []string `json:"kept,omitempty"`
 	Command string   `json:"command"` // "" without a Revision, and if a rollback would not help
 	Reason  string   `json:"reason"`  // why there is no Revision
+	Code    Code     `json:"code,omitempty"`
 	// Releases lists the earlier releases that a tag can name, newest first.
 	Releases []Release `json:"releases,omitempty"`
 }
@@ -27,6 +28,7 @@ type Release struct {
 	Revision string   `json:"revision"`
 	Kept     []string `json:"kept,omitempty"`   // see Rollback.Kept
 	Reason   string   `json:"reason,omitempty"` // why the deployment cannot return to the release
+	Code     Code     `json:"code,omitempty"`
 }
 
 // FailedReplica identifies the log of a replica that has failed.
@@ -75,7 +77,7 @@ func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {
 	for _, commit := range rollbacks.Releases() {
 		release := Release{Revision: commit.String()}
 		if back, err := rollbacks.To(commit); err != nil {
-			release.Reason = err.Error()
+			release.Code, release.Reason = CodeRollbackRefused, err.Error()
 		} else {
 			release.Kept = slices.Sorted(maps.Keys(rollbacks.View.Deployments[back.Name].RollbackTarget(back).Kept))
 		}
@@ -83,9 +85,9 @@ func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {
 	}
 	switch {
 	case len(releases) == 0:
-		return &Rollback{Reason: verified.ErrNoRelease.Error() + "; " + verified.RevertAdvice}
+		return &Rollback{Code: CodeNoRelease, Reason: verified.ErrNoRelease.Error() + "; " + verified.RevertAdvice}
 	case releases[0].Reason != "":
-		return &Rollback{Reason: releases[0].Reason + "; " + verified.RevertAdvice, Releases: releases}
+		return &Rollback{Code: releases[0].Code, Reason: releases[0].Reason + "; " + verified.RevertAdvice, Releases: releases}
 	}
 	return &Rollback{Revision: releases[0].Revision, Kept: releases[0].Kept, Releases: releases}
 }

@@ -79,9 +79,10 @@ func addMissingEndpoints(in Input, status *Status) {
 		switch d := &status.Deployments[i]; {
 		case d.Health != HealthHealthy:
 		case faults[d.Name] != "":
-			d.Health, d.Reason = HealthDegraded, cluster.JoinReasons(d.Reason, faults[d.Name])
+			d.Health = HealthDegraded
+			d.addCause(CodeNoEndpoint, faults[d.Name])
 		default:
-			d.Reason = cluster.JoinReasons(d.Reason, paused[d.Name])
+			d.addCause(CodeNoEndpoint, paused[d.Name])
 		}
 	}
 }

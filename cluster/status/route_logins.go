@@ -36,14 +36,14 @@ func addLoginFailures(in Input, status *Status) {
 			affected[reason] = append(affected[reason], r.Route.Key())
 		}
 	}
-	failRoutes(status, func(r *Route) string { return reasons[routePlace{r.Domain, r.Path}] })
-	status.Cluster.Warnings = append(status.Cluster.Warnings, skippedUserWarnings(in, status.Nodes)...)
+	failRoutes(status, CodeLoginFailed, func(r *Route) string { return reasons[routePlace{r.Domain, r.Path}] })
+	status.Cluster.Warn(CodeLoginFailed, skippedUserWarnings(in, status.Nodes)...)
 	for _, reason := range slices.Sorted(maps.Keys(affected)) {
 		subject := "route " + affected[reason][0] + " responds"
 		if more := len(affected[reason]) - 1; more > 0 {
 			subject = fmt.Sprintf("route %s and %d more respond", affected[reason][0], more)
 		}
-		status.Cluster.Warnings = append(status.Cluster.Warnings, fmt.Sprintf("%s with %d: %s", subject, codes[reason], reason))
+		status.Cluster.Warn(CodeLoginFailed, fmt.Sprintf("%s with %d: %s", subject, codes[reason], reason))
 	}
 }
 

@@ -32,8 +32,9 @@ func routeStatuses(in Input, nodes []Node) []Route {
 			}
 		}
 		s.Reason = unservedReason(in.View, nodes, ingressPort(&r.Route))
+		s.Code = codeIf(s.Reason, CodeIngressNotReady)
 		if s.Endpoints == 0 && r.Route.RedirectTo() == "" {
-			s.Reason = cluster.JoinReasons(missingEndpointReason(in, &r), s.Reason)
+			s.Code, s.Reason = CodeNoEndpoint, cluster.JoinReasons(missingEndpointReason(in, &r), s.Reason)
 		}
 		s.Ready = s.Reason == ""
 		out = append(out, s)
@@ -99,7 +100,7 @@ func unservedBy(n *Node, port uint16) (reason string, failed bool) {
 	switch {
 	case !n.State.Alive() || n.Firewall == nil:
 	case n.Ingress == nil:
-		failed = n.State == cluster.NodeNotReady && n.Firewall.Reason != "" && n.Firewall.Reason != edgestate.NotConnectedYet
+		failed = n.State == cluster.NodeNotReady && n.Firewall.HasFailed()
 		return "node " + n.Name + " does not serve this route: " + cmp.Or(n.Firewall.Reason, "its ingress has not started yet"), failed
 	case !slices.Contains(n.Ingress.Ports, port):
 		return fmt.Sprintf("node %s does not listen on port %d: %s", n.Name, port,

@@ -55,6 +55,8 @@ type Cluster struct {
 	Upgrade string `json:"upgrade,omitempty"`
 	// Warnings describe problems that affect the whole cluster, and how to fix them.
 	Warnings []string `json:"warnings"`
+	// WarningDetails lists the same warnings with their codes. Warn adds to both lists.
+	WarningDetails []Warning `json:"warning_details,omitempty"`
 }
 
 // Sync describes how far the cluster is in sync with the fleet repository.
@@ -63,6 +65,7 @@ type Sync struct {
 	Branch   string            `json:"branch"`
 	State    cluster.SyncState `json:"state"`
 	Reason   string            `json:"reason"`
+	Code     Code              `json:"code,omitempty"`
 	Head     string            `json:"head"`     // the newest known tip of the branch
 	Accepted string            `json:"accepted"` // the last accepted commit
 	Claim    uint64            `json:"claim"`
@@ -94,6 +97,7 @@ type Sync struct {
 type Invalid struct {
 	Revision string `json:"revision"`
 	Reason   string `json:"reason"` // includes file:line
+	Code     Code   `json:"code,omitempty"`
 }
 
 // Pending describes a change that is waiting for approvals: a change to a deployment, to
@@ -106,6 +110,7 @@ type Pending struct {
 	Eligible   []string `json:"eligible"`
 	Command    string   `json:"command"`
 	Reason     string   `json:"reason"`
+	Code       Code     `json:"code,omitempty"`
 	// Review is the command that shows the change and approves it. It is empty if an approval tag would not help.
 	Review string `json:"review,omitempty"`
 	// Base is the approved revision with which Review compares, if there is one. BaseEnvironment is set if
@@ -176,6 +181,7 @@ type Deployment struct {
 	Sync     SyncAxis   `json:"sync"`
 	Health   HealthAxis `json:"health"`
 	Reason   string     `json:"reason"`
+	Code     Code       `json:"code,omitempty"`
 	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
 	// warnings about those files.
@@ -206,6 +212,7 @@ type IgnoredField struct {
 	Line    int    `json:"line"` // 0 if the message is about the whole file
 	Field   string `json:"field"`
 	Message string `json:"message"` // why the field is ignored, and what to use instead
+	Code    Code   `json:"code,omitempty"`
 	// Warning is set if the cause can lose data, change or expose a secret, or run something else.
 	Warning bool `json:"warning,omitempty"`
 }
@@ -222,6 +229,7 @@ type Service struct {
 	Updated int                  `json:"updated"` // live replicas of the target spec
 	Rollout cluster.RolloutState `json:"rollout"` // "" | progressing | paused | done
 	Reason  string               `json:"reason"`
+	Code    Code                 `json:"code,omitempty"`
 	// Restarts and OOMKills are totals over the slots. A slot's counts start again when its replica is
 	// updated or moved.
 	Restarts  int  `json:"restarts"`
@@ -243,6 +251,7 @@ type Replica struct {
 	Node        string        `json:"node"`
 	Phase       cluster.Phase `json:"phase"`
 	Reason      string        `json:"reason"`
+	Code        Code          `json:"code,omitempty"`
 	Revision    string        `json:"revision"`
 	SpecHash    string        `json:"spec_hash"`
 	Image       string        `json:"image"` // differs from the service's image during a rollout; "" if the spec is unknown
@@ -289,6 +298,7 @@ type Node struct {
 	// edgestate.MaxReportedPeers peers, with priority given to broken connections.
 	Peers  []edgestate.PeerStatus `json:"peers"`
 	Reason string                 `json:"reason"`
+	Code   Code                   `json:"code,omitempty"`
 }
 
 // Amount is the used part and the total of one of a node's resources.
@@ -309,6 +319,7 @@ type Route struct {
 	// port.
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason"` // why Ready is false
+	Code   Code   `json:"code,omitempty"`
 	// RedirectTo is set on the route of a redirect_from domain. Such a route is ready without
 	// endpoints.
 	RedirectTo string `json:"redirect_to"`
@@ -322,7 +333,8 @@ type Certificate struct {
 	NotAfter *time.Time `json:"not_after"` // null if there is no certificate, or it is user-supplied and not about to expire
 	State    string     `json:"state"`     // valid | pending | failing | expiring | expired | own
 	Reason   string     `json:"reason"`    // why the last order failed, and when the next is due
-	Root     string     `json:"root"`      // PEM root of the internal issuer, for clients to trust; "" for other issuers
+	Code     Code       `json:"code,omitempty"`
+	Root     string     `json:"root"` // PEM root of the internal issuer, for clients to trust; "" for other issuers
 }
 
 // setLimits sets the fields CPULimit and MemoryLimit.

@@ -26,6 +26,7 @@ type Tag struct {
 	Deployment string   `json:"deployment"`
 	State      TagState `json:"state"`
 	Reason     string   `json:"reason"`
+	Code       Code     `json:"code,omitempty"`
 }
 
 // tagStatuses lists the pending tags, and the finished tags that are still current, newest first. A
@@ -71,6 +72,7 @@ func tagStatuses(in Input) []Tag {
 		default:
 			tag.State, tag.Reason = runTagState(in, &q)
 		}
+		tag.Code = codeIf(tag.Reason, requestCode(in, &q, tag.State, tag.State == TagPending && !blocking))
 		if tag.State == TagPending && blocking || !seen[about] && changed > in.View.ClaimIndex {
 			out = append(out, tag)
 		}

@@ -1,10 +1,6 @@
 package status
 
-import (
-	"fmt"
-
-	"github.com/jaco-sh/jaco/cluster"
-)
+import "fmt"
 
 // addUnreported marks a healthy deployment as degraded if a node cannot report a change of one of its serving
 // replicas, for example because the node's disk is full. The log then says that the replica is healthy, whatever it does.
@@ -22,7 +18,8 @@ func addUnreported(in Input, status *Status) {
 	}
 	for i := range status.Deployments {
 		if d := &status.Deployments[i]; d.Health == HealthHealthy && reasons[d.Name] != "" {
-			d.Health, d.Reason = HealthDegraded, cluster.JoinReasons(d.Reason, reasons[d.Name])
+			d.Health = HealthDegraded
+			d.addCause(CodeUnreported, reasons[d.Name])
 		}
 	}
 }

@@ -97,39 +97,46 @@ func (c *volumeCopies) removable(v *cluster.Volume) bool {
 
 // reason explains the state of a copy and what to do about it. It recommends removal only for a
 // removable copy.
-func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
-	nodeProblem := map[cluster.NodeState]string{"": "its node is no longer in the cluster", cluster.NodeDown: "its node is down"}[c.nodes[v.Node]]
+func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) (Code, string) {
+	var parts causes
+	if state := c.nodes[v.Node]; state == "" {
+		parts.add(CodeDataNodeRemoved, "its node is no longer in the cluster")
+	} else if state == cluster.NodeDown {
+		parts.add(CodeDataNodeDown, "its node is down")
+	}
 	remove := fmt.Sprintf("to remove it, run `docker volume rm %s` on node %s", v.DockerName, v.Node)
+	var code Code
 	var text string
 	switch {
 	case v.IsFollowing() && v.Problem != "":
-		text = "copying failed and will be retried: " + v.Problem
+		code, text = CodeVolumeStuck, "copying failed and will be retried: "+v.Problem
 	case v.IsFollowing():
-		text = "being copied from node " + v.Source + ", where the service runs until the copy is complete"
+		code, text = CodeVolumeMoving, "being copied from node "+v.Source+", where the service runs until the copy is complete"
 	case !v.GivenUp.IsZero() && !s.Removable:
-		text = "given up by commit " + v.GivenUp.Short()
+		code, text = CodeDataGivenUp, "given up by commit "+v.GivenUp.Short()
 	case !v.GivenUp.IsZero():
-		text = "given up by commit " + v.GivenUp.Short() + "; " + remove
+		code, text = CodeDataGivenUp, "given up by commit "+v.GivenUp.Short()+"; "+remove
 	case v.FailingOver():
-		text = "a failover is restoring a backup on another node; the service returns to this copy if this copy's node comes back first"
+		code, text = CodeRestoring, "a failover is restoring a backup on another node; the service returns to this copy if this copy's node comes back first"
 	case v.State == cluster.VolumeMissing:
-		text = "the volume is missing from its node: " + c.witness.LostAdvice(v)
+		code, text = CodeDataLost, "the volume is missing from its node: "+c.witness.LostAdvice(v)
 	case s.Live && c.nodes[v.Node] == "":
-		text = c.witness.LostAdvice(v)
+		code, text = CodeDataLost, c.witness.LostAdvice(v)
 	case s.Removable && v.State == cluster.VolumeCopying:
-		text = "an unfinished copy of data that exists elsewhere; " + remove
+		code, text = CodeDataRemovable, "an unfinished copy of data that exists elsewhere; "+remove
 	case s.Removable:
-		text = "its data was moved, and all its writes exist on another node; " + remove
+		code, text = CodeDataRemovable, "its data was moved, and all its writes exist on another node; "+remove
 	case c.accepted != nil && slices.ContainsFunc(c.accepted.Prune, func(p verified.PrunedVolume) bool { return p.DockerName == v.DockerName }):
-		text = "a commit removed it with x-jaco-prune, so it is deleted once no rollback can need it; to keep it, declare it again"
+		code, text = CodeRemoving, "a commit removed it with x-jaco-prune, so it is deleted once no rollback can need it; to keep it, declare it again"
 	case !s.Live && v.State != cluster.VolumePlanned && c.view != nil:
-		if text = c.rollbackReason(v); text == "" {
+		if code, text = CodeDataUnused, c.rollbackReason(v); text == "" {
 			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + verified.GiveUpAdvice(v, c.accepted)
 		}
 	default:
-		text = c.origin(v)
+		code, text = CodeDataOrigin, c.origin(v)
 	}
-	return cluster.JoinReasons(nodeProblem, text)
+	parts.add(code, text)
+	return parts.join()
 }
 
 // origin describes the first data of a copy that replaces other data, or returns "".

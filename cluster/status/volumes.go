@@ -54,6 +54,7 @@ type Volume struct {
 	// NodeLeft reports that the copy's node is no longer a member, so State is the last known state.
 	NodeLeft bool   `json:"node_left,omitempty"`
 	Reason   string `json:"reason"` // explains the state, and what to do
+	Code     Code   `json:"code,omitempty"`
 }
 
 // ShownState returns the word for the copy's state in tables.
@@ -245,7 +246,7 @@ func (u *volumeUses) statuses() []Volume {
 		s.Origin, s.Parent, s.AsOf, s.Written = v.Origin, v.Parent, optionalTime(v.AsOf), v.Written
 		s.Live, s.Removable = copies.live(&v, len(s.UsedBy) > 0), copies.removable(&v)
 		s.NodeLeft = len(u.Nodes) > 0 && copies.nodes[v.Node] == ""
-		s.Reason = copies.reason(&v, &s)
+		s.Code, s.Reason = copies.reason(&v, &s)
 		out = append(out, s)
 	}
 	slices.SortStableFunc(out, func(a, b Volume) int {

@@ -14,89 +14,83 @@ import (
 )
 
 // clusterWarnings returns the warnings that concern the cluster as a whole.
-func clusterWarnings(in Input, nodes []Node) []string {
-	out := []string{}
+func clusterWarnings(in Input, nodes []Node) (out causes) {
 	if in.Soft.CutOff != "" { // the node's state is obsolete, so other warnings would mislead
-		return append(out, in.Soft.CutOff)
+		out.add(CodeCutOff, in.Soft.CutOff)
+		return out
 	}
-	out = append(out, addressWarnings(in)...)
-	if in.Soft.RefusedCutOff != "" {
-		out = append(out, in.Soft.RefusedCutOff)
-	}
+	out.add(CodeAddressChanged, addressWarnings(in)...)
+	out.add(CodeCutOff, in.Soft.RefusedCutOff)
 	if in.Soft.Problem != "" {
-		out = append(out, fmt.Sprintf("node %s has stopped following the cluster state: %s", in.Soft.Node, in.Soft.Problem))
+		out.add(CodeStateDiverged, fmt.Sprintf("node %s has stopped following the cluster state: %s", in.Soft.Node, in.Soft.Problem))
 	}
 	if in.Soft.Misled != "" {
-		out = append(out, fmt.Sprintf("node %s refused data from a leader: %s\n"+
+		out.add(CodeLeaderRefused, fmt.Sprintf("node %s refused data from a leader: %s\n"+
 			"That leader may be compromised. Run `jaco audit --type %s` to find it, then replace it. See docs/security/trust-model.md.",
 			in.Soft.Node, in.Soft.Misled, cluster.EventLeaderMisbehaviour))
 	}
-	if text := freshnessWarning(in); text != "" {
-		out = append(out, text)
-	}
+	out.add(CodeNoRecentCommit, freshnessWarning(in))
 	out = append(out, clusterFileWarnings(in.View)...)
 	if in.View != nil && verified.RemovesAll(&in.View.Cluster, in.Snapshot.Nodes()) {
-		out = append(out, "no node is removed, because "+verified.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
+		out.add(CodeIgnoredSetting, "no node is removed, because "+verified.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
 	}
-	out = append(out, metricsWarnings(in.View)...)
-	out = append(out, webhookWarnings(in)...)
-	out = append(out, giveUpWarnings(in)...)
+	out.add(CodeIgnoredSetting, metricsWarnings(in.View)...)
+	out.add(CodeIgnoredSetting, webhookWarnings(in)...)
+	out.add(CodeIgnoredSetting, giveUpWarnings(in)...)
 	out = append(out, ignoredTagWarnings(in)...)
 	out = append(out, runTagWarnings(in)...)
 	out = append(out, backupTagWarnings(in)...)
 	out = append(out, backupWarnings(in)...)
-	out = append(out, usedLatestWarnings(in)...)
-	out = append(out, historyWarnings(in)...)
+	out.add(CodeDataOrigin, usedLatestWarnings(in)...)
+	out.add(CodeHistoryGaps, historyWarnings(in)...)
 	out = append(out, keyWarnings(in)...)
-	out = append(out, limitWarnings(in)...)
+	out.add(CodeNearLimit, limitWarnings(in)...)
 	if !in.Soft.Quorum {
 		if isSelfRemoved(in) {
-			return append(out, fmt.Sprintf("a signed commit removed node %s from the cluster, so this status is out of date\n"+
+			out.add(CodeNodeRemoved, fmt.Sprintf("a signed commit removed node %s from the cluster, so this status is out of date\n"+
 				"Stop jacod on this machine, and remove its containers and its data directory. It can then join as a new node, with a new join token.", in.Soft.Node))
+			return out
 		}
 		if in.Soft.Fault != "" { // the other nodes may well have a leader
-			return append(out, fmt.Sprintf("node %s cannot take part in the cluster: %s\nThis status may be out of date. Run `jaco status` on another node.",
+			out.add(CodeDiskFault, fmt.Sprintf("node %s cannot take part in the cluster: %s\nThis status may be out of date. Run `jaco status` on another node.",
 				in.Soft.Node, in.Soft.Fault))
+			return out
 		}
-		return append(out, noLeaderWarning(in))
+		out.add(CodeNoLeader, noLeaderWarning(in))
+		return out
 	}
-	if text := faultToleranceWarning(in); text != "" {
-		out = append(out, text)
-	}
-	if text := massLossWarning(in); text != "" {
-		out = append(out, text)
-	}
-	if text := logFormatWarning(in); text != "" {
-		out = append(out, text)
-	}
-	out = append(out, quotaWarnings(in.Soft.FromLeader)...)
+	out.add(CodeNoFaultTolerance, faultToleranceWarning(in))
+	out.add(CodeMassLossPause, massLossWarning(in))
+	out.add(CodeOldVersion, logFormatWarning(in))
+	out.add(CodeOverQuota, quotaWarnings(in.Soft.FromLeader)...)
 	out = append(out, diskWarnings(in)...)
-	out = append(out, divergenceWarnings(in)...)
+	out.add(CodeStateDiverged, divergenceWarnings(in)...)
 	for i := range nodes {
 		if f := nodes[i].Firewall; f != nil && f.Blocked != "" && !isUnresponsive(in, nodes[i].Name) {
-			out = append(out, fmt.Sprintf("node %s: %s", nodes[i].Name, f.Blocked))
+			out.add(CodeTrafficBlocked, fmt.Sprintf("node %s: %s", nodes[i].Name, f.Blocked))
 		}
 		if last, _ := lastHeartbeat(in, nodes[i].Name); last.ForeignWriter != "" && !isUnresponsive(in, nodes[i].Name) {
-			out = append(out, fmt.Sprintf("node %s: %s", nodes[i].Name, last.ForeignWriter))
+			out.add(CodeForeignWriter, fmt.Sprintf("node %s: %s", nodes[i].Name, last.ForeignWriter))
 		}
 	}
-	return append(out, meshWarnings(in, nodes)...)
+	out.add(CodeMeshBroken, meshWarnings(in, nodes)...)
+	return out
 }
 
 // diskWarnings returns a warning for each live node whose disk is full or fails.
-func diskWarnings(in Input) (out []string) {
+func diskWarnings(in Input) (out causes) {
 	for _, n := range in.Snapshot.Nodes() {
-		problem := ""
+		code, problem := CodeDiskFault, ""
 		switch {
 		case n.Name == in.Soft.Node && in.Soft.Fault != "":
 			problem = in.Soft.Fault
 		case n.Cause == cluster.NodeDiskFull, n.Cause == cluster.NodeNoEngine && in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[n.Name].DiskFull:
-			problem = n.Reason
+			code, problem = CodeDiskFull, n.Reason
 		case n.Name != in.Soft.Node && n.State.Alive() && in.Soft.FromLeader != nil:
 			problem = in.Soft.FromLeader.Nodes[n.Name].Fault
 		}
 		if problem != "" {
-			out = append(out, fmt.Sprintf("node %s: %s", n.Name, problem))
+			out.add(code, fmt.Sprintf("node %s: %s", n.Name, problem))
 		}
 	}
 	return out

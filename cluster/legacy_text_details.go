@@ -1,0 +1,34 @@
+package cluster
+
+import "strings"
+
+// Before FormatRelease5, the waits below are stored with the code "other", and only their texts identify
+// them. Released versions of `jaco bootstrap import` parse the same texts. Never edit them; see legacy_text.go.
+
+// WaitsForCutover is part of the text of a ReplicaCutover reason.
+const WaitsForCutover = "waiting for the cutover"
+
+// WaitsForSharedNetwork is part of the text of a ReplicaSharedNetwork reason.
+const WaitsForSharedNetwork = "network_mode shares its network"
+
+// DetailedCode is like Code, but also recognizes a ServiceDependency that is stored as ServiceOther.
+func (s Service) DetailedCode() ServiceReason {
+	code := s.Code()
+	if code == ServiceOther && (strings.HasPrefix(s.Reason, "waiting for dependency") || strings.HasPrefix(s.Reason, "waiting for service")) {
+		return ServiceDependency
+	}
+	return code
+}
+
+// DetailedCode is like Code, but also recognizes the waits of a cutover that are stored as ReplicaOther.
+func (r *Replica) DetailedCode() ReplicaReason {
+	switch code := r.Code(); {
+	case code != ReplicaOther:
+		return code
+	case strings.Contains(r.Reason, WaitsForCutover):
+		return ReplicaCutover
+	case strings.Contains(r.Reason, WaitsForSharedNetwork):
+		return ReplicaSharedNetwork
+	}
+	return ReplicaOther
+}
