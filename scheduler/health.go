@@ -19,6 +19,8 @@ type DeploymentHealth struct {
 	Reason   string
 	Code     status.Code
 	Services []ServiceHealth // sorted by name; includes services that are still being removed
+	// Problem is set if the newest revision is rolled back, or held for a host path.
+	Problem *status.Problem
 }
 
 // ServiceHealth describes how well a service matches its desired state.

@@ -37,6 +37,7 @@ func (holds pathHolds) report(d *DeploymentHealth, services *serviceSet, nodes *
 	if hold := holds[d.Deployment]; hold != nil {
 		stuck := len(hold.Empty) > 0 || slices.ContainsFunc(hold.Unchecked, func(s verified.PathSwitch) bool { return !nodes.isReady(s.Node) })
 		d.setHeld(services, status.CodeDataHeld, fmt.Sprintf("revision %s is held: %s", hold.Revision.Short(), hold.Verdict()), stuck)
+		d.Problem = &status.Problem{Summary: "revision " + hold.Revision.Short() + " is held", Blocked: len(hold.Empty) > 0}
 	}
 }
 

@@ -79,13 +79,13 @@ func (as *actions) readyForRetry(deployment string, requested uint64) bool {
 }
 
 // retryAdvice describes how to retry a revision that was rolled back.
-func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) string {
+func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) []status.Step {
 	folder := "deployments/" + d.Name
 	if a.Environment != "" {
 		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "") + ", or a shared file"
 	}
 	commit := fmt.Sprintf("push a commit that changes a file in %s (an empty commit has no effect)", folder)
-	credentials := "Changing the image's credentials in cluster.yaml retries it, but pushing the image does not.\nAfter any other fix, "
+	credentials := status.Step{Text: "Changing the image's credentials in cluster.yaml retries it, but pushing the image does not."}
 	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
 	case d.OnRequest:
@@ -93,15 +93,15 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 		if len(a.RollbackTarget(d).Kept) > 0 {
 			advice += " Keep the images and volumes of the services that were not rolled back."
 		}
-		return advice
+		return []status.Step{{Text: advice}}
 	case byTag && d.PullCredentials != "":
-		return credentials + "run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
+		return []status.Step{credentials, {Text: "After any other fix", Command: status.RetryCommand(rs.accepted, a, rs.in.Requests)}}
 	case byTag:
-		return "To fix it, " + commit + "\nTo retry it unchanged, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
+		return []status.Step{{Text: "To fix it, " + commit}, {Text: "To retry it unchanged", Command: status.RetryCommand(rs.accepted, a, rs.in.Requests)}}
 	case d.PullCredentials == "" || a.Outdated != nil:
-		return "To fix or retry it, " + commit
+		return []status.Step{{Text: "To fix or retry it, " + commit}}
 	case a.CanRetry(d):
-		return credentials + commit
+		return []status.Step{credentials, {Text: "After any other fix, " + commit}}
 	}
-	return "It is not retried automatically, because it changes or backs up a volume.\nOnce the image can be pulled, " + commit
+	return []status.Step{{Text: "It is not retried automatically, because it changes or backs up a volume."}, {Text: "Once the image can be pulled, " + commit}}
 }

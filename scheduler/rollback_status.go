@@ -21,18 +21,22 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			continue
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
-		parts[0] = fmt.Sprintf("revision %s was rolled back to %s: %s", d.RolledBack.Short(), back.Revision.Short(), parts[0])
 		if d.RolledBack != a.Revision {
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because it would bring the withdrawn change back.", a.Revision.Short()))
 		}
-		running := fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(),
-			changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason))
-		if len(d.Awaits) > 0 { // the failure has the remedies
-			parts[0] = fmt.Sprintf("revision %s is held: %s", d.RolledBack.Short(), d.Failure)
-		} else {
-			parts = append(parts, rs.retryAdvice(a, d))
+		p := &status.Problem{
+			Summary: fmt.Sprintf("revision %s is held", d.RolledBack.Short()), Details: parts,
+			Running: fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(),
+				changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason)),
 		}
-		h.Reason = strings.Join(slices.Insert(parts, 1, running), "\n")
+		if len(d.Awaits) == 0 { // otherwise the failure has the remedies
+			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
+		}
+		lines := append([]string{p.Summary + ": " + parts[0], p.Running}, parts[1:]...)
+		for _, step := range p.Steps {
+			lines = append(lines, step.String())
+		}
+		h.Reason, h.Problem = strings.Join(lines, "\n"), p
 		switch {
 		case d.OnRequest:
 			h.Code = status.CodeRolledBackOnRequest

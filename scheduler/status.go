@@ -23,7 +23,7 @@ func StatusOf(in status.Input, deployments []string) *status.Status {
 func healthByName(in Input) map[string]status.DeploymentHealth {
 	byName := map[string]status.DeploymentHealth{}
 	for _, health := range Health(in) {
-		byName[health.Deployment] = status.DeploymentHealth{Health: health.State, Reason: health.Reason, Code: health.Code}
+		byName[health.Deployment] = status.DeploymentHealth{Health: health.State, Reason: health.Reason, Code: health.Code, Problem: health.Problem}
 	}
 	return byName
 }

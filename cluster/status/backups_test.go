@@ -49,7 +49,7 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: entries %q, want %q", test.name, got, test.want)
 		}
-		if warnings := backupWarnings(in); test.want != nil && (status.State != BackupUnproved || status.Verification != cluster.VerifiedReadBack ||
+		if warnings := messages(backupWarnings(in)); test.want != nil && (status.State != BackupUnproved || status.Verification != cluster.VerifiedReadBack ||
 			len(warnings) != 2 || !strings.HasSuffix(warnings[0], "no space") || !strings.HasSuffix(warnings[1], "it shrank; restore it")) {
 			t.Errorf("%s: status %+v, warnings %q", test.name, status, warnings)
 		}
@@ -133,7 +133,7 @@ func TestStateBackups(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	in.Now = began.Add(3 * time.Hour)
-	if warnings := backupWarnings(in); len(warnings) != 1 || !strings.Contains(warnings[0], "backup of cluster/node-2 is overdue") {
+	if warnings := messages(backupWarnings(in)); len(warnings) != 1 || !strings.Contains(warnings[0], "backup of cluster/node-2 is overdue") {
 		t.Errorf("warnings: %q", warnings)
 	}
 	s.Must(&cluster.RemoveNode{Name: "node-2"})
@@ -159,7 +159,7 @@ func TestBackupRequestStatus(t *testing.T) {
 		for _, s := range backupRequestStatuses(in) {
 			got += s.State
 		}
-		warnings := strings.Join(append(backupTagWarnings(in), runTagWarnings(in)...), "\n")
+		warnings := strings.Join(messages(append(backupTagWarnings(in), runTagWarnings(in)...)), "\n")
 		if got != state || !strings.Contains(warnings, warning) || warning == "" && warnings != "" {
 			t.Errorf("after %s: state %q and warnings %q, want %q and %q", after, got, warnings, state, warning)
 		}

@@ -34,6 +34,8 @@ type DeploymentHealth struct {
 	Health HealthAxis
 	Reason string
 	Code   Code
+	// Problem is set if the newest revision is rolled back or held.
+	Problem *Problem
 }
 
 // Soft holds the inputs that are not stored in the raft log.
@@ -132,6 +134,8 @@ func Build(in Input) *Status {
 	addOIDCFailures(in, status)
 	addIngressFailures(in, status)
 	addUnreported(in, status)
+	addProblems(in, status)
+	dropTraefikNotes(in.View, status.Deployments)
 	if meta := in.Snapshot.Meta(); meta != nil {
 		status.Cluster.ID, status.Cluster.Name, status.Cluster.Environments = meta.ID, meta.Name, meta.Environments
 	}

@@ -94,3 +94,10 @@ func withVolumes(t *testing.T) *clustertest.Rig {
 	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
 	return r
 }
+
+func messages(warnings []Warning) (texts []string) {
+	for _, w := range warnings {
+		texts = append(texts, w.Message)
+	}
+	return texts
+}

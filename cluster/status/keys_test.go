@@ -19,7 +19,7 @@ func TestKeysStatus(t *testing.T) {
 	input := func() Input { return Input{Snapshot: r.State.Read(), View: view} }
 	wantWarnings := func(parts ...string) {
 		t.Helper()
-		if got := keyWarnings(input()); !slices.EqualFunc(got, parts, strings.Contains) {
+		if got := messages(keyWarnings(input())); !slices.EqualFunc(got, parts, strings.Contains) {
 			t.Errorf("warnings %q, want %q", got, parts)
 		}
 	}

@@ -20,6 +20,7 @@ func BuildPart(in Input, whole *verified.View, deployments []string) *Status {
 		s.Nodes[i].Replicas = 0
 	}
 	s.Deployments = only(deployments, s.Deployments, func(d *Deployment) string { return d.Name })
+	dropTraefikNotes(whole, s.Deployments)
 	s.Routes = only(deployments, s.Routes, func(r *Route) string { return r.Deployment })
 	s.Volumes = only(deployments, s.Volumes, func(v *Volume) string { return v.Deployment })
 	s.Jobs = only(deployments, s.Jobs, func(j *Job) string { return j.Deployment })

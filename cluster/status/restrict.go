@@ -115,6 +115,10 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 	for i := range d.Actions {
 		texts = append(texts, &d.Actions[i].Reason)
 	}
+	d.Problems = slices.Clone(d.Problems)
+	for i := range d.Problems {
+		texts = append(texts, d.Problems[i].texts()...)
+	}
 	d.IgnoredTags = slices.Clone(d.IgnoredTags)
 	for i := range d.IgnoredTags {
 		texts = append(texts, &d.IgnoredTags[i].Tag, &d.IgnoredTags[i].Reason)

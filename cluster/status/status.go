@@ -204,6 +204,8 @@ type Deployment struct {
 	// Actions lists the exec, restart, retry and rollback tags that are pending or from the last day, newest
 	// first.
 	Actions []Action `json:"actions,omitempty"`
+	// Problems has the content of Reason in parts, if a user may have to act.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // IgnoredField describes a field that has no effect, or an unexpected effect.

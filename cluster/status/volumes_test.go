@@ -272,7 +272,7 @@ func TestGiveUpWarning(t *testing.T) {
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	view := &verified.View{GiveUpProblems: []verified.GiveUpProblem{{Commit: signing.Hash{0xab}, Reason: `"x" is no NODE/VOLUME`, At: now}}}
 	told := func(at time.Time) bool {
-		return slices.ContainsFunc(clusterWarnings(Input{View: view, Now: at, Snapshot: state.Read()}, nil), func(text string) bool {
+		return slices.ContainsFunc(messages(clusterWarnings(Input{View: view, Now: at, Snapshot: state.Read()}, nil)), func(text string) bool {
 			return strings.Contains(text, `Give-Up trailer in commit ab00000`) && strings.Contains(text, `"x" is no NODE/VOLUME`)
 		})
 	}

@@ -1,0 +1,70 @@
+package status
+
+import (
+	"slices"
+	"strings"
+)
+
+// Problem is a reason in the form that the CLI and the dashboard show: what is wrong, what still runs, and what to do.
+type Problem struct {
+	Summary string   `json:"summary"`
+	Details []string `json:"details,omitempty"` // a list below the summary
+	Running string   `json:"running,omitempty"`
+	Steps   []Step   `json:"steps,omitempty"`
+	// Alternatives lists the remedies that hide or discard data. They are shown only on request.
+	Alternatives []Step `json:"alternatives,omitempty"`
+	// Blocked is set if the newest revision is held before its rollout, and waiting will not release it.
+	Blocked bool `json:"blocked,omitempty"`
+}
+
+// Step is one thing that a user can do about a problem.
+type Step struct {
+	Text    string `json:"text"` // with a Command, its purpose, such as "To approve it"
+	Command string `json:"command,omitempty"`
+}
+
+// String returns the step as a sentence.
+func (s Step) String() string {
+	if s.Command == "" {
+		return s.Text
+	}
+	return s.Text + ", run: " + s.Command
+}
+
+// Explain returns the deployment's problems. A reason that has no Problem, such as the progress of a rollout or any
+// reason from an older jacod, is returned as a summary.
+func (d *Deployment) Explain() []Problem {
+	if len(d.Problems) > 0 || d.Reason == "" {
+		return d.Problems
+	}
+	return []Problem{plainProblem(d.Reason)}
+}
+
+// Blocker returns the problem that holds the deployment's newest revision until a user acts, or nil.
+func (d *Deployment) Blocker() *Problem {
+	if i := slices.IndexFunc(d.Problems, func(p Problem) bool { return p.Blocked }); i >= 0 {
+		return &d.Problems[i]
+	}
+	return nil
+}
+
+// plainProblem returns a problem with the lines of a reason.
+func plainProblem(reason string) Problem {
+	lines := strings.Split(strings.TrimSpace(reason), "\n")
+	return Problem{Summary: lines[0], Details: lines[1:]}
+}
+
+// texts copies the problem's lists, and returns all texts that may name another deployment.
+func (p *Problem) texts() []*string {
+	texts := []*string{&p.Summary, &p.Running}
+	p.Details, p.Steps, p.Alternatives = slices.Clone(p.Details), slices.Clone(p.Steps), slices.Clone(p.Alternatives)
+	for i := range p.Details {
+		texts = append(texts, &p.Details[i])
+	}
+	for _, steps := range [][]Step{p.Steps, p.Alternatives} {
+		for i := range steps {
+			texts = append(texts, &steps[i].Text)
+		}
+	}
+	return texts
+}

@@ -1,0 +1,210 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+)
+
+// addProblems sets Deployment.Problems. It must run after all other changes of the deployments.
+func addProblems(in Input, st *Status) {
+	if in.View == nil {
+		return
+	}
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		change, health := changeProblem(in, &st.Sync, d), healthProblem(in, d)
+		if change != nil {
+			if health == nil { // otherwise the second problem says what runs
+				change.Running += describeRunning(d)
+			}
+			d.Problems = append(d.Problems, *change)
+		}
+		if health != nil {
+			d.Problems = append(d.Problems, *health)
+		}
+	}
+}
+
+// changeProblem describes an invalid commit or a missing approval. It returns nil if there is neither.
+func changeProblem(in Input, sync *Sync, d *Deployment) *Problem {
+	switch d.Sync {
+	case AxisInvalid:
+		invalid := in.View.Deployments[d.Name].Invalid
+		p := &Problem{
+			Summary: "commit " + invalid.Revision.Short() + " is invalid", Details: strings.Split(strings.TrimSpace(invalid.Reason), "\n"),
+			Steps: []Step{{Text: "Fix this in a new commit. To check it before you push", Command: "jaco status plan"}},
+		}
+		if d.Revision != "" && d.Revision != invalid.Revision.String() {
+			p.Running = "Nothing changed. "
+		}
+		return p
+	case AxisAwaitingApproval:
+		if p := sync.PendingOf(d.Name); p != nil {
+			return &Problem{Summary: fmt.Sprintf("commit %.12s is waiting for approval", p.Revision), Details: []string{p.Reason}, Steps: p.steps()}
+		}
+	case AxisPolicyOutdated, AxisSuspect:
+		p := plainProblem(in.View.Deployments[d.Name].Outdated.Reason)
+		if i := slices.IndexFunc(sync.Outdated, func(o Outdated) bool { return o.Deployment == d.Name }); i >= 0 {
+			p.Steps = sync.Outdated[i].steps()
+		}
+		return &p
+	case AxisSynced, AxisOutOfSync, AxisHeld:
+	}
+	return nil
+}
+
+// PendingOf returns the waiting change of a deployment, or nil.
+func (s *Sync) PendingOf(deployment string) *Pending {
+	if i := slices.IndexFunc(s.Pending, func(p Pending) bool { return p.Deployment == deployment }); i >= 0 {
+		return &s.Pending[i]
+	}
+	return nil
+}
+
+func (p *Pending) steps() []Step {
+	if p.NextStep() == "" {
+		return nil
+	}
+	return []Step{{Text: "To approve it", Command: p.NextStep()}}
+}
+
+// healthProblem describes a rollback, a hold or failing replicas. It returns nil if the deployment is healthy, or makes
+// progress without help.
+func healthProblem(in Input, d *Deployment) *Problem {
+	health := in.Health[d.Name]
+	reason := health.Reason
+	if d.Sync == AxisSynced || d.Sync == AxisOutOfSync || d.Sync == AxisHeld {
+		reason = d.Reason // includes the faults that the scheduler cannot see
+	}
+	a := in.View.Deployments[d.Name]
+	failing := d.Health == HealthDegraded || d.Health == HealthMissing
+	neverValid := a == nil || a.Desired == nil
+	var p Problem
+	switch {
+	case a != nil && a.Removed:
+		return nil
+	case health.Problem != nil:
+		p = *health.Problem
+		p.Details, p.Steps = slices.Clone(p.Details), slices.Clone(p.Steps)
+		if recorded, _ := in.Snapshot.DeploymentStatus(d.Name); len(recorded.Awaits) > 0 && len(d.DataWaits) > 0 {
+			p.Details = slices.DeleteFunc(p.Details, func(line string) bool { return line == recorded.Failure }) // it repeats the verdicts
+		}
+		p.addVerdicts(d.DataWaits)
+	case !failing || reason == "" || neverValid:
+		return nil
+	case pausedRollout(d) != nil:
+		p = pausedProblem(in, a, pausedRollout(d))
+	case len(d.DataWaits) > 0:
+		p.Summary = "a service is waiting for its data"
+		p.addVerdicts(d.DataWaits)
+	default:
+		p = plainProblem(reason)
+		p.Steps = diagnosisSteps(in, d)
+		p.Blocked = awaitsUnverifiedBackup(in, d)
+	}
+	if p.Running == "" {
+		p.Running = describeRunning(d)
+	}
+	return &p
+}
+
+// addVerdicts adds the verdicts on a deployment's data, with their remedies.
+func (p *Problem) addVerdicts(verdicts []verified.Verdict) {
+	for _, v := range verdicts {
+		p.Details = append(p.Details, v.Problem)
+		hasSafeRemedy := slices.ContainsFunc(v.Remedies, func(r verified.Remedy) bool { return !r.HidesWrites })
+		for _, r := range v.Remedies {
+			text := r.String()
+			if text == "" {
+				continue
+			}
+			if step := (Step{Text: strings.ToUpper(text[:1]) + text[1:]}); r.HidesWrites && hasSafeRemedy {
+				p.Alternatives = append(p.Alternatives, step)
+			} else {
+				p.Steps = append(p.Steps, step)
+			}
+		}
+	}
+}
+
+func pausedRollout(d *Deployment) *Service {
+	if i := slices.IndexFunc(d.Services, func(s Service) bool { return s.Rollout == cluster.RolloutPaused }); i >= 0 {
+		return &d.Services[i]
+	}
+	return nil
+}
+
+func pausedProblem(in Input, a *verified.Accepted, s *Service) Problem {
+	p := Problem{
+		Summary: "the rollout of " + s.Name + " is paused", Details: strings.Split(s.Reason, "\n"),
+		Steps: []Step{{Text: "To fix it, push a commit that corrects or reverts the change"}},
+	}
+	recorded, _ := in.Snapshot.DeploymentStatus(a.Name)
+	if why := a.WhyNoRollback(recorded); why != "" {
+		p.Details = append(p.Details, "It is not rolled back, because "+why)
+	}
+	if in.Snapshot.Format() >= cluster.FormatRelease3 {
+		p.Steps = append(p.Steps, Step{Text: "To retry it", Command: RetryCommand(in.View, a, in.Snapshot.TagRequests())})
+	}
+	return p
+}
+
+// diagnosisSteps returns the command that shows more about a deployment's failing replicas.
+func diagnosisSteps(in Input, d *Deployment) []Step {
+	for i := range d.Services {
+		s := &d.Services[i]
+		for _, r := range s.Replicas {
+			switch {
+			case r.Node != "" && outageOf(in.Snapshot, r.Node) != "":
+				return []Step{{Text: "To see what to do about node " + r.Node, Command: "jaco status nodes"}}
+			case r.ContainerID != "" && (r.Phase == cluster.Unhealthy || r.Phase == cluster.Failed || s.CrashLoop):
+				return []Step{{Text: "To read its log", Command: "jaco status logs " + d.DisplayName() + "/" + s.Name}}
+			}
+		}
+	}
+	return nil
+}
+
+// awaitsUnverifiedBackup reports whether before_update holds a deployment because a backup has failed verification.
+func awaitsUnverifiedBackup(in Input, d *Deployment) bool {
+	return d.Revision != d.Target && slices.ContainsFunc(in.Snapshot.BackupResults(), func(r cluster.BackupResult) bool {
+		return r.Deployment == d.Name && hashText(r.Revision) == d.Target && !r.Done() && failedVerification(in.Snapshot, r.DataName)
+	})
+}
+
+// failedVerification reports whether the last backup of a volume was saved, but has failed verification.
+func failedVerification(s *cluster.Snapshot, name cluster.DataName) bool {
+	record, _ := s.Backup(name.Deployment, name.Volume)
+	return record.Unproved != "" && record.Problem == ""
+}
+
+// describeRunning returns the line that says which revision runs, and which of its services lack healthy replicas.
+func describeRunning(d *Deployment) string {
+	var revisions, lacking []string
+	for i := range d.Services {
+		s := &d.Services[i]
+		for _, r := range s.Replicas {
+			if revision := fmt.Sprintf("%.12s", r.Revision); r.Phase.Live() && !slices.Contains(revisions, revision) {
+				revisions = append(revisions, revision)
+			}
+		}
+		if s.Healthy < s.Desired {
+			lacking = append(lacking, fmt.Sprintf("%s has %d of %d replicas healthy", s.Name, s.Healthy, s.Desired))
+		}
+	}
+	switch {
+	case d.Revision != "" && d.Health == HealthHealthy:
+		return fmt.Sprintf("Running now: revision %.12s, Healthy", d.Revision)
+	case len(revisions) == 0:
+		return "Running now: nothing"
+	case d.Revision == "":
+		return cluster.JoinReasons("Running now: a first rollout that has not finished", cluster.ListNames(lacking))
+	case pausedRollout(d) != nil && slices.Contains(revisions, fmt.Sprintf("%.12s", d.Target)) && d.Target != d.Revision:
+		return cluster.JoinReasons(fmt.Sprintf("Running now: revision %.12s, in part %.12s", d.Revision, d.Target), cluster.ListNames(lacking))
+	}
+	return cluster.JoinReasons(fmt.Sprintf("Running now: revision %.12s", d.Revision), cluster.ListNames(lacking))
+}
