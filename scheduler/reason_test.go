@@ -124,7 +124,7 @@ func startHourlyRun(t *testing.T, m *sim) *cluster.Replica {
 
 // ignoreTexts compares health without its reasons.
 var ignoreTexts = cmp.Options{
-	cmpopts.IgnoreFields(DeploymentHealth{}, "Reason"), cmpopts.IgnoreFields(ServiceHealth{}, "Reason"), cmp.AllowUnexported(ServiceHealth{}),
+	cmpopts.IgnoreFields(DeploymentHealth{}, "Reason", "Problem"), cmpopts.IgnoreFields(ServiceHealth{}, "Reason"),
 }
 
 // reword replaces every recorded sentence with one that older releases would misread.

@@ -96,24 +96,24 @@ func TestStatusAxes(t *testing.T) {
 	}{
 		{"runs what is wanted", newCommit, viewOf(accepted(newCommit, spec("api", "1"))), DeploymentHealth{Health: HealthHealthy},
 			Deployment{Revision: newCommit.String(), Target: newCommit.String(), Signers: []string{"alice"}, Sync: AxisSynced, Health: HealthHealthy}},
-		{"is on its way", oldCommit, viewOf(accepted(newCommit, spec("api", "1"))), DeploymentHealth{Health: HealthProgressing, Reason: "api: 1 of 2"},
-			Deployment{Revision: oldCommit.String(), Target: newCommit.String(), Signers: []string{"alice"}, Sync: AxisOutOfSync, Health: HealthProgressing, Reason: "api: 1 of 2"}},
+		{"is on its way", oldCommit, viewOf(accepted(newCommit, spec("api", "1"))), DeploymentHealth{Health: HealthProgressing, Code: CodeInProgress, Reason: "api: 1 of 2"},
+			Deployment{Revision: oldCommit.String(), Target: newCommit.String(), Signers: []string{"alice"}, Sync: AxisOutOfSync, Health: HealthProgressing, Code: CodeInProgress, Reason: "api: 1 of 2"}},
 		{"never ran", signing.Hash{}, viewOf(accepted(newCommit, spec("api", "1"))), DeploymentHealth{},
 			Deployment{Target: newCommit.String(), Signers: []string{"alice"}, Sync: AxisOutOfSync, Health: HealthMissing}},
 		{"does not compile", oldCommit, viewOf(broken), DeploymentHealth{Health: HealthHealthy},
-			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisInvalid, Health: HealthHealthy, Reason: invalid.Reason}},
+			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisInvalid, Code: CodeInvalid, Health: HealthHealthy, Reason: invalid.Reason}},
 		{"never compiled", signing.Hash{}, viewOf(&verified.Accepted{Name: "shop", Invalid: invalid}), DeploymentHealth{Health: HealthMissing, Reason: "nothing"},
-			Deployment{Signers: []string{}, Sync: AxisInvalid, Health: HealthMissing, Reason: invalid.Reason}},
+			Deployment{Signers: []string{}, Sync: AxisInvalid, Code: CodeInvalid, Health: HealthMissing, Reason: invalid.Reason}},
 		{"waits for a signature", oldCommit, waiting, DeploymentHealth{Health: HealthHealthy},
-			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisAwaitingApproval, Health: HealthHealthy, Reason: waits}},
+			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisAwaitingApproval, Code: CodeAwaitingApproval, Health: HealthHealthy, Reason: waits}},
 		{"would not be approved again", oldCommit, viewOf(outdated), DeploymentHealth{Health: HealthHealthy},
-			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisPolicyOutdated, Health: HealthHealthy, Reason: "1 of 2 approvals"}},
+			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisPolicyOutdated, Code: CodePolicyOutdated, Health: HealthHealthy, Reason: "1 of 2 approvals"}},
 		{"was approved with a compromised key", oldCommit, viewOf(suspect), DeploymentHealth{Health: HealthHealthy},
-			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisSuspect, Health: HealthHealthy, Reason: "laptop lost"}},
+			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisSuspect, Code: CodeSuspect, Health: HealthHealthy, Reason: "laptop lost"}},
 		{"does not compile, and waits", oldCommit, both, DeploymentHealth{Health: HealthHealthy},
-			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisInvalid, Health: HealthHealthy, Reason: invalid.Reason}},
+			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisInvalid, Code: CodeInvalid, Health: HealthHealthy, Reason: invalid.Reason}},
 		{"is new and waits", signing.Hash{}, fresh, DeploymentHealth{},
-			Deployment{Signers: []string{}, Sync: AxisAwaitingApproval, Health: HealthMissing, Reason: waits}},
+			Deployment{Signers: []string{}, Sync: AxisAwaitingApproval, Code: CodeAwaitingApproval, Health: HealthMissing, Reason: waits}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := clustertest.Initialized(t)
@@ -125,7 +125,7 @@ func TestStatusAxes(t *testing.T) {
 				t.Fatalf("status shows %+v", status.Deployments)
 			}
 			got := status.Deployments[0]
-			got.Services, got.Ignored = nil, nil
+			got.Services, got.Ignored, got.Problems = nil, nil, nil
 			test.want.Name = "shop"
 			if diff := cmp.Diff(test.want, got); diff != "" {
 				t.Errorf("deployment (-want +got):\n%s", diff)
@@ -242,10 +242,10 @@ func TestStatusSync(t *testing.T) {
 	view.Pending = []signing.Pending{{Unit: "shop", Revision: newCommit, Need: 2, Command: "git …", Reason: "needs two"}}
 	got := Build(Input{Snapshot: r.State.Read(), View: view}).Sync
 	want := Sync{
-		Repo: "/srv/fleet.git", Branch: "main", State: cluster.SyncStalled, Reason: "unsigned", Head: signing.Hash{12}.String(),
+		Repo: "/srv/fleet.git", Branch: "main", State: cluster.SyncStalled, Code: CodeCommitRefused, Reason: "unsigned", Head: signing.Hash{12}.String(),
 		Accepted: newCommit.String(), Claim: 7, Anchor: clustertest.Anchor().ID.String(), Signers: []string{"alice"},
-		Pending: []Pending{{Deployment: "shop", Revision: newCommit.String(), Have: []string{}, Need: 2, Eligible: []string{}, Command: "git …", Reason: "needs two"}},
-		Invalid: &Invalid{Revision: newCommit.String(), Reason: "cluster.yaml:1: no"},
+		Pending: []Pending{{Deployment: "shop", Revision: newCommit.String(), Have: []string{}, Need: 2, Eligible: []string{}, Command: "git …", Code: CodeAwaitingApproval, Reason: "needs two"}},
+		Invalid: &Invalid{Revision: newCommit.String(), Code: CodeInvalid, Reason: "cluster.yaml:1: no"},
 	}
 	for i, detail := range []string{"third", "second", "first"} { // newest first
 		want.Refused = append(want.Refused, Refusal{

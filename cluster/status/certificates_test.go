@@ -54,18 +54,18 @@ func TestCertificateStatuses(t *testing.T) {
 	next := now.Add(time.Hour).UTC().Format(time.RFC3339)
 	want := []Certificate{
 		{Domain: "*.intern.example", Issuer: "Ours", NotAfter: at(11 * time.Hour), State: CertificateValid, Root: "its PEM"},
-		{Domain: "*.lost.example", State: CertificateFailing, Reason: "a certificate for *.lost.example needs the DNS challenge; add the zone lost.example with its provider and credential " +
+		{Domain: "*.lost.example", State: CertificateFailing, Code: CodeOrderFailed, Reason: "a certificate for *.lost.example needs the DNS challenge; add the zone lost.example with its provider and credential " +
 			"to ingress.acme.dns in cluster.yaml, or set the route's tls to internal or to the name of a secret that holds a certificate"},
 		{Domain: "*.zone.example", State: CertificatePending},
-		{Domain: "bad.example", State: CertificateFailing, Reason: "no such host"},
-		{Domain: "gone.example", Issuer: "CA", NotAfter: at(-day), State: CertificateExpired, Reason: "the certificate was not renewed in time; check that an ingress node is running and can reach the issuer"},
+		{Domain: "bad.example", State: CertificateFailing, Code: CodeOrderFailed, Reason: "no such host"},
+		{Domain: "gone.example", Issuer: "CA", NotAfter: at(-day), State: CertificateExpired, Code: CodeCertificateExpiring, Reason: "the certificate was not renewed in time; check that an ingress node is running and can reach the issuer"},
 		{Domain: "good.example", Issuer: "CA", NotAfter: at(80 * day), State: CertificateValid},
 		{Domain: "hook.example", State: CertificatePending},
-		{Domain: "late.example", Issuer: "CA", NotAfter: at(10 * day), State: CertificateExpiring, Reason: "it leads elsewhere; the order will be retried by " + next},
+		{Domain: "late.example", Issuer: "CA", NotAfter: at(10 * day), State: CertificateExpiring, Code: CodeOrderFailed, Reason: "it leads elsewhere; the order will be retried by " + next},
 		{Domain: "new.example", State: CertificatePending},
 		{Domain: "own.example", State: CertificateOwn},
-		{Domain: "soon.example", Issuer: "Newer", NotAfter: at(day), State: CertificateExpiring, Reason: "JACO does not renew certificates that you supply; commit a renewed certificate as secret soon of deployment shop"},
-		{Domain: "spent.example", Issuer: "Theirs", NotAfter: at(-day), State: CertificateExpired, Reason: "JACO does not renew certificates that you supply; commit a renewed certificate as secret spent of deployment shop"},
+		{Domain: "soon.example", Issuer: "Newer", NotAfter: at(day), State: CertificateExpiring, Code: CodeCertificateExpiring, Reason: "JACO does not renew certificates that you supply; commit a renewed certificate as secret soon of deployment shop"},
+		{Domain: "spent.example", Issuer: "Theirs", NotAfter: at(-day), State: CertificateExpired, Code: CodeCertificateExpiring, Reason: "JACO does not renew certificates that you supply; commit a renewed certificate as secret spent of deployment shop"},
 	}
 	ending := func(certificates ...edgestate.ExpiringCertificate) liveness.LastHeartbeat {
 		return liveness.LastHeartbeat{Heartbeat: liveness.Heartbeat{Mesh: &edgestate.MeshStatus{Ending: certificates}}}

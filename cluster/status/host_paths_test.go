@@ -38,8 +38,8 @@ func TestHostPaths(t *testing.T) {
 	in.View.Cluster.SharedPaths = []string{"/mnt/other"}
 	st := Build(in)
 	if diff := cmp.Diff([]HostPath{
-		{Node: "n1", Path: "/srv/db", State: HostPathLive, Writers: []string{"shop/db.1"}, UsedBy: []string{"shop/db.1"}},
-		{Node: "n2", Path: "/srv/db", State: HostPathUnused, Writers: []string{}, UsedBy: []string{"shop/web.1"}},
+		{Node: "n1", Path: "/srv/db", State: HostPathLive, Code: CodeDataPinned, Writers: []string{"shop/db.1"}, UsedBy: []string{"shop/db.1"}},
+		{Node: "n2", Path: "/srv/db", State: HostPathUnused, Code: CodeDataUnused, Writers: []string{}, UsedBy: []string{"shop/web.1"}},
 	}, st.HostPaths, cmpopts.IgnoreFields(HostPath{}, "Reason")); diff != "" {
 		t.Errorf("host paths (-want +got):\n%s", diff)
 	}

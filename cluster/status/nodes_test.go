@@ -87,7 +87,7 @@ func TestStatusDocument(t *testing.T) {
 	view := viewOf(accepted(newCommit, spec("api", "2")))
 	view.Cluster.Nodes = map[string]desired.NodeSettings{"n1": {Labels: map[string]string{"zone": "a"}}, "n3": {Availability: desired.NodeRemoved}}
 	input := Input{
-		Snapshot: r.State.Read(), View: view, Health: map[string]DeploymentHealth{"shop": {Health: HealthProgressing, Reason: "api: 1 of 2 healthy"}},
+		Snapshot: r.State.Read(), View: view, Health: map[string]DeploymentHealth{"shop": {Health: HealthProgressing, Code: CodeInProgress, Reason: "api: 1 of 2 healthy"}},
 		Soft: Soft{
 			Node: "n2", Version: "v1", Leader: "n1", Term: 3, Quorum: true, FromLeader: leaderStatus(r.Index + 2),
 			Voters: map[string]bool{"n1": true, "n2": true, "n3": true},

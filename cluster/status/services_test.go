@@ -149,7 +149,7 @@ func TestStatusListsIgnoredFields(t *testing.T) {
 	r := clustertest.Initialized(t)
 	a := accepted(newCommit, spec("api", "1"))
 	a.Desired.Ignored = []desired.Note{{File: "deployments/shop/compose.yaml", Line: 4, Field: "services.api.build", Message: "images are pulled, never built"}}
-	want := []IgnoredField{{File: "deployments/shop/compose.yaml", Line: 4, Field: "services.api.build", Message: "images are pulled, never built"}}
+	want := []IgnoredField{{File: "deployments/shop/compose.yaml", Line: 4, Field: "services.api.build", Message: "images are pulled, never built", Code: CodeIgnoredField}}
 	if diff := cmp.Diff(want, statusOf(r, viewOf(a)).Deployments[0].Ignored); diff != "" {
 		t.Errorf("ignored (-want +got):\n%s", diff)
 	}

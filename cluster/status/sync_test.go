@@ -24,7 +24,7 @@ func TestStatusOfStalledApproval(t *testing.T) {
 	r.Must(&cluster.SetSync{State: cluster.SyncStalled, Reason: awaits.Reason, Head: newCommit, WaitsFor: awaits})
 	want := []Pending{{
 		Deployment: "trust", Revision: newCommit.String(), Have: []string{"alice"}, Need: 2, Eligible: []string{"bob"},
-		Reason: "trust change awaits bob", Command: "git tag",
+		Code: CodeAwaitingApproval, Reason: "trust change awaits bob", Command: "git tag",
 	}}
 	status := statusOf(r, viewOf(nil))
 	if diff := cmp.Diff(want, status.Sync.Pending); diff != "" {
