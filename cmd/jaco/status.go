@@ -25,6 +25,7 @@ type statusFlags struct {
 	receipt  bool
 	// healthyFor is the shortest period that a receipt must cover.
 	healthyFor time.Duration
+	patch      patchFlags
 }
 
 func newStatus(global *globalFlags) *cobra.Command {
@@ -34,7 +35,7 @@ func newStatus(global *globalFlags) *cobra.Command {
 		Short: "Show the sync state and health of deployments",
 		Long: `Show the sync state and health of all deployments, or the replicas of one
 deployment or service.`,
-		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA",
+		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch | git apply",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target, err := parseTarget(args)
@@ -81,6 +82,7 @@ func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with 3 unless everything shown is synced and healthy")
 	cmd.Flags().BoolVar(&f.receipt, "receipt", false, "print a signed receipt that the deployment is healthy, for a promotion")
 	cmd.Flags().DurationVar(&f.healthyFor, "healthy-for", 0, "with --receipt, fail unless the deployment has been healthy for this long")
+	f.patch.addTo(cmd)
 }
 
 // target is the deployment or service that the positional argument selects. The zero value selects
@@ -113,6 +115,9 @@ func runStatusCommand(cmd *cobra.Command, global *globalFlags, t target, flags s
 		}
 		if err != nil {
 			return err
+		}
+		if flags.patch.requested() {
+			return runStatusPatch(cmd, client, t, flags.patch)
 		}
 		return runStatus(cmd.Context(), client, t, flags, cmd.OutOrStdout(), retry)
 	})
@@ -148,8 +153,12 @@ func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFl
 	}
 	unconverged := convergedError(st, t)
 	addFailedLogs(ctx, client, st, t, flags.output)
-	if err := showStatus(st, t, flags.output, out); err != nil || !flags.exitCode {
+	if err := showStatus(st, t, flags.output, out); err != nil {
 		return err
+	}
+	printStatusPatchHint(ctx, out, st, t, flags.output)
+	if !flags.exitCode {
+		return nil
 	}
 	return unconverged
 }
@@ -253,7 +262,7 @@ func newUnreservedSubcommand(global *globalFlags, flags *statusFlags, name, help
 	flags.addTo(cmd)
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if flags.watch || flags.wait || flags.exitCode || flags.receipt || flags.revision != "" {
+		if flags.watch || flags.wait || flags.exitCode || flags.receipt || flags.revision != "" || flags.patch.requested() {
 			return runStatusCommand(cmd, global, named, *flags)
 		}
 		return show(cmd, args)

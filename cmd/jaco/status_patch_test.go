@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"net"
+	"path"
+	"slices"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+// reportingNode adds the problems of one deployment to the status of a verifying node.
+type reportingNode struct {
+	*verifyingNode
+	reported status.Deployment // guarded by mu
+}
+
+func (m *team) serveReports() *reportingNode {
+	n := &reportingNode{verifyingNode: m.node}
+	server := rpc.NewServer(n, n)
+	server.Attach(n, n, n, n)
+	listener := rig.Must[net.Listener](m.t)(net.Listen("unix", m.socket))
+	m.background(func(ctx context.Context) error { return server.Serve(ctx, listener) })
+	return n
+}
+
+func (n *reportingNode) report(name string, sync status.SyncAxis, waits ...verified.Verdict) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reported = status.Deployment{Name: name, Sync: sync, Target: n.at.Commit.String(), DataWaits: waits}
+}
+
+func (n *reportingNode) StatusOf([]string) *status.Status { return n.Status() }
+
+func (n *reportingNode) Status() *status.Status {
+	st := n.verifyingNode.Status()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for i, p := range n.pending {
+		st.Sync.Pending[i].Invalid = p.Invalid
+	}
+	if i := slices.IndexFunc(st.Deployments, func(d status.Deployment) bool { return d.Name == n.reported.Name }); i >= 0 {
+		d := &st.Deployments[i]
+		d.Sync, d.Target, d.DataWaits, d.Folder = n.reported.Sync, n.reported.Target, n.reported.DataWaits, n.at.Units[d.Name].Folder
+	}
+	return st
+}
+
+func TestStatusPatchEndsAHold(t *testing.T) {
+	for name, l := range patchLayouts {
+		t.Run(name, func(t *testing.T) {
+			m := newPatchTeam(t, l)
+			node, flags, target := m.serveReports(), "", "shop"
+			if l.environments != nil {
+				flags, target = "--environment prod --environment staging", "shop@staging"
+			}
+			m.sh(renameVolume + "$(find deployments/shop/" + path.Dir(l.edited) + " -name 'compose*.yaml')")
+			waits := m.offlinePlan(flags).DataWaits
+			wait := waits[len(waits)-1]
+			m.as("alice").sh("git commit -qam Rename")
+			m.push()
+			node.report(wait.Deployment, status.AxisHeld, wait.Verdict)
+			wantParts(t, m.run("", "status "+target), "jaco status "+target+" --patch")
+			wantParts(t, m.run("", "status "+target+" -o json"), "!--patch")
+			m.wantNoPatch("status "+target+" --patch --wait", "cannot be combined")
+
+			m.sh("git checkout -q HEAD~")
+			m.wantNoPatch("status "+target+" --patch", "this clone is behind", "git pull")
+			m.sh("git checkout -q main")
+
+			patch, notes := m.applyPatch("status " + target + " --patch")
+			wantParts(t, patch, "deployments/shop/"+l.edited, "!env/prod")
+			if left := m.offlinePlan(flags + " --base HEAD~").DataWaits; len(left) != len(waits)-1 {
+				t.Errorf("the waits %+v remain", left)
+			}
+			m.runPrinted(notes, "git add deployments")
+			m.wantNoPatch("status "+target+" --patch", "commit and push")
+		})
+	}
+}
+
+func TestStatusPatchFixesPushedMistakesInTheTrustPolicy(t *testing.T) {
+	m := newPatchTeam(t, patchLayouts["plain"])
+	node := m.serveReports()
+	m.as("root").edit("trust.yaml", "s/bob, carol/bob, erin/").push()
+	m.wantWaiting(signing.TrustUnit)
+	wantParts(t, m.run("", "status"), "jaco status --patch")
+	_, notes := m.applyPatch("status --patch")
+	m.runPrinted(notes, "git add trust.yaml")
+	m.wantWaiting()
+
+	m.as("alice").edit("deployments/shop/compose.yaml", `s/^    image: .*/&\n    pid: host/`).push()
+	node.report("shop", status.AxisPolicyOutdated) // a withdrawn privilege is no mistake
+	m.wantNoPatch("status shop --patch")
+	node.report("shop", status.AxisInvalid)
+	wantParts(t, m.run("", "status shop"), "jaco status shop --patch")
+	patch, notes := m.applyPatch("status shop --patch")
+	wantParts(t, patch, "+version: 3", "pid:host")
+	m.as("root").runPrinted(notes, "git add trust.yaml")
+	m.wantWaiting()
+	m.wantCleanPlan()
+}
+
+func TestStatusPatchDistrustsTheNode(t *testing.T) {
+	m := newPatchTeam(t, patchLayouts["plain"])
+	node := m.serveReports()
+	report := func(r verified.Remedy) {
+		node.report("shop", status.AxisInvalid, verified.Verdict{Problem: "waits\x1b[2J", Remedies: []verified.Remedy{r}})
+	}
+	set := func(key, value string) verified.Remedy {
+		return verified.Remedy{Purpose: "fix it", File: "trust.yaml", Volume: "data", Set: []verified.Setting{{Key: key, Value: value}}}
+	}
+	for _, r := range []verified.Remedy{
+		set("driver_opts", "{type: none, o: bind, device: /}"), set("x-jaco-prune", "true"), set("name", "a\nservices: {}"),
+		set("name", "${SECRET}"), set("x-jaco-from", "shop/a # b"), set("x-jaco-restore", `{backup: "2026-01-02T03:04"} # text`),
+		set("x-jaco-restore", `{backup: "2026-01-02T03:04", other: 1}`), set("x-jaco-backup", resetValue),
+		{Volume: "data", Remove: []string{"x-jaco-backup"}}, {Volume: "other", Set: []verified.Setting{{Key: "name", Value: "a"}}},
+	} {
+		report(r)
+		m.wantNoPatch("status shop --patch --choose 1", "!\x1b")
+	}
+	for _, r := range []verified.Remedy{ // the node does not admit that these hide data
+		set("x-jaco-from", "none"), set("x-jaco-restore", "none"), set("x-jaco-restore", `{backup: "2026-01-02T03:04"}`), set("x-jaco-home", "node-2"),
+	} {
+		report(r)
+		m.wantNoPatch("status shop --patch", "may no longer see", "--choose NUMBER", "!\x1b")
+	}
+	report(set("name", "secret_data"))
+	patch, notes := m.applyPatch("status shop --patch")
+	wantParts(t, patch, "+    name: secret_data", "!trust.yaml")
+	wantParts(t, notes, "then needs the privilege volume:secret_data")
+}
