@@ -47,12 +47,13 @@ func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 	return CompileWith(fsys, name, prefix, Options{})
 }
 
-// CompileWith is like Compile, but applies options. Except for Environment and Legacy, the options
+// CompileWith is like Compile, but applies options. Except for Environment, Legacy and KeepProxyLabels, the options
 // affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
 	c := newCompilation(fsys, name, prefix).in(options.Environment)
 	c.budget.enforced, c.rep.strict = options.Strict, options.Strict
 	c.legacy, c.rep.legacy = options.Legacy, options.Legacy
+	c.keepProxyLabels = options.KeepProxyLabels
 	d, err := c.compile(options)
 	if c.budget.exceeded() {
 		return nil, c.budget.problem(prefix)
@@ -155,6 +156,7 @@ type compilation struct {
 	environmentName string // "" without environments
 	prefix          string
 	legacy          bool     // see Options.Legacy
+	keepProxyLabels bool     // see Options.KeepProxyLabels
 	projectName     string   // the top-level name of the compose files
 	projectVariable string   // COMPOSE_PROJECT_NAME in the files for ${VAR}
 	listed          []string // the compose files, without those that they include

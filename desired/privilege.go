@@ -34,6 +34,9 @@ type Options struct {
 	// or accept more. Set it for content that was accepted under those formats, so that an upgrade
 	// changes nothing that runs. Gate ignores this field.
 	Legacy bool
+	// KeepProxyLabels keeps the labels of other proxies on services whose routes replace them. That changes
+	// the spec hashes, so use it only for containers that JACO does not run. Gate ignores this field.
+	KeepProxyLabels bool
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,

@@ -54,7 +54,7 @@ func (b *builder) replaceOtherProxies(d *Deployment) {
 			return n.Engine != "" && slices.ContainsFunc(s.Container.Networks, func(a Attachment) bool { return a.Network == n.Name })
 		})
 		switch {
-		case b.legacy:
+		case b.legacy, b.keepProxyLabels:
 		case uncovered[s.Name] && !runsProxy && !joinsOthers:
 			b.warnf([]string{"services", s.Name}, "the container keeps its settings for another proxy; if that proxy runs on the node, "+
 				"it may send requests to the container and fail; add routes for all of the service's domains, or remove those settings")

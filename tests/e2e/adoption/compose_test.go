@@ -256,8 +256,12 @@ func (h *host) changeOneSecret() {
 // leave follows the guide. The rig has no systemd, so it stops the daemons itself.
 func (h *host) leave() {
 	ctx := h.t.Context()
+	h.Write(map[string]string{"bin/systemctl": "#!/bin/sh\nexit 3\n"})
 	for _, line := range stage.GuideCommands(h.t, "operate/leave.md") {
 		switch {
+		case strings.HasPrefix(line, "scp "): // there is only one machine, so it unpacks its own archives
+		case strings.HasPrefix(line, "jaco "):
+			h.wantNoSecret(line, h.Run(line))
 		case line == "systemctl stop jacod":
 			h.Check(h.node.Stop(ctx))
 		case line == "systemctl stop jacod-edge":
@@ -268,7 +272,7 @@ func (h *host) leave() {
 			h.Run(line)
 			h.Run(strings.ReplaceAll(line, "/shop", "/notes"))
 		default:
-			h.Run(line)
+			h.Run(strings.ReplaceAll(line, "node-1", h.node.Name()))
 		}
 	}
 	h.Run("cd ~/old/proxy && docker compose up -d")

@@ -3,6 +3,7 @@
 // the import guide, undoes a broken cutover, grows the cluster
 // to three nodes, and lives through releases, rollbacks and faults. It backs up the database's folder,
 // converts it into a volume, moves and restores it, gives it its own deployment, and replaces its server.
+// Finally it exports the deployments, and runs them under Docker Compose again.
 // The team uses only git, the CLI, and the commands that JACO or the manual prints.
 //
 // A customer places orders through every node. The customer pauses only to make clear which orders a
@@ -22,5 +23,5 @@
 // With -short, the steps make fewer releases.
 //
 // To add a step, write a function and list it in month_test.go with its prerequisites. A step must work
-// after any other step, so it ends with all of the cluster's nodes running and no deployment held.
+// after any other step except "leave", so it ends with all of the cluster's nodes running and no deployment held.
 package month

@@ -43,6 +43,7 @@ var steps = []step{
 	{"restore", restoreDatabase, after{"convert"}},
 	{"split", splitStack, after{"convert"}},
 	{"replace-server", replaceServer, after{"convert"}},
+	{leaveStep, leave, after{"team"}},
 }
 
 // month is the state that the steps share.
@@ -74,6 +75,11 @@ func TestMonth(t *testing.T) {
 		passed := t.Run(s.name, func(t *testing.T) {
 			m.In(t)
 			m.t = t
+			if s.name == leaveStep {
+				verifyAudit(m)
+				s.run(m)
+				return
+			}
 			s.run(m)
 			checkHealthyIsServed(m)
 			checkOrders(m)
@@ -82,8 +88,12 @@ func TestMonth(t *testing.T) {
 			t.Fatalf("step %s failed; repeat the order with JACO_MONTH_SEED=%d", s.name, seed)
 		}
 	}
-	m.alice.Run("jaco audit verify --anchor " + m.Anchor)
+	if indexOf(order, leaveStep) < 0 {
+		verifyAudit(m)
+	}
 }
+
+func verifyAudit(m *month) { m.alice.Run("jaco audit verify --anchor " + m.Anchor) }
 
 func readSeed(t *testing.T) uint64 {
 	if text := os.Getenv("JACO_MONTH_SEED"); text != "" {

@@ -25,8 +25,8 @@ func indexOf(list []step, name string) int {
 	return slices.IndexFunc(list, func(s step) bool { return s.name == name })
 }
 
-// orderSteps shuffles the steps, and keeps each step after its prerequisites. If wanted is not empty, it
-// returns only the named steps and their prerequisites.
+// orderSteps shuffles the steps, and keeps each step after its prerequisites. leaveStep comes last.
+// If wanted is not empty, it returns only the named steps and their prerequisites.
 func orderSteps(all []step, wanted []string, seed uint64) ([]step, error) {
 	if len(wanted) == 0 {
 		for _, s := range all {
@@ -56,6 +56,9 @@ func orderSteps(all []step, wanted []string, seed uint64) ([]step, error) {
 			return nil, err
 		}
 	}
+	if i := indexOf(order, leaveStep); i >= 0 {
+		order = slices.Concat(order[:i], order[i+1:], order[i:i+1])
+	}
 	return order, nil
 }
 
@@ -67,6 +70,9 @@ func TestOrder(t *testing.T) {
 		order := must(orderSteps(steps, nil, seed))
 		if again := must(orderSteps(steps, nil, seed)); len(order) != len(steps) || fmt.Sprint(again) != fmt.Sprint(order) {
 			t.Errorf("seed %d gave %v and then %v, want the same %d steps", seed, order, again, len(steps))
+		}
+		if last := order[len(order)-1]; last.name != leaveStep {
+			t.Errorf("seed %d ends with %s, want %s", seed, last, leaveStep)
 		}
 		for i, s := range order {
 			for _, prerequisite := range s.after {

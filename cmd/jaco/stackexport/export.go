@@ -1,0 +1,116 @@
+// Package stackexport converts the running deployments of a cluster to plain Compose folders.
+//
+// Each folder has one compose file, generated from the compiled revisions. All content comes from the
+// caller's git objects. The cluster's status only selects revisions and locates data.
+//
+// An external volume alone would not protect the data, because a node may keep an old copy under the same
+// name. Each service therefore also mounts an empty marker volume per volume and host path. The script
+// leave.sh creates a marker only on the engine that has the live copy, once JACO's containers are gone.
+package stackexport
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// Input holds the inputs of Export.
+type Input struct {
+	Status *status.Status
+	// Files returns the files of a commit.
+	Files func(revision string) (fs.FS, error)
+	// Decrypt decrypts a file with the user's key.
+	Decrypt func(desired.EncryptedFile) (*sops.Plaintext, error)
+	// SharedNetworks are the networks of cluster.yaml.
+	SharedNetworks []desired.SharedNetwork
+	// ID distinguishes the marker volumes from those of other exports. It has only letters and digits.
+	ID string
+}
+
+// File is one file of an export. It may contain secrets.
+type File struct {
+	Path string // relative to the export's folder, with slashes
+	Data string
+	Mode fs.FileMode
+}
+
+// Result is an export that is not yet written.
+type Result struct {
+	Files []File
+	// Report lists the folders, the data, the routes and the differences from JACO. It contains no secret.
+	Report string
+	// LeftOut lists the deployments that could not be exported.
+	LeftOut []string
+}
+
+// project is the export of one deployment.
+type project struct {
+	name     string
+	base     *revision // supplies the routes, and the services without replicas
+	services []*service
+	data     []*dataset
+	files    []File
+	owners   []fileOwner
+	notes    []string
+}
+
+// leftOut is a deployment that could not be exported.
+type leftOut struct {
+	name string
+	err  error
+}
+
+var errNeverRan = errors.New("the deployment has never run")
+
+// Export converts each deployment, or leaves it out if its revision, data or secrets are unavailable.
+func Export(in Input) *Result {
+	var projects []*project
+	var failures []leftOut
+	var neverRan []string
+	result := &Result{}
+	for i := range in.Status.Deployments {
+		d := &in.Status.Deployments[i]
+		switch p, err := exportDeployment(&in, d); {
+		case errors.Is(err, errNeverRan):
+			neverRan = append(neverRan, d.Name)
+		case err != nil:
+			failures, result.LeftOut = append(failures, leftOut{d.Name, err}), append(result.LeftOut, d.Name)
+		default:
+			projects, result.Files = append(projects, p), append(result.Files, p.files...)
+		}
+	}
+	result.Report = formatReport(projects, neverRan, failures)
+	result.Files = append(result.Files, File{"README.txt", result.Report, 0o600}, File{scriptFile, formatScript(&in, projects), 0o700})
+	return result
+}
+
+func exportDeployment(in *Input, d *status.Deployment) (*project, error) {
+	if err := desired.CheckName(d.Name); err != nil {
+		return nil, err
+	}
+	p, err := selectServices(in, d)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkNoTransfer(in.Status, d.Name); err != nil {
+		return nil, err
+	}
+	for _, s := range p.services {
+		if err := p.locateData(in, d, s); err != nil {
+			return nil, fmt.Errorf("service %s: %w", s.Name, err)
+		}
+	}
+	return p, p.writeComposeFile(in)
+}
+
+// addNote records a difference from JACO for the report.
+func (p *project) addNote(note string) {
+	if !slices.Contains(p.notes, note) {
+		p.notes = append(p.notes, note)
+	}
+}

@@ -1,0 +1,180 @@
+package stackexport
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+const reportWidth = 100
+
+const switchSteps = `
+To switch, copy this folder to every node, and run these commands in it as root
+(docs/operate/leave.md):
+  systemctl stop jacod       # on every node, before you continue
+  sh leave.sh stop NODE      # on every node, with its name; the services stop here
+  systemctl stop jacod-edge && jacod edge cleanup
+  sh leave.sh prepare        # on each machine that will run Compose
+  docker compose up -d       # in each deployment's folder
+`
+
+const severalNodesAdvice = `
+The data is on several nodes, and Compose does not connect machines. A folder starts only where its
+data is. To bring the data together, run "sh leave.sh pack" on the other nodes after "stop". Copy
+the subfolder "data" that it writes to the remaining machine, before you run "prepare" there.
+`
+
+// report builds the text of Result.Report.
+type report struct{ strings.Builder }
+
+func formatReport(projects []*project, neverRan []string, failures []leftOut) string {
+	var r report
+	r.writeData(projects)
+	var routes, notes, problems []string
+	for _, p := range projects {
+		for i := range p.base.Routes {
+			routes = append(routes, describeRoute(p, &p.base.Routes[i]))
+		}
+		for _, note := range slices.Concat(describeServices(p), p.notes) {
+			notes = append(notes, p.name+": "+note)
+		}
+	}
+	for _, name := range neverRan {
+		notes = append(notes, name+" has never run, and is not exported")
+	}
+	for _, f := range failures {
+		problems = append(problems, f.name+": "+f.err.Error())
+	}
+	r.writeList("These routes need a proxy, with the same protection:", routes)
+	r.writeList("Differences from JACO:", append(notes, describeNameConflicts(projects)...))
+	r.WriteString(switchSteps)
+	r.writeList("NOT EXPORTED, although leave.sh would stop them too:", problems)
+	return r.String()
+}
+
+func (r *report) writeData(projects []*project) {
+	table := tabwriter.NewWriter(r, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "FOLDER\tREVISION\tDATA ON\tVOLUME OR HOST PATH")
+	var nodes, unpackable []string
+	for _, p := range projects {
+		if len(p.data) == 0 {
+			fmt.Fprintf(table, "%s\t%.12s\t-\t-\n", p.name, p.base.commit)
+		}
+		for _, d := range p.data {
+			for _, node := range d.nodes {
+				fmt.Fprintf(table, "%s\t%.12s\t%s\t%s\n", p.name, p.base.commit, node, d.name)
+			}
+			nodes = append(nodes, d.nodes...)
+			if len(d.nodes) > 1 {
+				unpackable = append(unpackable, d.name+" has different data on each of its nodes")
+			} else if !d.canPack() {
+				unpackable = append(unpackable, d.name+" has a volume driver or options")
+			}
+		}
+	}
+	_ = table.Flush() // writes to memory
+	if len(sortedSet(nodes)) > 1 {
+		r.WriteString(severalNodesAdvice)
+		r.writeList("This data is not packed, so start its services on a node that has it:", unpackable)
+	}
+}
+
+// writeList writes a heading and its wrapped items, unless there are none.
+func (r *report) writeList(heading string, items []string) {
+	if len(items) > 0 {
+		r.WriteString("\n" + heading + "\n")
+	}
+	for _, item := range items {
+		line := "  -"
+		for word := range strings.FieldsSeq(item) {
+			if len(line)+1+len(word) > reportWidth {
+				r.WriteString(line + "\n")
+				line = "   "
+			}
+			line += " " + word
+		}
+		r.WriteString(line + "\n")
+	}
+}
+
+func describeRoute(p *project, route *desired.Route) string {
+	options := route.Options
+	if options == nil {
+		options = &desired.RouteOptions{}
+	}
+	if options.RedirectTo != "" {
+		return route.Key() + " redirects to " + options.RedirectTo
+	}
+	parts := []string{fmt.Sprintf("%s -> %s.%s:%d", route.Key(), route.Service, p.name, route.Port)}
+	if route.Listen == 0 {
+		parts = append(parts, "tls: "+route.TLS.String())
+	}
+	if route.StripPath {
+		parts = append(parts, "strips the path")
+	}
+	switch auth := route.Auth; {
+	case auth == nil:
+	case auth.Basic != "":
+		parts = append(parts, "login: basic, with the secret "+auth.Basic)
+	case auth.Forward != nil:
+		parts = append(parts, "login: forward")
+	default:
+		parts = append(parts, "login: oidc")
+	}
+	if len(route.Allow) > 0 {
+		parts = append(parts, fmt.Sprint("allow: ", route.Allow))
+	}
+	if limit := options.RateLimit; limit.Requests > 0 {
+		parts = append(parts, fmt.Sprintf("rate limit: %d per %s", limit.Requests, limit.Period))
+	}
+	return strings.Join(append(parts, fmt.Sprintf("see %s:%d", route.File, route.Line)), "; ")
+}
+
+// describeServices lists the kept revisions, jobs and backups of a project.
+func describeServices(p *project) (notes []string) {
+	for _, s := range p.services {
+		if s.revision.commit != p.base.commit {
+			notes = append(notes, fmt.Sprintf("%s is exported from revision %.12s, which it runs", s.Name, s.revision.commit))
+		}
+		switch run := "docker compose run --rm " + s.Name; {
+		case len(s.Schedules) > 0:
+			notes = append(notes, fmt.Sprintf("job %s is no longer scheduled at %v; in cron, use: %s", s.Name, s.Schedules, run))
+		case s.isManual():
+			notes = append(notes, "job "+s.Name+" runs only with: "+run)
+		}
+	}
+	for _, v := range p.base.BackedUp() {
+		name := v.Name
+		if v.HostPath != nil {
+			name = v.HostPath.Path
+		}
+		notes = append(notes, name+" is no longer backed up")
+	}
+	return notes
+}
+
+// describeNameConflicts lists the names that JACO resolves within a deployment, but Docker across deployments.
+func describeNameConflicts(projects []*project) (notes []string) {
+	type name struct{ network, service string }
+	owners, members := map[string][]string{}, map[name][]string{}
+	for _, p := range projects {
+		for _, s := range p.services {
+			owners[s.Name] = append(owners[s.Name], p.name)
+			for _, n := range s.networks() {
+				if n.Engine != "" {
+					members[name{n.Engine, s.Name}] = append(members[name{n.Engine, s.Name}], p.name)
+				}
+			}
+		}
+	}
+	for n := range members {
+		if len(owners[n.service]) > 1 {
+			notes = append(notes, fmt.Sprintf("%s have a service %s, so that name is ambiguous on the network %s; use a name such as %s.%s",
+				strings.Join(owners[n.service], ", "), n.service, n.network, n.service, members[n][0]))
+		}
+	}
+	return sortedSet(notes)
+}
