@@ -188,8 +188,8 @@ func planPatchCommand(args []string, how planFlags) string {
 	return command + "--patch"
 }
 
-// printStatusPatchHint prints the command for a patch, if the status has a problem that a patch fixes. Only a clone
-// shows whether a refusal is such a problem.
+// printStatusPatchHint prints the command for a patch, if the status has a problem that a patch fixes. For a refused
+// deployment, that check needs a clone.
 func printStatusPatchHint(ctx context.Context, out io.Writer, st *status.Status, t target, output string) {
 	problems := problemsInStatus(st, t.deployment)
 	if output != "table" && output != "wide" || len(problems.waits)+len(problems.refused) == 0 {
@@ -263,7 +263,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	}
 	if len(j.tree.changed()) == 0 {
 		menu.print(notes)
-		return withHint(errors.New("no patch: no problem is fixed by an edit that JACO can write and that this clone lacks"),
+		return withHint(errors.New("no patch: JACO found nothing to edit in this clone"),
 			"If you have applied a patch, commit and push it. For other problems, omit --patch.")
 	}
 	if _, err := out.Write(j.tree.diff(ctx)); err != nil {

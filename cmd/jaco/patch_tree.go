@@ -46,7 +46,7 @@ func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
 			return fmt.Errorf("the cluster names no valid commit: %w", err)
 		}
 		if head, err := gitHash(ctx, t.dir, "rev-parse", "HEAD"); err != nil || !repo.contains(ctx, head, id) {
-			return withHint(fmt.Errorf("no patch: this clone is behind the cluster, because HEAD lacks commit %s", id.Short()),
+			return withHint(fmt.Errorf("no patch: this clone is behind the cluster: HEAD does not contain commit %s", id.Short()),
 				"Run `git pull`, or merge the cluster's branch into yours, and try again.")
 		}
 	}

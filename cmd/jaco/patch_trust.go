@@ -21,7 +21,7 @@ func patchTrust(ctx context.Context, tree *patchTree, clusters []patchProblems) 
 	if !slices.ContainsFunc(clusters, func(p patchProblems) bool { return len(p.refused) > 0 }) {
 		return nil, nil
 	}
-	// In an outdated clone, a higher version would bring back an old policy.
+	// In an outdated clone, a higher version would restore an old policy.
 	if err := tree.requireCommits(ctx, append([]string{clusters[0].policy}, clusters[0].needs...)); err != nil {
 		return nil, err
 	}
@@ -111,8 +111,10 @@ func raiseTrustVersion(ctx context.Context, tree *patchTree, inForce string) (st
 	}
 	tree.write(trustFile, text)
 	_, err = tree.units(nil) // parses the result
-	return []string{fmt.Sprintf("Raises the version of trust.yaml to %d. To see all changes that take effect with it, run: git diff %s -- %s",
-		old.Version+1, shortID(inForce), tree.trustPaths())}, err
+	return []string{
+		fmt.Sprintf("Raises the version of trust.yaml to %d.", old.Version+1),
+		fmt.Sprintf("To see all changes of that version, run: git diff %s -- %s", shortID(inForce), tree.trustPaths()),
+	}, err
 }
 
 // trustFilesDiffer compares trust.yaml and keys/ with a git tree.

@@ -29,7 +29,7 @@ type VolumeEdit struct {
 type dataKey struct {
 	// valid matches the values that may be written. It is nil for a key that may only be removed.
 	valid *regexp.Regexp
-	// has reports whether a compiled volume has the value. The value "" stands for a missing key.
+	// has reports whether a compiled volume has the value. An empty value means that the key is absent.
 	has func(v *desired.Volume, value string) bool
 }
 
