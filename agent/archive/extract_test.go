@@ -12,16 +12,16 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestExtractOneFile runs the shell blocks of the documentation's section "Extract one file" with
-// kopia's CLI. It supplies only the variables that the text asks the reader to set.
+// TestExtractOneFile runs the shell blocks of the documentation's section "Read a backup without JACO"
+// with kopia's CLI. It supplies only the variables that the text asks the reader to set.
 func TestExtractOneFile(t *testing.T) {
 	if testing.Short() {
 		t.Skip("on purpose: -short; building kopia's CLI takes minutes, and make test-all runs this test")
 	}
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/data/restore.md")
+	page, err := os.ReadFile("../../docs/reference/restore-rules.md")
 	must(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## Extract one file\n")
+	_, section, _ := strings.Cut(string(page), "\n## Read a backup without JACO\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(blocks) != 4 {

@@ -22,6 +22,8 @@ const (
 	restoreFiles    task = "restore-files"
 	restoreStream   task = "restore-stream"
 	exportFiles     task = "export-files"
+	listFiles       task = "list-files"
+	extractFiles    task = "extract-files"
 	probe           task = "probe"
 	listFolders     task = "list-folders"
 	compare         task = "compare"
@@ -37,8 +39,9 @@ type request struct {
 	Place        Place
 	Source       Source
 	ID           string
-	Directory    string // the directory to save, restore into or compare; for listFolders, a folder of the target
-	Draft        bool   // see Input.Draft
+	Directory    string   // the directory to save, restore into or compare; for listFolders, a folder of the target
+	Paths        []string // for listFiles and extractFiles, as encodePaths returns them
+	Draft        bool     // see Input.Draft
 	Repair       bool
 	At           time.Time
 	Labels       Labels
@@ -60,6 +63,7 @@ type answer struct {
 	Snapshots []Snapshot
 	Target    TargetInfo // set by probe
 	Folders   []Folder   // set by listFolders
+	Files     []File     // set by listFiles, with encoded paths
 }
 
 // failure is an error that a worker reported.

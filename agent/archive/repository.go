@@ -157,7 +157,7 @@ func (w *worker) configure() (string, error) {
 		// This cache is for file contents, which are not read here, but kopia crashes without it.
 		ContentCacheSizeBytes: 1 << 20, ContentCacheSizeLimitBytes: 1 << 20,
 	}
-	if w.Task == restoreFiles || w.Task == restoreStream || w.Task == exportFiles || w.Repair {
+	if readsContent := slices.Contains([]task{restoreFiles, restoreStream, exportFiles, extractFiles}, w.Task); readsContent || w.Repair {
 		// Disable kopia's cache. A restore would copy every file through it, and is better served
 		// by blockCache. A repair must read the data from the target itself.
 		caching = nil

@@ -67,6 +67,8 @@ type restorer struct {
 	content     contentCopier
 	destination string
 	zeros       []byte // holeSize bytes
+	// unprivileged leaves all entries owned and usable by this process's user, and keeps the destination's mode.
+	unprivileged bool
 
 	mu   sync.Mutex                // guards the field below
 	open map[string]*openDirectory // the directories being restored, by path in the snapshot
@@ -156,7 +158,10 @@ func (r *restorer) leave(_ context.Context, at string, entry *snapshot.DirEntry,
 	delete(r.open, at)
 	r.mu.Unlock()
 	defer d.close()
-	return restoreError(at, errors.Join(d.setTime(".", entry), setOwnerAndMode(d.file, entry)))
+	if r.unprivileged && at == "" {
+		return nil
+	}
+	return restoreError(at, errors.Join(d.setTime(".", entry), r.setOwnerAndMode(d.file, entry)))
 }
 
 func (r *restorer) leaf(ctx context.Context, at string, entry *snapshot.DirEntry) error {
@@ -194,7 +199,7 @@ func (r *restorer) writeFile(ctx context.Context, parent *os.Root, name string, 
 		err = file.Truncate(at)
 	}
 	if err == nil {
-		err = setOwnerAndMode(file, entry)
+		err = r.setOwnerAndMode(file, entry)
 	}
 	return errors.Join(err, file.Close())
 }
@@ -207,14 +212,21 @@ func (r *restorer) writeLink(ctx context.Context, parent *os.Root, name string, 
 	if err := r.content(ctx, entry, &target); err != nil {
 		return err
 	}
-	if err := parent.Symlink(target.String(), name); err != nil {
+	if err := parent.Symlink(target.String(), name); err != nil || r.unprivileged {
 		return err
 	}
 	return parent.Lchown(name, int(entry.UserID), int(entry.GroupID))
 }
 
 // setOwnerAndMode sets the mode last, because changing the owner clears the setuid bit.
-func setOwnerAndMode(file *os.File, entry *snapshot.DirEntry) error {
+func (r *restorer) setOwnerAndMode(file *os.File, entry *snapshot.DirEntry) error {
+	if r.unprivileged {
+		usable := fs.FileMode(0o600)
+		if entry.Type == snapshot.EntryTypeDirectory {
+			usable = 0o700
+		}
+		return file.Chmod(fs.FileMode(entry.Permissions).Perm() | usable)
+	}
 	if err := file.Chown(int(entry.UserID), int(entry.GroupID)); err != nil {
 		return err
 	}

@@ -170,6 +170,10 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 		err = w.restoreStream(ctx, repository)
 	case exportFiles:
 		err = w.exportFiles(ctx, repository)
+	case listFiles:
+		a.Files, err = w.listFiles(ctx, repository)
+	case extractFiles:
+		err = w.extractFiles(ctx, repository)
 	case compare:
 		err = w.compare(ctx, repository)
 	case setVerification:

@@ -27,14 +27,18 @@ func newBackup(global *globalFlags) *cobra.Command {
 }
 
 type backupKeyFlags struct {
-	deployment, passwordFile string
-	all                      bool
+	deployment, passwordFile, targetFrom string
+	all                                  bool
 }
 
 func (f *backupKeyFlags) check(args []string) error {
 	switch {
+	case f.targetFrom != "" && (f.deployment != "" || len(args) == 0):
+		return errors.New("--target-from requires TARGET, and cannot be combined with --deployment")
+	case f.targetFrom != "":
+		return nil
 	case f.passwordFile != "" && (f.deployment == "" || len(args) > 0):
-		return errors.New("--password-file requires --deployment, and cannot be combined with TARGET")
+		return errors.New("--password-file requires --deployment without TARGET, or --target-from")
 	case f.deployment == "":
 		return nil
 	case f.passwordFile == "" && len(args) == 0:
@@ -55,9 +59,12 @@ func newBackupKey(global *globalFlags) *cobra.Command {
 it on a voter, and store the passwords outside the cluster: the backups of a
 lost cluster cannot be read without them. On a worker, it names the voters.
 
+With --target-from, print the --target file of "jaco bootstrap restore".
+
 With --deployment, print the folder and the password of that deployment's backup
 repository, for use with kopia's CLI.`,
 		Example: "  jaco bootstrap backup key\n" +
+			"  jaco bootstrap backup key nas --target-from cluster.yaml\n" +
 			"  jaco bootstrap backup key nas --deployment shop\n" +
 			"  jaco bootstrap backup key --password-file nas.password --deployment shop",
 		Args: usageArgs(cobra.MatchAll(cobra.MaximumNArgs(1), func(_ *cobra.Command, args []string) error { return flags.check(args) })),
@@ -67,7 +74,11 @@ repository, for use with kopia's CLI.`,
 				if err != nil {
 					return fmt.Errorf("read --password-file: %w", err)
 				}
-				return printRepository(cmd.OutOrStdout(), strings.TrimSuffix(string(data), "\n"), flags.deployment)
+				password := strings.TrimSuffix(string(data), "\n")
+				if flags.targetFrom != "" {
+					return printTargetFile(cmd.OutOrStdout(), cmd.ErrOrStderr(), flags.targetFrom, &rpc.BackupKey{Target: args[0], Password: password})
+				}
+				return printRepository(cmd.OutOrStdout(), password, flags.deployment)
 			}
 			return withLocalClient(global, func(client *rpc.Client) error {
 				keys, err := client.BackupKeys(cmd.Context())
@@ -77,17 +88,18 @@ repository, for use with kopia's CLI.`,
 				if flags.deployment, err = resolveDeployment(cmd.Context(), client, flags.deployment); err != nil {
 					return err
 				}
-				return printBackupKeys(cmd.OutOrStdout(), keys, args, &flags)
+				return printBackupKeys(cmd.OutOrStdout(), cmd.ErrOrStderr(), keys, args, &flags)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&flags.deployment, "deployment", "", "print the backup repository of this `deployment`, or of \"cluster\"")
 	cmd.Flags().StringVar(&flags.passwordFile, "password-file", "", "read the target's password from this `file` instead of the cluster")
+	cmd.Flags().StringVar(&flags.targetFrom, "target-from", "", "print a target file, with the settings in this cluster.yaml `file`")
 	cmd.Flags().BoolVar(&flags.all, "all", false, "also print earlier passwords")
 	return cmd
 }
 
-func printBackupKeys(out io.Writer, keys []rpc.BackupKey, args []string, flags *backupKeyFlags) error {
+func printBackupKeys(out, notes io.Writer, keys []rpc.BackupKey, args []string, flags *backupKeyFlags) error {
 	if len(args) > 0 {
 		if keys = slices.DeleteFunc(keys, func(k rpc.BackupKey) bool { return k.Target != args[0] }); len(keys) == 0 {
 			return fmt.Errorf("cluster.yaml has no backup target named %s", args[0])
@@ -101,6 +113,9 @@ func printBackupKeys(out io.Writer, keys []rpc.BackupKey, args []string, flags *
 		if k.Problem != "" {
 			problems = append(problems, fmt.Errorf("cannot print the password of target %s: %s", k.Target, k.Problem))
 			continue
+		}
+		if flags.targetFrom != "" {
+			return printTargetFile(out, notes, flags.targetFrom, &k)
 		}
 		passwords := []string{k.Password}
 		if flags.all {

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,25 +35,13 @@ The exit code is 1 if a check reports an error.`,
 			if err := global.requireLocal(); err != nil {
 				return err
 			}
-			program, err := findJacod()
-			if err != nil {
-				return err
-			}
 			args := []string{"check", "--output", output}
 			for _, flag := range []struct{ name, value string }{{"--config", config}, {"--server", server}, {"--token-file", tokenFile}} {
 				if flag.value != "" {
 					args = append(args, flag.name, flag.value)
 				}
 			}
-			jacod := exec.CommandContext(cmd.Context(), program, args...)
-			jacod.Stdin, jacod.Stdout, jacod.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
-			if err := jacod.Run(); err != nil {
-				if _, exited := errors.AsType[*exec.ExitError](err); exited {
-					return &exitCodeError{exitError, errAlreadyPrinted}
-				}
-				return fmt.Errorf("run %s: %w", program, err)
-			}
-			return nil
+			return runJacod(cmd, cmd.InOrStdin(), args)
 		},
 	}
 	// --server and --token-file shadow the global flags for remote read access.
@@ -67,7 +56,25 @@ The exit code is 1 if a check reports an error.`,
 // exit code.
 var errAlreadyPrinted = errors.New("")
 
-// findJacod returns the path of the jacod binary, which implements the checks. It searches the
+// runJacod runs a subcommand of jacod, which prints its own output and errors.
+func runJacod(cmd *cobra.Command, stdin io.Reader, args []string) error {
+	program, err := findJacod()
+	if err != nil {
+		return err
+	}
+	jacod := exec.CommandContext(cmd.Context(), program, args...)
+	jacod.Stdin, jacod.Stdout, jacod.Stderr = stdin, cmd.OutOrStdout(), cmd.ErrOrStderr()
+	jacod.Cancel = func() error { return jacod.Process.Signal(os.Interrupt) } // lets jacod remove incomplete files
+	if err := jacod.Run(); err != nil {
+		if _, exited := errors.AsType[*exec.ExitError](err); exited {
+			return &exitCodeError{exitError, errAlreadyPrinted}
+		}
+		return fmt.Errorf("run %s: %w", program, err)
+	}
+	return nil
+}
+
+// findJacod returns the path of the jacod binary. It searches the
 // directory of this executable first, then PATH.
 func findJacod() (string, error) {
 	if executable, err := os.Executable(); err == nil {
@@ -78,7 +85,7 @@ func findJacod() (string, error) {
 	}
 	program, err := exec.LookPath("jacod")
 	if err != nil {
-		return "", withHint(fmt.Errorf("cannot find jacod, which runs the checks: %w", err), "Install jacod in the same directory as jaco, or in $PATH.")
+		return "", withHint(fmt.Errorf("cannot find jacod, which runs this command: %w", err), "Install jacod in the same directory as jaco, or in $PATH.")
 	}
 	return program, nil
 }

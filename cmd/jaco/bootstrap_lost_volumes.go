@@ -121,10 +121,7 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 // editLostVolumes returns the changes that restore the volumes, sorted by path. If a deployment's files
 // cannot be edited, it sets the problem of that deployment's volumes.
 func editLostVolumes(tree []preview.File, volumes []lostVolume) []fileChange {
-	before := map[string][]byte{}
-	for _, f := range tree {
-		before[f.Path] = f.Data
-	}
+	before := filesByPath(tree)
 	after := maps.Clone(before)
 	byDeployment := map[string][]*lostVolume{}
 	for i := range volumes {
@@ -142,6 +139,19 @@ func editLostVolumes(tree []preview.File, volumes []lostVolume) []fileChange {
 			}
 		}
 	}
+	return changedFiles(before, after)
+}
+
+func filesByPath(tree []preview.File) map[string][]byte {
+	files := map[string][]byte{}
+	for _, f := range tree {
+		files[f.Path] = f.Data
+	}
+	return files
+}
+
+// changedFiles returns the new and modified files, sorted by path.
+func changedFiles(before, after map[string][]byte) []fileChange {
 	var changes []fileChange
 	for _, path := range slices.Sorted(maps.Keys(after)) {
 		if old, exists := before[path]; !exists || !bytes.Equal(old, after[path]) {
@@ -153,11 +163,20 @@ func editLostVolumes(tree []preview.File, volumes []lostVolume) []fileChange {
 
 // editDeployment restores volumes of one deployment in the files of a repository, which are keyed by path.
 func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
-	d := volumes[0].deployment
-	r := composeedit.Restore{Deployment: d.Name, Prefix: "deployments/" + cmp.Or(d.Folder, d.Name)}
+	r, folder := openFolder(files, volumes[0].deployment)
 	for _, v := range volumes {
 		r.Volumes = append(r.Volumes, v.edit)
 	}
+	edited, err := r.Apply(folder)
+	for name, data := range edited {
+		files[r.Prefix+"/"+name] = data
+	}
+	return err
+}
+
+// openFolder returns an empty edit of a deployment, and the deployment's part of a repository's files.
+func openFolder(files map[string][]byte, d *status.Deployment) (*composeedit.Restore, composeedit.Files) {
+	r := &composeedit.Restore{Deployment: d.Name, Prefix: "deployments/" + cmp.Or(d.Folder, d.Name)}
 	folder := composeedit.Files{}
 	for path, data := range files {
 		if name, inside := strings.CutPrefix(path, r.Prefix+"/"); inside {
@@ -168,9 +187,5 @@ func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
 			}
 		}
 	}
-	edited, err := r.Apply(folder)
-	for name, data := range edited {
-		files[r.Prefix+"/"+name] = data
-	}
-	return err
+	return r, folder
 }

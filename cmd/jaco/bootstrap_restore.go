@@ -25,17 +25,20 @@ func newRestore(global *globalFlags) *cobra.Command {
 	request := &rpc.RestoreRequest{}
 	cmd := &cobra.Command{
 		Use:   "restore --target FILE",
-		Short: "Restore a lost cluster from a backup of its state",
-		Long: `Restore a cluster whose nodes are all lost, with this node as its first member.
-This node must not belong to a cluster, and its name in jacod.yaml must be the
-name of one of the old nodes. The machine and its address may differ.
+		Short: "Restore a volume, some files or a lost cluster from a backup",
+		Long: `To get data back, use a subcommand: "volume" restores a volume in production, and
+"files" extracts a dump or files into a directory.
+
+Without a subcommand, restore a cluster whose nodes are all lost, with this node
+as its first member. This node must not belong to a cluster, and its name in
+jacod.yaml must be the name of an old node. The machine and its address may differ.
 
 FILE contains one entry of backup.targets from cluster.yaml, with its secrets in
 plaintext and the password that "jaco bootstrap backup key" printed.
 
 The command shows the backup that it found, and asks for confirmation. Afterwards,
 restore the data with "jaco bootstrap restore volumes".`,
-		Example: "  jaco bootstrap restore --target main.yaml",
+		Example: "  jaco bootstrap restore volume shop/data\n  jaco bootstrap restore --target main.yaml",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if request.Target, err = readTarget(target, cmd.InOrStdin()); err != nil {
@@ -71,7 +74,7 @@ restore the data with "jaco bootstrap restore volumes".`,
 	cmd.Flags().StringVar(&before, "before", "", "use the newest backup up to this UTC `time`, such as 2026-12-19T03:15")
 	cmd.Flags().StringVar(&request.Cluster, "cluster", "", "cluster `ID`, if the target has backups of several clusters")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.AddCommand(newRestoreVolumes(global))
+	cmd.AddCommand(newRestoreVolume(global), newRestoreVolumes(global), newRestoreFiles())
 	return cmd
 }
 
@@ -86,7 +89,8 @@ func printLines(cmd *cobra.Command, lines []string) {
 func readTarget(path string, stdin io.Reader) ([]byte, error) {
 	if path == "" {
 		return nil, withHint(usagef("--target is required"),
-			"Pass a file with one entry of backup.targets, with its secrets in plaintext (docs/operate/disaster-recovery.md).")
+			"To restore one volume, run: jaco bootstrap restore volume DEPLOYMENT/VOLUME\n"+
+				"To restore a lost cluster, pass a file with one entry of backup.targets, with its secrets\nin plaintext (docs/operate/disaster-recovery.md).")
 	}
 	in := stdin
 	if path != "-" {

@@ -120,13 +120,13 @@ func unlistedVolume(st *status.Status) string {
 func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.Status) error {
 	volumes := findLostVolumes(st)
 	if len(volumes) == 0 {
-		_, err := fmt.Fprintln(out, "No volume is lost, so no file was changed. The volumes of a node that is down count as lost only once the node is removed.")
+		_, err := fmt.Fprintln(out, "No volume is lost, so no file was changed.\n"+
+			"The volumes of a node that is down count as lost only once the node is removed.\n"+
+			"To restore any one volume, run: jaco bootstrap restore volume DEPLOYMENT/VOLUME")
 		return err
 	}
-	if _, err := gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "HEAD"); err == nil &&
-		exec.CommandContext(ctx, "git", "-C", dir, "merge-base", "--is-ancestor", "--end-of-options", st.Sync.Accepted, "HEAD").Run() != nil {
-		return withHint(fmt.Errorf("the clone in %s lacks the cluster's accepted commit %s, so nothing was changed", dir, shortID(st.Sync.Accepted)),
-			fmt.Sprintf("Check out the branch %s, and run git pull.", sanitize(st.Sync.Branch)))
+	if err := checkCloneIsCurrent(ctx, dir, &st.Sync); err != nil {
+		return err
 	}
 	files, err := readTree(ctx, dir)
 	if err != nil {
@@ -137,6 +137,16 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 		return err
 	}
 	return printLostVolumes(out, volumes, changes)
+}
+
+// checkCloneIsCurrent returns an error if a clone has commits, but not the accepted commit.
+func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) error {
+	if _, err := gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "HEAD"); err == nil &&
+		exec.CommandContext(ctx, "git", "-C", dir, "merge-base", "--is-ancestor", "--end-of-options", sync.Accepted, "HEAD").Run() != nil {
+		return withHint(fmt.Errorf("the clone in %s lacks the cluster's accepted commit %s, so nothing was changed", dir, shortID(sync.Accepted)),
+			fmt.Sprintf("Check out the branch %s, and run git pull.", sanitize(sync.Branch)))
+	}
+	return nil
 }
 
 // printLostVolumes returns an error if a volume is left out.

@@ -118,7 +118,12 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 		return nil
 	}
 	fmt.Fprintln(out)
-	t := newTable(out, "VOLUME", "TIME", "SIZE", "CLUSTER", "VERIFICATION", "KEPT UNTIL", "REASON", "RESTORE")
+	columns := []string{"VOLUME", "TIME", "SIZE", "CLUSTER", "VERIFICATION", "KEPT UNTIL", "REASON"}
+	showsLines := format == "wide" || deployment == cluster.StateBackup
+	if showsLines {
+		columns = append(columns, "RESTORE")
+	}
+	t := newTable(out, columns...)
 	for i := range volumes {
 		b := &volumes[i]
 		for _, e := range b.Entries {
@@ -126,41 +131,54 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 			if e.Size > 0 {
 				size = sizeText(&e.Size)
 			}
-			t.add(textCell(c.DisplayName(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume))),
+			row := []cell{
+				textCell(c.DisplayName(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume))),
 				textCell(timeText(&e.At)), textCell(size), textCell(cmp.Or(e.Cluster, "this")),
-				textCell(e.Verification.Describe()), textCell(timeText(e.KeepUntil)), textCell(e.Reason), textCell(e.Restore))
+				textCell(e.Verification.Describe()), textCell(timeText(e.KeepUntil)), textCell(e.Reason), textCell(e.Restore),
+			}
+			t.add(row[:len(columns)]...)
 		}
 	}
 	if err := t.flush(); err != nil {
 		return err
 	}
 	for i := range volumes {
-		printRestoreSteps(out, c, &volumes[i])
+		printRestoreCommand(out, c, &volumes[i])
+	}
+	if deployment != cluster.StateBackup {
+		fmt.Fprintln(out, "To extract only a dump or some files, see: jaco bootstrap restore files --help")
 	}
 	return nil
 }
 
-// printRestoreSteps prints what a volume's restore needs besides its x-jaco-restore line.
-func printRestoreSteps(out io.Writer, c *status.Cluster, b *status.Backup) {
+// printRestoreCommand prints the command that restores a volume, if the volume has backups.
+func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 	if b.Lost != nil && !b.Lost.Listed {
 		fmt.Fprintln(out, sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", c.DisplayName(b.Deployment), b.Volume, b.Lost.Advice)))
 	}
-	if b.RestoreSteps != "" && len(b.Entries)+len(b.Kept) > 0 {
-		fmt.Fprintln(out, sanitize(fmt.Sprintf("To restore %s/%s, %s.", c.DisplayName(b.Deployment), b.Volume, b.RestoreSteps)))
+	if b.Deployment != cluster.StateBackup && len(b.Entries) > 0 {
+		fmt.Fprintf(out, "\nTo restore %s, run this in a clone, with the time of any backup:\n  %s\n",
+			sanitize(c.DisplayName(b.Deployment)+b.Label()), sanitize(restoreCommand(c, b)))
 	}
 }
 
 // renderBackups prints one line per volume. Wide output also shows how to restore each backup.
 func renderBackups(out io.Writer, st *status.Status, wide bool) error {
 	c := &st.Cluster
-	if err := renderBackupSummary(out, c, st.Backups, st.Unprotected); err != nil || !wide {
+	if err := renderBackupSummary(out, c, st.Backups, st.Unprotected); err != nil {
 		return err
+	}
+	if !wide {
+		if slices.ContainsFunc(st.Backups, func(b status.Backup) bool { return b.Deployment != cluster.StateBackup && len(b.Entries) > 0 }) {
+			fmt.Fprintln(out, "To restore a backup, run this in a clone: jaco bootstrap restore volume DEPLOYMENT/VOLUME")
+		}
+		return nil
 	}
 	for i := range st.Backups {
 		b := &st.Backups[i]
 		for k, at := range b.Kept {
 			if k == 0 {
-				fmt.Fprintf(out, "\nTo restore a backup of %s/%s, use one of:\n", c.DisplayName(b.Deployment), b.Volume)
+				fmt.Fprintf(out, "\nThe lines that select a backup of %s/%s:\n", c.DisplayName(b.Deployment), b.Volume)
 			}
 			line := restoreLine(b, at, "")
 			if slices.ContainsFunc(b.Entries, func(e status.BackupEntry) bool {
@@ -170,7 +188,7 @@ func renderBackups(out io.Writer, st *status.Status, wide bool) error {
 			}
 			fmt.Fprintln(out, "  "+line)
 		}
-		printRestoreSteps(out, c, b)
+		printRestoreCommand(out, c, b)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func TestRestoreLineSelectsItsBackup(t *testing.T) {
 func TestIncompleteBackupListIsMarked(t *testing.T) {
 	for listed, want := range map[bool]string{true: "", false: "The list may lack the newest backups of shop/data: JACO is reading the backup target.\n"} {
 		var out strings.Builder
-		printRestoreSteps(&out, &status.Cluster{}, &status.Backup{Deployment: "shop", Volume: "data", Lost: &status.LostVolume{Listed: listed, Advice: "JACO is reading the backup target"}})
+		printRestoreCommand(&out, &status.Cluster{}, &status.Backup{Deployment: "shop", Volume: "data", Lost: &status.LostVolume{Listed: listed, Advice: "JACO is reading the backup target"}})
 		if out.String() != want {
 			t.Errorf("listed %t: got %q", listed, out.String())
 		}

@@ -1,5 +1,5 @@
-// Command jacod is the JACO daemon, which runs on every node. Its subcommands run the edge process
-// and check the machine.
+// Command jacod is the JACO daemon, which runs on every node. Its subcommands run the edge process,
+// check the machine and extract backups.
 package main
 
 import (
@@ -78,7 +78,7 @@ func newRoot() *cobra.Command {
 		},
 	}
 	root.Flags().StringVar(&file, "config", config.DefaultFile, "the configuration file")
-	root.AddCommand(newEdgeCommand(), newArchiveCommand(), newCheckCommand(), newVersionCommand(), newGuardCommand())
+	root.AddCommand(newEdgeCommand(), newArchiveCommand(), newCheckCommand(), newExtractCommand(), newVersionCommand(), newGuardCommand())
 	return root
 }
 

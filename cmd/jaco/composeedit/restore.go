@@ -31,7 +31,7 @@ type Restore struct {
 type Volume struct {
 	Name   string
 	Value  string   // of x-jaco-restore, as desired.VolumeRestore.Setting returns it; "" for no change
-	Remove []string // settings for which Removable is true
+	Remove []string // settings that Obstacles may return
 }
 
 // The settings that tie a volume to a node.
@@ -39,6 +39,43 @@ const (
 	homeSetting = "x-jaco-home"
 	nodeSetting = "x-jaco-node"
 )
+
+// The settings that tie a volume to existing storage.
+const (
+	nameSetting     = "name"
+	externalSetting = "external"
+	OptionsSetting  = "driver_opts"
+)
+
+// Obstacles returns the settings that would keep a restore of a volume from running.
+func Obstacles(v *desired.Volume, isGone func(node string) bool) []string {
+	var settings []string
+	for setting, blocks := range map[string]bool{
+		nameSetting:     v.Engine != "" && v.FromEngine() == "" && !v.Restores(),
+		externalSetting: v.External,
+		OptionsSetting:  v.Driver == "" && len(v.Options) > 0,
+		homeSetting:     v.Home != "",
+		nodeSetting:     v.Node != "" && isGone(v.Node),
+	} {
+		if blocks {
+			settings = append(settings, setting)
+		}
+	}
+	slices.Sort(settings)
+	return settings
+}
+
+// Declared returns a volume, or a host path with backups, as the files declare it.
+func (r *Restore) Declared(files Files, name string) (*desired.Volume, error) {
+	d, err := r.compile(files)
+	if err != nil {
+		return nil, err
+	}
+	if v := d.Volume(name); v != nil {
+		return v, nil
+	}
+	return nil, fmt.Errorf("%s does not declare and mount a volume %s", r.Prefix, name)
+}
 
 // Removable reports whether a restore may remove a volume's setting without asking. Other settings, such as
 // driver_opts, may point at storage that has outlived the nodes and is newer than any backup.
@@ -186,6 +223,12 @@ func (r *Restore) check(before *desired.Deployment, changes []Volume, files File
 		}
 		if slices.Contains(change.Remove, nodeSetting) {
 			want.Node = ""
+		}
+		if slices.Contains(change.Remove, externalSetting) {
+			want.External = false
+		}
+		if slices.Contains(change.Remove, OptionsSetting) && len(got.Options) == 0 {
+			want.Options = got.Options
 		}
 		return reflect.DeepEqual(want, got)
 	}) {

@@ -46,15 +46,12 @@ func TestBackupAndRestoreAfterTheImport(t *testing.T) {
 	h.SQL("db", "INSERT INTO rows VALUES (2)")
 
 	out := h.Run("jaco status backups db")
-	advice := regexp.MustCompile(`To restore db/pgdata, put the line under volumes.pgdata in (\S+), and remove its (.*)\.`).FindStringSubmatch(out)
-	if advice == nil {
-		t.Fatalf("status has no advice for a restore:\n%s", out)
+	command := regexp.MustCompile(`jaco bootstrap restore volume db/pgdata .*`).FindString(out)
+	if command == "" {
+		t.Fatalf("status has no command for a restore:\n%s", out)
 	}
-	script := "/^  pgdata:/{s/[{]/{x-jaco-restore: latest, /"
-	for key := range strings.SplitSeq(advice[2], " and ") {
-		script += "; s/, " + key + ": [^,}]+//"
-	}
-	h.Run(fmt.Sprintf("sed -i -E %q %s && %s", script+"}", advice[1], push))
+	t.Log(h.Run(command + " && git diff"))
+	h.Run(push)
 	if rows := h.SQL("db", "SELECT count(*) FROM rows"); rows != "1" {
 		t.Errorf("the restored database has %s rows, want 1", rows)
 	}

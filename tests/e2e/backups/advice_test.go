@@ -158,11 +158,9 @@ func TestComposeHost(t *testing.T) {
 		return len(st.Backups) == 1 && st.Backups[0].ProvedAt != nil, fmt.Sprintf("%+v", st.Backups)
 	})
 	c.Check(os.WriteFile(dataFile(t, c.Cluster, "crm"), []byte("a mistake"), 0o600))
-	list := node.Jaco("status", "backups", "crm")
-	if remove := c.find(`remove its (.*)\.`, list); remove != "external and name and x-jaco-home" {
-		t.Fatalf("settings to remove: %s", remove)
-	}
-	c.Commit(map[string]string{stage.Path("crm"): withVolume(onDemand + ", " + c.find(`(x-jaco-restore: \{.*\})`, list))})
+	command := strings.Fields(c.find(`jaco (bootstrap restore volume .*)`, node.Jaco("status", "backups", "crm")))
+	c.find("(external, name, x-jaco-home)", node.Jaco(append(command, c.Repo.Dir)...))
+	c.Commit(map[string]string{stage.Path("crm"): string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, stage.Path("crm")))))})
 	c.find("(will be restored into)", strings.Join(c.plan().Warnings, "\n"))
 	c.Push()
 	c.Converge()

@@ -67,12 +67,12 @@ func TestHostPath(t *testing.T) {
 	}
 	b.put(t, "written later")
 
-	printed, name := c.Any().Jaco("status", "backups", "shop"), desired.HostPathName(first)
+	printed, name := c.Any().Jaco("status", "backups", "shop", "-o", "wide"), desired.HostPathName(first)
 	t.Log("\n" + printed)
 	_, line, _ := strings.Cut(printed, "x-jaco-restore: {")
 	line, _, _ = strings.Cut(line, "}")
-	if !strings.Contains(printed, "source: "+name) {
-		t.Errorf("status does not print the mount")
+	if !strings.Contains(printed, "jaco bootstrap restore volume shop:"+first) {
+		t.Errorf("status does not print the command")
 	}
 	restored := fmt.Sprintf("volumes: {%s: {x-jaco-restore: {%s}}}\n", name, line)
 	deploy("type: volume, source: "+name+backup, restored)

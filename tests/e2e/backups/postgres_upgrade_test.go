@@ -71,7 +71,7 @@ func TestPostgresUpgrade(t *testing.T) {
 	written := rows()
 	rig.Must[string](t)(c.Repo.Shell(t.Context(), `git tag -s -m "Before the upgrade" backup/shop/pg17 && git push origin backup/shop/pg17`))
 	c.Any().Jaco("status", "--wait")
-	line := regexp.MustCompile(`x-jaco-restore: \{.*\}`).FindString(c.Any().Jaco("status", "backups", "shop"))
+	line := regexp.MustCompile(`x-jaco-restore: \{.*\}`).FindString(c.Any().Jaco("status", "backups", "shop", "-o", "wide"))
 	wantRows := func(when string) {
 		t.Helper()
 		if got := rows(); got != written {

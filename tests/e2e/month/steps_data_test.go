@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
 // databaseBackup is the database's x-jaco-backup. It is scheduled for February 29, so that the steps decide
@@ -83,8 +84,8 @@ func convertFolder(m *month) {
 }
 
 // backUpNow requests a backup of the database, and lets the customer place further orders. It returns the
-// number of acknowledged orders in the backup, and the line that restores it.
-func backUpNow(m *month) (saved int, restoreLine string) {
+// number of acknowledged orders in the backup.
+func backUpNow(m *month) (saved int) {
 	m.t.Helper()
 	m.customer.pauseDuring(func(acknowledged int) {
 		saved = acknowledged
@@ -97,16 +98,18 @@ func backUpNow(m *month) (saved int, restoreLine string) {
 			}), fmt.Sprintf("%+v", st.BackupRequests)
 		})
 	})
-	restoreLine = m.mustPrint("jaco status backups "+m.database.name, `x-jaco-restore: \{.*\}`)[0] // the newest backup comes first
 	checkOrders(m)
-	return saved, restoreLine
+	return saved
 }
 
-// restoreDatabase restores a backup with the printed line, which drops exactly the orders since that backup.
+// restoreDatabase restores one table, and then the whole backup with the printed command, which drops exactly the
+// orders since that backup.
 func restoreDatabase(m *month) {
-	saved, line := backUpNow(m)
-	key, value, _ := strings.Cut(line, ": ")
-	m.openYAML(m.database.file("compose.yaml")).set("volumes.data."+key, value)
+	m.SQL(m.database.name, "CREATE TABLE products (id int PRIMARY KEY, price int); INSERT INTO products VALUES (1, 10), (2, 20)")
+	saved := backUpNow(m)
+	restoreTable(m)
+
+	m.mustPrint(m.mustPrint("jaco status backups "+m.database.name, `jaco bootstrap restore volume .*`)[0], `(?m)^Wrote deployments/`)
 	if plan := readJSON[preview.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
 		m.t.Errorf("the plan does not warn that the restore hides writes:\n%s", m.alice.Run("jaco status plan"))
 	}
@@ -115,6 +118,23 @@ func restoreDatabase(m *month) {
 		m.alice.Run("jaco status --wait")
 		m.customer.dropOrdersAfter(saved)
 	})
+}
+
+// restoreTable damages the table products, and repairs it with the manual's commands. All orders must stay.
+func restoreTable(m *month) {
+	m.SQL(m.database.name, "UPDATE products SET price = 0; DELETE FROM products WHERE id = 2")
+	node, id := m.RunningContainer(m.database.name, "db")
+	placeholders := strings.NewReplacer("shop/data", m.database.name+"/data", "-U app -d app", "-h 127.0.0.1 -U postgres -d postgres")
+	for _, heading := range []string{"Extract one file", "Restore one table"} {
+		for _, line := range stage.SectionCommands(m.t, "docs/data/restore.md", heading) {
+			m.mustPrint(fmt.Sprintf("export DOCKER_HOST=%s db=%s; %s", node.Engine.Host(), id, placeholders.Replace(line)), "")
+		}
+	}
+	m.mustPrint("jaco bootstrap restore files "+m.database.name+" --target ~/nas.yaml", `(?m)^data .* dump `)
+	if got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products"); got != "1=10 2=20" {
+		m.t.Errorf("the restored table has the rows %q", got)
+	}
+	checkOrders(m)
 }
 
 // splitStack moves the database into its own deployment, and forgets x-jaco-from. The old database must serve
@@ -176,7 +196,7 @@ func moveDatabaseFiles(m *month, to *deployment) {
 // Only the orders since the last backup are lost.
 func replaceServer(m *month) {
 	m.waitForThreeVoters()
-	saved, _ := backUpNow(m)
+	saved := backUpNow(m)
 	dead, name := m.Member(2), m.databaseNode()
 	m.customer.stopOrderingThrough(dead.Node)
 	m.Check(dead.Node.PowerOff(m.t.Context()))

@@ -23,13 +23,18 @@ const newerBackupThreshold = 10 * time.Minute
 // StateRepositories returns the repositories that may hold backups of a cluster's state, for a
 // target whose secrets are in plaintext.
 func StateRepositories(t *desired.BackupTarget) (*Repositories, error) {
+	return plaintextRepositories(t, cluster.StateBackup)
+}
+
+// plaintextRepositories returns the repositories of a deployment in a target whose secrets are in plaintext.
+func plaintextRepositories(t *desired.BackupTarget, deployment string) (*Repositories, error) {
 	top, err := placeOf(t, func(_, secret string) (string, error) { return secret, nil })
 	if err != nil {
 		return nil, err
 	}
-	r := &Repositories{name: cluster.DataName{Deployment: cluster.StateBackup}, target: t, Top: top}
+	r := &Repositories{name: cluster.DataName{Deployment: deployment}, target: t, Top: top}
 	r.TargetPasswords = append([]string{t.Password}, t.PreviousPasswords...)
-	passwords, err := new(TargetKeys).RepositoryPasswords(r.TargetPasswords, cluster.StateBackup)
+	passwords, err := new(TargetKeys).RepositoryPasswords(r.TargetPasswords, deployment)
 	r.setPasswords(passwords)
 	return r, err
 }

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// backupChoice is the backup that a restore of one volume uses.
+type backupChoice struct {
+	status.BackupEntry
+	// values lists the values of x-jaco-restore that select the backup, best first. JACO restores each value
+	// only once, so a repeated restore needs the next value.
+	values   []string
+	warnings []string
+}
+
+// chooseBackup selects a backup of a volume. The parameter clusterID is "" for this cluster's backups.
+func chooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID string, now time.Time) (backupChoice, error) {
+	if lost := b.Lost; lost != nil && wanted.At.IsZero() && clusterID == "" {
+		return followLostAdvice(b)
+	}
+	listed := slices.DeleteFunc(slices.Clone(b.Entries), func(e status.BackupEntry) bool { return e.Cluster != clusterID })
+	var entries []cluster.BackupEntry
+	for _, e := range listed {
+		entries = append(entries, cluster.BackupEntry{At: e.At, Verification: e.Verification})
+	}
+	i, err := cluster.ChooseRestore(entries, wanted, "", now)
+	switch {
+	case len(listed) == 0 && len(b.Entries) > 0:
+		return backupChoice{}, errors.New("the listed backups are from another cluster; select it with --cluster")
+	case len(listed) == 0:
+		return backupChoice{}, errors.New("no backup is listed")
+	case err != nil && wanted.At.IsZero():
+		return backupChoice{}, errors.New("no backup has passed verification; to use one anyway, pass its time to --backup")
+	case err != nil:
+		return backupChoice{}, errors.New("no good backup matches the time in --backup")
+	}
+	c := backupChoice{BackupEntry: listed[i]}
+	if wanted.At.IsZero() && i > 0 {
+		c.warnings = append(c.warnings, fmt.Sprintf("This skips the newer backup of %s (verification: %s).", timeText(&listed[0].At), listed[0].Verification.Describe()))
+	}
+	if b.Lost != nil && b.Lost.BackupAt != nil && b.Lost.BackupAt.Equal(c.At) && clusterID == "" {
+		c.values = []string{b.Lost.Restore} // the cluster knows of more used values than status lists
+	}
+	line := desired.VolumeRestore{At: c.At.Truncate(time.Minute), Exact: true, Target: cmp.Or(c.Target, b.Target), Cluster: clusterID}
+	for _, line.Started = range []time.Time{verified.ExactTime(entries, c.At), c.At} {
+		c.values = append(c.values, line.Setting())
+	}
+	// A minute that is over cannot gain another backup.
+	for line.Exact, line.Started = false, (time.Time{}); len(c.values) < maxRestoreValues && line.At.Add(time.Minute).Before(now); line.At = line.At.Add(time.Minute) {
+		if selected, _ := cluster.ChooseRestore(entries, &line, "", now); selected != i {
+			break
+		}
+		c.values = append(c.values, line.Setting())
+	}
+	return c, nil
+}
+
+// maxRestoreValues limits the length of backupChoice.values.
+const maxRestoreValues = 16
+
+// followLostAdvice returns the backup that the cluster advises for a lost volume. That need not be the newest
+// backup, which may be from an abandoned copy.
+func followLostAdvice(b *status.Backup) (backupChoice, error) {
+	lost := b.Lost
+	switch {
+	case !lost.Listed || lost.Locked != "":
+		return backupChoice{}, fmt.Errorf("the newest backup is not known: %s", lost.Advice)
+	case lost.LaterCopy != "":
+		return backupChoice{}, fmt.Errorf("node %s has a later copy; to restore a backup anyway, pass its time to --backup", lost.LaterCopy)
+	case lost.BackupAt == nil:
+		return backupChoice{}, errors.New(cmp.Or(lost.Advice, "no backup is listed"))
+	case lost.Verification.Doubtful():
+		return backupChoice{}, errors.New("no backup has passed verification; to use one anyway, pass its time to --backup")
+	}
+	c := backupChoice{BackupEntry: status.BackupEntry{At: *lost.BackupAt, Verification: lost.Verification}, values: []string{lost.Restore}}
+	if i := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.At.Equal(c.At) }); i >= 0 {
+		c.BackupEntry = b.Entries[i]
+	}
+	if lost.Note != "" {
+		c.warnings = append(c.warnings, "Note: "+lost.Note+".")
+	}
+	return c, nil
+}
