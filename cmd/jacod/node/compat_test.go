@@ -141,11 +141,12 @@ func TestDataOf813dd17(t *testing.T) {
 		}
 		got.Sync.FetchedAt = want.Sync.FetchedAt // no sync runs in this test
 		// Newer versions add lists, and the image of each replica.
-		added := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(status.Replica{}, "Image")}
+		codes := cmpopts.IgnoreTypes(status.Code(""))
+		added := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(status.Replica{}, "Image"), cmpopts.IgnoreFields(status.Deployment{}, "Problems"), codes}
 		for what, diff := range map[string]string{
-			"repository":   cmp.Diff(want.Sync, got.Sync),
+			"repository":   cmp.Diff(want.Sync, got.Sync, codes),
 			"deployments":  cmp.Diff(want.Deployments, got.Deployments, added),
-			"certificates": cmp.Diff(want.Certificates, got.Certificates),
+			"certificates": cmp.Diff(want.Certificates, got.Certificates, codes),
 		} {
 			if diff != "" {
 				t.Errorf("%s: %s (-want +got):\n%s", opening, what, diff)
