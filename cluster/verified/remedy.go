@@ -37,6 +37,8 @@ type Remedy struct {
 	// File is the compose file whose settings of Volume win after all overrides.
 	File   string `json:"file,omitempty"`
 	Volume string `json:"volume,omitempty"`
+	// MoveFrom is set if the volume's settings must first be moved from that file to File.
+	MoveFrom string `json:"move_from,omitempty"`
 	// Overlay is set if File must be created. It is the jaco.yaml whose `files` must then be set to Files.
 	Overlay string    `json:"overlay,omitempty"`
 	Files   []string  `json:"files,omitempty"`
@@ -87,6 +89,9 @@ func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove
 			r.File = v.HostPath.File
 		}
 	}
+	if first := d.SettingsFile().Path; d.Environment == "" && r.File != first && slices.ContainsFunc(set, isTakeOver) {
+		r.MoveFrom, r.File, file.Merged = r.File, first, false
+	}
 	if !file.Merged {
 		r.Remove = remove
 		return r
@@ -96,6 +101,9 @@ func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove
 	}
 	return r
 }
+
+// isTakeOver reports whether only the deployment's main compose file may have a setting.
+func isTakeOver(s Setting) bool { return s.Key == KeyFrom && !strings.HasPrefix(s.Value, "/") }
 
 // String returns the remedy as a part of a message.
 func (r Remedy) String() string {
@@ -112,6 +120,9 @@ func (r Remedy) step() string {
 		lines = append(lines, "`"+s.Key+": "+s.Value+"`")
 	}
 	place := desired.SettingsFile{Path: r.File, Overlay: r.Overlay, Files: r.Files}.Place(r.Volume)
+	if r.MoveFrom != "" {
+		place += fmt.Sprintf(" (first move volumes.%s there from %s, which may not have %s)", r.Volume, r.MoveFrom, KeyFrom)
+	}
 	switch {
 	case len(lines) > 0 && len(r.Remove) > 0:
 		return "write " + strings.Join(lines, " and ") + " " + place + ", and remove its " + strings.Join(r.Remove, " and ")

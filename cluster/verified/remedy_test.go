@@ -26,3 +26,26 @@ func TestRemedyNamesTheFileThatWins(t *testing.T) {
 		}
 	}
 }
+
+// Only the main compose file may have x-jaco-from, so the line must not go into the overlay of an import.
+func TestRemedyMovesATakeOverOutOfAnOverlay(t *testing.T) {
+	const services = "services: {db: {image: db, volumes: [data:/data]}}\n"
+	files := fstest.MapFS{
+		"compose.yaml": {Data: []byte(services + "volumes: {data: {}}\n")}, "jaco.yaml": {Data: []byte("files: [compose.yaml, more.yaml]\n")},
+		"more.yaml": {Data: []byte("volumes: {data: !override {x-jaco-home: n1}}\n")},
+	}
+	d, err := desired.Compile(files, "shop", "deployments/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := Remedy{Purpose: "continue"}.Edit(d, "data", []Setting{{KeyFrom, "shop/old"}}, []string{KeyHome})
+	want := "to continue, write `x-jaco-from: shop/old` under volumes.data in deployments/shop/compose.yaml " +
+		"(first move volumes.data there from deployments/shop/more.yaml, which may not have x-jaco-from), and remove its x-jaco-home"
+	if r.String() != want {
+		t.Errorf("got %q, want %q", r, want)
+	}
+	files["compose.yaml"].Data, files["more.yaml"].Data = []byte(services+"volumes: {data: {x-jaco-from: shop/old}}\n"), []byte("volumes: {}\n")
+	if d, err = desired.Compile(files, "shop", "deployments/shop"); err != nil || d.Volume("data").From != "shop/old" {
+		t.Errorf("the remedy has no effect: %v", err)
+	}
+}
