@@ -156,7 +156,7 @@ func splitStack(m *month) {
 	if remedy.HidesWrites || remedy.String() != planned[0].Remedies[0].String() {
 		m.t.Fatalf("status advises %q, and the plan advised %q; want the same remedy, which keeps all writes", remedy, planned[0].Remedies[0])
 	}
-	m.apply(remedy)
+	m.t.Log(m.alice.Run("jaco status shopdb --patch | git apply"))
 	if waits := readJSON[preview.Plan](m, "jaco status plan").DataWaits; len(waits) > 0 {
 		m.t.Fatalf("after the remedy %q, the plan still has the waits %+v", remedy, waits)
 	}
