@@ -28,6 +28,8 @@ type AuditRecord struct {
 
 	// Events lists the types of the entry's events. AuditFilter.Type also matches them.
 	Events []string `json:"-"`
+	// Claim is set for an entry that proposes a claim.
+	Claim *Claim `json:"-"`
 }
 
 // Deployments returns the names in Deployment, which is a list if the entry concerns several
@@ -78,7 +80,7 @@ func (c *UpdateNode) describe(r *AuditRecord) string {
 }
 
 func (c *AdvanceRevision) describe(r *AuditRecord) string {
-	r.Revision = RevisionText(c.Claim.Commit)
+	r.Revision, r.Claim = RevisionText(c.Claim.Commit), &c.Claim
 	text := fmt.Sprintf("claim %d: from %s to %s", c.Claim.Number, c.Claim.From.Short(), c.Claim.Commit.Short())
 	if len(c.Claim.Tags) > 0 {
 		text += ", approved by " + ListNames(each(c.Claim.Tags, func(id signing.Hash) string { return "tag " + id.Short() }))

@@ -21,6 +21,8 @@ type File struct {
 	Note string `json:"note"`
 	// Diff holds the hunks of a unified diff. It contains only printable characters, tabs and newlines.
 	Diff string `json:"diff"`
+	// ShortDiff is Diff with placeholders for ciphertext. It is set only for an encrypted file.
+	ShortDiff string `json:"-"`
 }
 
 // diffFile compares two versions of a file line by line, even if the file is binary.
@@ -32,6 +34,7 @@ func diffFile(src signing.Source, change signing.FileChange) (File, error) {
 		return file, err
 	}
 	file.Diff = hunks(before, after)
+	file.ShortDiff = hideCiphertext(src, change, file.Diff)
 	return file, nil
 }
 

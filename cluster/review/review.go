@@ -23,6 +23,8 @@ type Review struct {
 	Head signing.Hash `json:"head"`
 	// Dangers lists the changes that open access or replace data.
 	Dangers []string `json:"dangers"`
+	// Summary describes the changes of signers and encrypted files in sentences.
+	Summary []string `json:"summary,omitempty"`
 	// Commits lists the commits that made the change, oldest first. It lacks some if MoreCommits is set.
 	Commits     []Commit `json:"commits"`
 	MoreCommits bool     `json:"more_commits"`
@@ -45,6 +47,8 @@ type Change struct {
 	Service string             `json:"service"` // "" for cluster.yaml and the trust policy
 	Kind    desired.ChangeKind `json:"kind"`
 	desired.FieldChange
+	// Summarized is set if a sentence of Review.Summary describes the change.
+	Summarized bool `json:"-"`
 }
 
 // Of returns the review of a comparison. The policy identifies the signers of the commits.
@@ -66,6 +70,7 @@ func Of(c *signing.Comparison, trust *signing.Trust, now time.Time) (*Review, er
 	case signing.ClusterUnit:
 		return r, r.addClusterChanges(c)
 	}
+	r.addSecretsSummary(c, trust)
 	r.addDeploymentChanges(c)
 	return r, nil
 }
@@ -109,7 +114,7 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 	}
 	for _, change := range desired.Diff(before, after) {
 		for _, value := range change.Values(before, after) {
-			r.Changes = append(r.Changes, Change{change.Service, change.Kind, value})
+			r.Changes = append(r.Changes, Change{Service: change.Service, Kind: change.Kind, FieldChange: value})
 		}
 	}
 	// A signer with fewer rights may have written a file while nothing used it.
@@ -159,7 +164,7 @@ func (r *Review) Public() *Review {
 	public := *r
 	public.Files, public.Changes = slices.Clone(r.Files), slices.Clone(r.Changes)
 	for i := range public.Files {
-		public.Files[i].Diff = ""
+		public.Files[i].Diff, public.Files[i].ShortDiff = "", ""
 	}
 	for i := range public.Changes {
 		if c := &public.Changes[i]; c.Private {

@@ -64,6 +64,7 @@ func (r *Review) addPolicyChanges(c *signing.Comparison) error {
 			return err
 		}
 	}
+	r.addSignersSummary(before, after)
 	for _, change := range r.Changes {
 		section, _, _ := strings.Cut(change.Field, ".")
 		if text, found := policyDangers[section]; found && !slices.Contains(r.Dangers, text) {
@@ -113,8 +114,8 @@ func hideEncrypted(value string) string {
 	return value
 }
 
-// flatten returns the scalars of a YAML document by their paths, such as "root.signers.0". It returns an empty map
-// for an invalid document.
+// flatten returns the scalars of a YAML document by their paths, such as "rules.0.approvals". A list of signers is
+// one value. It returns an empty map for an invalid document.
 func flatten(data []byte) map[string]string {
 	settings := map[string]string{}
 	var visit func(path string, value any)
@@ -125,6 +126,10 @@ func flatten(data []byte) map[string]string {
 				visit(strings.TrimPrefix(path+"."+key, "."), child)
 			}
 		case []any:
+			if strings.HasSuffix(path, ".signers") {
+				settings[path] = strings.ReplaceAll(strings.Trim(fmt.Sprint(value), "[]"), " ", ", ")
+				return
+			}
 			for i, child := range value {
 				visit(fmt.Sprintf("%s.%d", path, i), child)
 			}

@@ -31,7 +31,7 @@ func renderReview(out io.Writer, s reviewSection) {
 	list("Effect:", noColour, effectLines(s.Review))
 	for _, f := range s.Files {
 		fmt.Fprintf(out, "\n%s\n", paint(strings.TrimSuffix("File "+f.Path+" ("+review.Printable(f.Note)+")", " ()"), bold, colours))
-		for line := range strings.Lines(f.Diff) {
+		for line := range strings.Lines(cmp.Or(f.ShortDiff, f.Diff)) {
 			fmt.Fprintln(out, paint(strings.TrimSuffix(line, "\n"), map[byte]colour{'+': green, '-': red, '@': grey}[line[0]], colours))
 		}
 	}
@@ -49,8 +49,10 @@ func commitLines(r *review.Review) (lines []string) {
 }
 
 func effectLines(r *review.Review) (lines []string) {
+	lines = append(lines, r.Summary...)
 	for _, c := range r.Changes {
 		switch {
+		case c.Summarized:
 		case c.Service == "":
 			lines = append(lines, c.String())
 		case c.Kind == desired.Added || c.Kind == desired.Removed:

@@ -155,6 +155,9 @@ type WrappedKey struct {
 // WrappedKeys returns the file's age entries. Entries for other key types are omitted.
 func (f *File) WrappedKeys() []WrappedKey { return f.meta.age }
 
+// HasOtherKeys reports whether the file is also encrypted to an OpenPGP key or a key service.
+func (f *File) HasOtherKeys() bool { return f.meta.hasOtherKeys }
+
 // Decrypt decrypts every value and checks the MAC over all of them. Errors wrap
 // ErrTampered or ErrMalformed.
 func (f *File) Decrypt(dataKey []byte) (*Plaintext, error) {

@@ -21,6 +21,7 @@ const (
 // metadata is the parsed SOPS metadata of a file.
 type metadata struct {
 	age          []WrappedKey
+	hasOtherKeys bool
 	mac          string
 	lastModified time.Time
 	// onlyEncrypted excludes unencrypted values from the MAC.
@@ -57,8 +58,9 @@ func readMetadata(raw branch) (metadata, error) {
 			if !slices.Contains([]any{nil, 0, 1, "", "0", "1"}, it.value) {
 				err = fmt.Errorf("%w: %s: encrypt the file to individual recipients", ErrUnsupported, unsupportedGroups)
 			}
-		case "version", "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault", "pgp":
-			// The version and other kinds of recipients are irrelevant here.
+		case "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault", "pgp":
+			m.hasOtherKeys = m.hasOtherKeys || !empty(it.value)
+		case "version":
 		default:
 			err = fmt.Errorf("%w: metadata %q", ErrUnsupported, it.key[:min(len(it.key), maxName)])
 		}

@@ -547,6 +547,7 @@ func (p *planner) addDeployments() {
 		}
 		p.warnOfUnpinnedImages(name, after)
 		p.warnOfReturns(name, running, after)
+		p.warnOfPasswords(name, running, after)
 		if after != nil {
 			for _, n := range after.Notes(p.privileges(p.policy, name)) {
 				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Warning: n.Warning})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -18,6 +19,13 @@ func (p *planner) warn(text string) { p.plan.Warnings = append(p.plan.Warnings, 
 
 // warnf adds a formatted warning to the plan.
 func (p *planner) warnf(format string, args ...any) { p.warn(fmt.Sprintf(format, args...)) }
+
+// warnOfPasswords warns if a new revision changes a database's password variable. Either revision may be nil.
+func (p *planner) warnOfPasswords(name string, running, next *desired.Deployment) {
+	for _, warning := range review.PasswordWarnings(running, next) {
+		p.warn(p.displayName(name) + ": " + warning)
+	}
+}
 
 // warnOfReturns warns if a new revision returns a service with data to an earlier image.
 // Either revision may be nil.

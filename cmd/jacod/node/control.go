@@ -136,11 +136,12 @@ func (a controlService) Audit(ctx context.Context, filter cluster.AuditFilter, f
 	for {
 		changed := state.Changed()
 		snapshot := state.Read().Fetching(ctx)
+		claims := newClaimDescriber(snapshot.Evidence(), a.member.verifier.View())
 		for record, err := range snapshot.Audit(filter) {
 			if err != nil {
 				return err
 			}
-			if err := each(record); err != nil {
+			if err := each(claims.describe(record)); err != nil {
 				return err
 			}
 		}

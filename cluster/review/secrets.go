@@ -1,0 +1,171 @@
+package review
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// addSecretsSummary describes who gains or loses access to encrypted files, and which of their values change. Only the
+// policy in force names a new reader, because anyone can propose a policy.
+func (r *Review) addSecretsSummary(c *signing.Comparison, trust *signing.Trust) {
+	gained, lost := map[string]int{}, map[string]int{}
+	var values []string
+	for _, change := range c.Files {
+		before, after := parseEncrypted(c.Source, change.Path, change.Old), parseEncrypted(c.Source, change.Path, change.New)
+		if before == nil || after == nil {
+			continue
+		}
+		for _, key := range onlyIn(after, before) {
+			gained[readerName(key, trust)] += len(after.Keys())
+		}
+		for _, key := range onlyIn(before, after) {
+			former, _ := signing.LoadTrust(c.Source, c.Base) // nil if it is invalid
+			lost[readerName(key, trust, former)] += len(before.Keys())
+		}
+		if text := describeValues(before, after); text != "" {
+			values = append(values, change.Path+": "+text)
+		}
+	}
+	r.Summary = slices.Concat(r.Summary, accessSentences(gained, "can now read"), accessSentences(lost, "can no longer read"), values)
+}
+
+// parseEncrypted returns nil unless the version exists and is a SOPS file.
+func parseEncrypted(src signing.Source, name string, version signing.FileVersion) *sops.File {
+	if _, ok := sops.FormatOf(name); !ok {
+		return nil
+	}
+	data, _ := readFile(src, version) // the diff has reported errors
+	file, _ := sops.Parse(name, data)
+	return file
+}
+
+// onlyIn returns the age recipients that a has and b lacks.
+func onlyIn(a, b *sops.File) (recipients []string) {
+	seen := map[string]bool{}
+	for _, key := range b.WrappedKeys() {
+		seen[key.Recipient] = true
+	}
+	for _, key := range a.WrappedKeys() {
+		if !seen[key.Recipient] {
+			seen[key.Recipient] = true
+			recipients = append(recipients, key.Recipient)
+		}
+	}
+	return recipients
+}
+
+// readerName returns the signer who has a recipient's SSH key in one of the policies, or else describes the key.
+func readerName(recipient string, policies ...*signing.Trust) string {
+	keys, err := signing.ParseKeys([]byte(recipient))
+	if err != nil {
+		return "the key " + recipient
+	}
+	for _, trust := range policies {
+		for _, s := range cmp.Or(trust, &signing.Trust{}).Signers {
+			if slices.ContainsFunc(s.Keys, func(k signing.Key) bool { return k.Fingerprint == keys[0].Fingerprint }) {
+				return s.Name
+			}
+		}
+	}
+	return "the key " + keys[0].Fingerprint + " (not a signer's)"
+}
+
+// accessSentences returns one sentence for the readers with the same number of secrets.
+func accessSentences(secretsByReader map[string]int, verb string) (sentences []string) {
+	readers := map[int][]string{}
+	for _, name := range slices.Sorted(maps.Keys(secretsByReader)) {
+		readers[secretsByReader[name]] = append(readers[secretsByReader[name]], name)
+	}
+	for _, n := range slices.Sorted(maps.Keys(readers)) {
+		noun := "secrets"
+		if n == 1 {
+			noun = "secret"
+		}
+		sentences = append(sentences, fmt.Sprintf("%s %s %d %s", joinWithAnd(readers[n]), verb, n, noun))
+	}
+	return sentences
+}
+
+func joinWithAnd(names []string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+// describeValues names the values that differ between two versions of a file, or returns "".
+func describeValues(before, after *sops.File) string {
+	oldNonces, newNonces := before.Nonces(), after.Nonces()
+	oldTexts, newTexts := before.Ciphertexts(), after.Ciphertexts()
+	keys := map[string][]string{}
+	for _, key := range before.Keys() {
+		if _, kept := newNonces[key]; !kept {
+			keys["removed"] = append(keys["removed"], key)
+		}
+	}
+	reencrypted := false
+	for _, key := range after.Keys() {
+		switch nonce, existed := oldNonces[key]; {
+		case !existed:
+			keys["added"] = append(keys["added"], key)
+		case nonce != newNonces[key]:
+			keys["changed"] = append(keys["changed"], key)
+		case oldTexts[key] != newTexts[key]:
+			reencrypted = true
+		}
+	}
+	var parts []string
+	for _, verb := range slices.Sorted(maps.Keys(keys)) {
+		parts = append(parts, verb+" "+joinWithAnd(keys[verb]))
+	}
+	if reencrypted {
+		parts = append(parts, "encrypted again; only `sops decrypt` can compare the values")
+	}
+	return strings.Join(parts, "; ")
+}
+
+var (
+	encryptedValue = regexp.MustCompile(`ENC\[AES256_GCM,data:[A-Za-z0-9+/=]*,iv:[A-Za-z0-9+/=]+,tag:[A-Za-z0-9+/=]+,type:[a-z]+\]`)
+	inlineDataKey  = regexp.MustCompile(`-----BEGIN AGE ENCRYPTED FILE-----(\\n[A-Za-z0-9+/=]{1,64})+\\n-----END AGE ENCRYPTED FILE-----(\\n)?`)
+	dataKeyLine    = regexp.MustCompile(`^([A-Za-z0-9+/=]{1,64}|-----(BEGIN|END) AGE ENCRYPTED FILE-----)$`)
+)
+
+// hideCiphertext shortens the diff of a SOPS file, or returns "" for any other file. Every changed line keeps its
+// marker and its plaintext. The lines of one data key become one line.
+func hideCiphertext(src signing.Source, change signing.FileChange, diff string) string {
+	keyLines := map[string]bool{}
+	for _, version := range []signing.FileVersion{change.Old, change.New} {
+		if version.Content.IsZero() {
+			continue
+		}
+		file := parseEncrypted(src, change.Path, version)
+		if file == nil {
+			return ""
+		}
+		for _, key := range file.WrappedKeys() {
+			for line := range strings.SplitSeq(key.Armored, "\n") {
+				keyLines[line] = dataKeyLine.MatchString(line)
+			}
+		}
+	}
+	var out strings.Builder
+	var previous string
+	for line := range strings.Lines(diff) {
+		if text := strings.TrimSpace(line[1:]); keyLines[text] {
+			if line = line[:1] + strings.Replace(line[1:], text, "(data key)", 1); line == previous {
+				continue
+			}
+		}
+		previous = line
+		out.WriteString(inlineDataKey.ReplaceAllString(encryptedValue.ReplaceAllString(line, "(encrypted)"), "(data key)"))
+	}
+	return out.String()
+}
