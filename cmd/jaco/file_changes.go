@@ -14,6 +14,7 @@ type fileChange struct {
 	data       []byte
 	isNew      bool // git does not see a file at that path
 	executable bool // applies only to a new file
+	remove     bool // delete the file
 }
 
 // writeChanges writes all of the files, or none. It replaces each file atomically, and undoes the earlier
@@ -31,6 +32,8 @@ func writeChanges(dir string, changes []fileChange) error {
 		switch {
 		case c.isNew && err == nil:
 			err = errors.New("the file exists, but git ignores it; move it away")
+		case c.remove && err == nil:
+			err = root.Remove(path)
 		case c.isNew && errors.Is(err, fs.ErrNotExist), err == nil:
 			if err = root.MkdirAll(filepath.Dir(path), 0o755); err == nil {
 				err = replaceFile(root, path, c.data)
