@@ -42,7 +42,7 @@ func newBootstrap(global *globalFlags) *cobra.Command {
 	}
 	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global),
 		newRestore(global), newBackup(global), newCheck(global), newImages())
-	cmd.AddCommand(newContext(global), newImport(global), newExport(global), newProbe(global))
+	cmd.AddCommand(newContext(global), newImport(global), newExport(global), newProbe(global), newSigner(global))
 	return cmd
 }
 
