@@ -24,6 +24,7 @@ const waitTimeout = 5 * time.Minute
 var steps = []step{
 	{"import", importHost, nil},
 	{"team", addTeam, after{"import"}},
+	{"colleague", addAndRemoveColleague, after{"team"}},
 	{"second-node", addNode, after{"import"}},
 	{"third-node", addNode, after{"second-node"}},
 	{"move-blog", moveBlog, after{"team", "second-node"}},

@@ -13,12 +13,15 @@ func addTeam(m *month) {
 	m.ci = m.NewShell(m.t, m.Member(0), bot, m.Clone(bot))
 	m.ci.Write(map[string]string{"token": string(m.Credential())})
 
-	m.Check(m.Repo.Write(map[string]string{"keys/bob.pub": bob.Public, "keys/bot.pub": bot.Public}))
-	m.edit("trust.yaml", `(?m)^version: .*`, "version: 3")
-	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bob: {keys: [keys/bob.pub]}\n  bot: {class: bot, keys: [keys/bot.pub]}")
+	m.alice.Write(map[string]string{"bob.pub": bob.Public})
+	added := m.alice.Run("jaco bootstrap signer add bob ~/bob.pub")
+	// The command does not write bots and rules. They become part of the same commit.
+	m.Check(m.Repo.Write(map[string]string{"keys/bot.pub": bot.Public}))
+	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bot: {class: bot, keys: [keys/bot.pub]}")
 	m.edit("trust.yaml", `approvals: 1}`, "approvals: 2}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, bob], approvals: 1}")
-	m.push("Add bob and the image bot")
-	m.bob.Run("yes | jaco audit review --sign") // the running revisions have only alice's approval
+	m.runPrinted(m.alice, added, "git ")
+	m.approveEverything(m.bob) // the running revisions have only alice's approval
+	m.bob.Run("git pull -q --ff-only && EDITOR='sed -i $aNOTE=1' sops edit deployments/shop/*.sops.env && git restore deployments")
 
 	for _, s := range []*site{m.shop, m.blog} {
 		m.edit(s.file("compose.yaml"), `\$\{WEB_TAG\}`, "$0\n    x-jaco-update: {tag: set}")

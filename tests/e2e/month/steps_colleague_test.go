@@ -1,0 +1,90 @@
+package month
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
+)
+
+// addAndRemoveColleague adds carol, who approves a change and gets two tokens. alice then removes her, and follows the
+// printed list.
+func addAndRemoveColleague(m *month) {
+	key := m.NewKey("carol")
+	carol := m.NewShell(m.t, m.Any(), key, m.Clone(key))
+	const decrypt = "git pull -q --ff-only && for f in deployments/shop/*.sops.env; do sops decrypt $f >/dev/null || exit 1; done"
+	before := m.shop.checkServed()
+
+	m.alice.Write(map[string]string{"carol.pub": key.Public})
+	added := m.alice.Run("jaco bootstrap signer add carol ~/carol.pub")
+	m.runPrinted(m.alice, added, "git ")
+	m.wantText(m.approveEverything(m.bob), "carol can now read")
+	m.runPrinted(m.alice, added, "jaco bootstrap token ")
+	m.alice.Run("jaco bootstrap token --read --name carol-laptop --owner alice")
+	carol.Run(decrypt)
+	if strings.Contains(added, "No service restarts") && m.shop.checkServed() != before {
+		m.t.Errorf("the shop has restarted, although the command printed:\n%s", added)
+	}
+	m.Check(m.Repo.Write(map[string]string{m.blog.file("notes/carol.md"): "carol has joined.\n"}))
+	m.push("Welcome carol")
+	m.approveEverything(carol)
+	m.wantText(m.alice.Run("jaco audit -o wide"), `carol approved "Welcome carol" for blog`)
+
+	removed := m.alice.Run("jaco bootstrap signer remove carol")
+	m.t.Logf("$ jaco bootstrap signer remove carol\n%s", removed)
+	m.wantText(removed, "PolicyOutdated until then:\n     - blog\n", "# carol, owner: carol", "# carol-laptop, owner: alice", ": DB_PASSWORD")
+	own, _, _ := strings.Cut(removed, "These stay valid too")
+	m.runPrinted(m.alice, own, "jaco bootstrap token --revoke ")
+	m.runPrinted(m.alice, removed, "git ")
+	m.wantText(m.approveEverything(m.bob), "carol can no longer read")
+	m.shop.waitUntilServed()
+	m.Eventually(waitTimeout, "no approval and no token of carol to be in use", func(st *status.Status) (bool, string) {
+		for _, token := range st.Tokens {
+			if strings.HasPrefix(token.Name, "carol") && token.RevokedAt == nil {
+				return false, "token " + token.Name + " is not revoked"
+			}
+		}
+		return len(st.Sync.Outdated)+len(st.Sync.Pending) == 0, stage.Summary(st)
+	})
+	if out, code := carol.Try(decrypt); code == 0 {
+		m.t.Errorf("carol can still decrypt the shop's secrets:\n%s", out)
+	}
+
+	// The list ends with the secrets. The plan stops alice from changing only the database's variable.
+	file := regexp.MustCompile(`(deployments/` + m.database.name + `/\S+): DB_PASSWORD`).FindStringSubmatch(removed)
+	if file == nil {
+		m.t.Fatalf("the list lacks the database's password:\n%s", removed)
+	}
+	plan := m.alice.Run("sops set " + file[1] + ` '["DB_PASSWORD"]' '"changed"' && jaco status plan && git restore deployments`)
+	m.wantText(strings.Join(strings.Fields(plan), " "), "does not change the password of an existing database")
+}
+
+// runPrinted runs the indented commands in a command's output that start with a prefix.
+func (m *month) runPrinted(shell *stage.Shell, output, prefix string) {
+	m.t.Helper()
+	commands := regexp.MustCompile(`(?m)^ {5}`+prefix+`.*`).FindAllString(strings.ReplaceAll(output, "\\\n", ""), -1)
+	if len(commands) == 0 {
+		m.t.Fatalf("no command starts with %q in:\n%s", prefix, output)
+	}
+	for _, command := range commands {
+		shell.Run(command)
+	}
+}
+
+// approveEverything approves all that waits, waits for the rollouts, and returns the review.
+func (m *month) approveEverything(shell *stage.Shell) string {
+	m.t.Helper()
+	out := shell.Run("yes | jaco audit review --sign")
+	m.alice.Run("jaco status --wait")
+	return out
+}
+
+func (m *month) wantText(text string, parts ...string) {
+	m.t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			m.t.Errorf("want %q in:\n%s", part, text)
+		}
+	}
+}
