@@ -26,6 +26,9 @@ func (m *sim) wantHold(t *testing.T, placement string, parts ...string) {
 	}
 	all := Health(m.input())
 	h := all[len(all)-1]
+	if h.Problem == nil {
+		t.Fatalf("the deployment has no problem, but is %s: %q", h.State, h.Reason)
+	}
 	for _, part := range append(parts, "is held") {
 		if !strings.Contains(h.Reason, part) || h.State != status.HealthDegraded {
 			t.Fatalf("the deployment is %s: %q; want %q in the reason", h.State, h.Reason, part)

@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -25,33 +24,20 @@ type StayingReplica struct {
 	Code    Code   `json:"code,omitempty"`
 }
 
-// Text describes the drain's progress for display, including why replicas stay on the node.
-func (d *Drain) Text() string {
-	const limit = 4
-	parts := []string{d.progress()}
-	for i, s := range d.Stays {
-		if i == limit {
-			parts = append(parts, fmt.Sprintf("and %d more (see `jaco status nodes -o json`)", len(d.Stays)-limit))
-			break
-		}
-		parts = append(parts, s.Replica+" cannot move: "+s.Reason)
-	}
-	return strings.Join(parts, "; ")
-}
-
-// Summary is like Text, but omits the reasons.
+// Summary is like Text, but also names the replicas that stay.
 func (d *Drain) Summary() string {
 	if len(d.Stays) == 0 {
-		return d.progress()
+		return d.Text()
 	}
 	names := make([]string, len(d.Stays))
 	for i := range d.Stays {
 		names[i] = d.Stays[i].Replica
 	}
-	return fmt.Sprintf("%s; replicas that cannot move are still running on it: %s", d.progress(), cluster.ListNames(names))
+	return fmt.Sprintf("%s; replicas that cannot move are still running on it: %s", d.Text(), cluster.ListNames(names))
 }
 
-func (d *Drain) progress() string {
+// Text describes the drain's progress.
+func (d *Drain) Text() string {
 	if d.Done {
 		return "drained and can be stopped or rebooted"
 	}

@@ -205,6 +205,8 @@ func describeRunning(d *Deployment) string {
 		return cluster.JoinReasons("Running now: a first rollout that has not finished", cluster.ListNames(lacking))
 	case pausedRollout(d) != nil && slices.Contains(revisions, fmt.Sprintf("%.12s", d.Target)) && d.Target != d.Revision:
 		return cluster.JoinReasons(fmt.Sprintf("Running now: revision %.12s, in part %.12s", d.Revision, d.Target), cluster.ListNames(lacking))
+	case len(lacking) == 0:
+		return fmt.Sprintf("Running now: revision %.12s; all services have their replicas", d.Revision)
 	}
 	return cluster.JoinReasons(fmt.Sprintf("Running now: revision %.12s", d.Revision), cluster.ListNames(lacking))
 }

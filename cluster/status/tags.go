@@ -31,7 +31,8 @@ type Tag struct {
 
 // tagStatuses lists the pending tags, and the finished tags that are still current, newest first. A
 // finished tag is current until the cluster accepts another commit or approval, or records a newer
-// tag for the same job, the same action or the same deployment's backups.
+// tag for the same job, the same action or the same deployment's backups. A refused tag is also
+// omitted once its signer has corrected it; see unresolvedRefusals.
 func tagStatuses(in Input) []Tag {
 	if in.View == nil {
 		return nil
@@ -44,7 +45,7 @@ func tagStatuses(in Input) []Tag {
 	var out []Tag
 	seen := map[subject]bool{}
 	var backups map[string][]BackupRequest // by tag; computed only if a backup tag exists
-	all := in.Snapshot.TagRequests()
+	all, unresolved := in.Snapshot.TagRequests(), unresolvedRefusals(in)
 	for _, q := range slices.Backward(all) {
 		if q.Deployment == "" { // the signer has no rights, so the refusal must not fail a wait
 			continue
@@ -53,6 +54,9 @@ func tagStatuses(in Input) []Tag {
 		approval := q.Action() == signing.ActionExec && strings.Contains(q.Tag, signing.ApprovalSeparator)
 		about := subject{q.Deployment, q.Job, q.Service, q.Action(), q.IsBackup(), approval}
 		switch {
+		case q.Refused != "" && !slices.ContainsFunc(unresolved, func(u cluster.TagRequest) bool { return u.ID == q.ID }):
+			seen[about] = true
+			continue
 		case q.Refused != "":
 			tag.State, tag.Reason = TagFailed, "the tag was refused: "+q.Refused
 		case approval:
@@ -129,14 +133,15 @@ func backupRequestsByTag(in Input) map[string][]BackupRequest {
 }
 
 // backupTagState returns the state of the backups that an accepted tag requested. A failed backup
-// is pending for as long as it is retried.
+// is pending for as long as it is retried, unless it has failed verification, which a retry rarely fixes.
 func backupTagState(in Input, q *cluster.TagRequest, backups []BackupRequest) (TagState, string) {
 	for _, b := range backups {
 		if b.State == BackupRequestDone {
 			continue
 		}
 		reason := cluster.JoinReasons("volume "+b.Volume+" is not backed up", b.Reason)
-		if q.Waits(in.Now) {
+		unverified := b.State == BackupRequestFailed && failedVerification(in.Snapshot, cluster.DataName{Deployment: b.Deployment, Volume: b.Volume})
+		if q.Waits(in.Now) && !unverified {
 			return TagPending, reason
 		}
 		return TagFailed, reason

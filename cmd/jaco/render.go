@@ -50,18 +50,23 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		_, err := fmt.Fprintln(out, "No deployments. To create one, push a signed commit that adds deployments/NAME/compose.yaml.")
 		return err
 	}
-	t := newTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY", "REASON")
+	t := newTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
-		reason := reasonCell(d.Reason, wide)
-		if d.Sync == status.AxisAwaitingApproval || d.Sync == status.AxisHeld || d.Sync == status.AxisInvalid || d.RolledBackOnRequest || pausedService(d) != "" {
-			reason = t.reason(d.DisplayName(), d.Reason+ignoredTagLines(d.IgnoredTags, wide)) // a person must act
-		}
 		t.add(textCell(d.DisplayName()), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d)),
-			textCell(revisionText(d.Revision, wide)), textCell(revisionText(d.Target, wide)), textCell(strings.Join(d.Signers, ",")), reason)
+			textCell(revisionText(d.Revision, wide)), textCell(revisionText(d.Target, wide)), textCell(strings.Join(d.Signers, ",")))
 	}
 	if err := t.flush(); err != nil {
 		return err
+	}
+	writer := newProblemWriter(out, wide)
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		problems := d.Explain()
+		if outdated := d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect; outdated && len(problems) > 0 {
+			problems = problems[1:] // renderOutdated prints the first
+		}
+		writer.deployment(d, problems)
 	}
 	for _, o := range st.Sync.Outdated {
 		if o.Deployment != signing.ClusterUnit { // the warnings already cover cluster.yaml
@@ -83,7 +88,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 // on them.
 func renderWarnings(out io.Writer, c *status.Cluster) {
 	for _, w := range c.Warnings {
-		fmt.Fprintf(out, "Warning  %s\n", hangingIndent(w, labelWidth))
+		newProblemWriter(out, false).text("Warning  ", strings.Repeat(" ", labelWidth), w)
 	}
 }
 
@@ -182,38 +187,60 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		paint(string(d.Sync), syncCell(d.Sync).colour, colours), paint(string(d.Health), healthCell(d.Health).colour, colours),
 		orDash(shortID(d.Revision)), orDash(shortID(d.Target)), orDash(strings.Join(d.Signers, ", ")))
-	if d.Reason != "" {
-		fmt.Fprintf(out, "%s\n", indent(d.Reason))
-	}
-	renderIgnoredTags(out, d.IgnoredTags, wide)
-	fmt.Fprintln(out)
-	t := newTable(out, "SERVICE", "SLOT", "REPLICA", "NODE", "PHASE", "REVISION", "CONTAINER", "ADDRESS", "IMAGE", "REASON")
-	for _, s := range d.Services {
-		if service != "" && s.Name != service {
-			continue
-		}
-		if len(s.Replicas) == 0 {
-			t.add(textCell(s.Name), textCell(""), textCell(""), textCell(""), textCell(""), textCell(""), textCell(""), textCell(""),
-				textCell(imageText(s.Image, wide)), reasonCell(s.Reason, wide))
-		}
-		for _, r := range s.Replicas {
-			t.add(textCell(s.Name), textCell(fmt.Sprint(r.Slot)), textCell(r.ID), textCell(r.Node), phaseCell(r.Phase), textCell(revisionText(r.Revision, wide)),
-				textCell(revisionText(r.ContainerID, wide)), textCell(r.Address), textCell(imageText(r.Image, wide)), reasonCell(replicaReason(r), wide))
-		}
-	}
-	if err := t.flush(); err != nil {
+	newProblemWriter(out, wide).deployment(d, d.Explain())
+	if err := renderReplicas(out, d, service, wide); err != nil {
 		return err
 	}
 	renderNextCommands(out, d, service)
 	renderActions(out, []status.Deployment{*d}, service)
 	renderNotes(out, []status.Deployment{*d}, service)
-	renderIgnored(out, []status.Deployment{*d}, service, true)
+	renderIgnored(out, []status.Deployment{*d}, service, wide)
 	return nil
+}
+
+// renderReplicas prints the table of a deployment's replicas. Except in wide output, it omits the containers and
+// addresses, and lists the reasons below the table.
+func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bool) error {
+	if len(d.Services) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	header := []string{"SERVICE", "SLOT", "REPLICA", "NODE", "PHASE", "REVISION", "IMAGE"}
+	if wide {
+		header = append(header, "CONTAINER", "ADDRESS", "REASON")
+	}
+	t := newTable(out, header...)
+	var reasons []string
+	add := func(s *status.Service, r *status.Replica, slot, reason string) {
+		row := []cell{
+			textCell(s.Name), textCell(slot), textCell(r.ID), textCell(r.Node), phaseCell(r.Phase), textCell(revisionText(r.Revision, wide)),
+			textCell(imageText(r.Image, wide)), textCell(r.ContainerID), textCell(r.Address), reasonCell(reason, wide),
+		}
+		if t.add(row[:len(header)]...); reason != "" && !wide {
+			reasons = append(reasons, strings.TrimSuffix(s.Name+"."+slot, ".")+": "+reasonCell(reason, wide).text)
+		}
+	}
+	for i := range d.Services {
+		s := &d.Services[i]
+		if service != "" && s.Name != service {
+			continue
+		}
+		if len(s.Replicas) == 0 {
+			add(s, &status.Replica{Image: s.Image}, "", s.Reason)
+		}
+		for _, r := range s.Replicas {
+			add(s, &r, strconv.Itoa(r.Slot), replicaReason(r))
+		}
+	}
+	if len(reasons) > 0 {
+		t.notes = append(t.notes, strings.Join(reasons, "\n")+"\n")
+	}
+	return t.flush()
 }
 
 // renderNextCommands prints the command that rolls a deployment back or, for a service, the commands that open a shell.
 func renderNextCommands(out io.Writer, d *status.Deployment, service string) {
-	if service == "" && d.Rollback != nil && d.Rollback.Command != "" {
+	if service == "" && d.Rollback != nil && d.Rollback.Command != "" && d.Blocker() == nil {
 		fmt.Fprintf(out, "\nTo return to revision %s, run: %s\n", shortID(d.Rollback.Revision), sanitize(d.Rollback.Command))
 	}
 	prefix := "\n"
@@ -272,6 +299,8 @@ func healthCell(h status.HealthAxis) cell {
 
 func phaseCell(p cluster.Phase) cell {
 	switch p {
+	case "":
+		return textCell("")
 	case cluster.Healthy, cluster.Running, cluster.Complete:
 		return cell{string(p), green}
 	case cluster.Unhealthy, cluster.Failed, cluster.Rejected, cluster.Lost:
@@ -333,28 +362,22 @@ func indent(s string) string {
 	return "  " + hangingIndent(s, 2)
 }
 
-// maxIgnoredShown is how many ignored fields the overview lists per deployment.
-const maxIgnoredShown = 3
-
-// renderIgnored prints the ignored fields and the warnings about files. If a service is given, it prints only that
-// service's fields. Except in wide output, it prints at most maxIgnoredShown fields per deployment.
+// renderIgnored prints the warnings about files and, in wide output, the ignored fields. If a service is given, it prints
+// only that service's fields.
 func renderIgnored(out io.Writer, deployments []status.Deployment, service string, wide bool) {
 	prefix := "\n"
 	for i := range deployments {
-		d, shown := &deployments[i], 0
-		for _, f := range d.Ignored {
-			if service != "" && !strings.HasPrefix(f.Field+".", "services."+service+".") {
+		for _, f := range deployments[i].Ignored {
+			otherService := service != "" && !strings.HasPrefix(f.Field+".", "services."+service+".")
+			if otherService || !f.Warning && !wide {
 				continue
-			}
-			if shown++; shown > maxIgnoredShown && !wide {
-				fmt.Fprintf(out, "Ignored  %d more in %s: run `jaco status %s` to list them\n", len(d.Ignored)-maxIgnoredShown, d.DisplayName(), d.DisplayName())
-				break
 			}
 			label := "Ignored"
 			if f.Warning {
 				label = "Warning"
 			}
-			fmt.Fprintf(out, "%s%s  %s\n", prefix, label, ignoredLine(f.File, f.Line, f.Field, f.Message))
+			fmt.Fprint(out, prefix)
+			newProblemWriter(out, wide).text(label+"  ", strings.Repeat(" ", labelWidth), ignoredLine(f.File, f.Line, f.Field, f.Message))
 			prefix = ""
 		}
 	}

@@ -191,6 +191,20 @@ var states = map[string]func(*status.Status){
 	"deployment-volumes": func(s *status.Status) { shop(s).Name = "volumes" },
 	"without-volumes":    func(s *status.Status) { s.Volumes = []status.Volume{} },
 	"draining":           func(s *status.Status) { s.Nodes[0].Drain = &status.Drain{Moving: 2} },
+	"drained": func(s *status.Status) {
+		s.Nodes[0].Drain.Stays = []status.StayingReplica{{Replica: "gitea/db.1", Reason: "its path is here"}, {Replica: "shop/db.1", Reason: "its volume is here"}}
+		s.Nodes[0].Reason = s.Nodes[0].Drain.Text()
+	},
+	"down": func(s *status.Status) {
+		s.Nodes[1].State, s.Nodes[1].HeartbeatAge, s.Nodes[1].Reason = cluster.NodeDown, new(90.5), "the whole reason"
+		shop(s).Health = status.HealthMissing
+		s.Backups = []status.Backup{{Deployment: "shop", Volume: "data", Node: "node-2", SavedAt: new(noon)}}
+		s.Unprotected = []status.Unprotected{{Deployment: "shop", HostPath: "/srv/uploads", Nodes: []string{"node-2"}}}
+	},
+	"blocked": func(s *status.Status) {
+		progress(s)
+		shop(s).Problems = []status.Problem{{Summary: "revision b2b2b2b2b2b2 is held", Details: []string{"the host path is empty"}, Blocked: true}}
+	},
 	"behind": func(s *status.Status) { // the head is fetched but not verified yet
 		s.Sync.Accepted, s.Sync.State = commitA, cluster.SyncFetching
 	},

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +18,7 @@ const (
 	failedLogTimeout = 3 * time.Second
 )
 
-// addFailedLogs inserts the last log lines of failed replicas into the reasons of the selected deployments, and
+// addFailedLogs inserts the last log lines of failed replicas into the problems of the selected deployments, and
 // those of failed backups. It adds nothing to JSON and YAML output, or if the caller may not read logs.
 func addFailedLogs(ctx context.Context, client *rpc.Client, st *status.Status, t target, output string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), failedLogTimeout) // --wait may have used up its time
@@ -35,9 +34,9 @@ func addFailedLogs(ctx context.Context, client *rpc.Client, st *status.Status, t
 		failed := d.FailedReplica
 		log := []string{fmt.Sprintf("Last log lines (jaco status logs %s/%s --replica %s):", d.DisplayName(), failed.Service, failed.ID)}
 		log = append(log, quoteLog(ctx, client, rpc.LogsRequest{Deployment: d.Name, Service: failed.Service}, failed.ID)...)
-		if lines := strings.Split(d.Reason, "\n"); len(log) > 1 {
-			running := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "Running now:") })
-			d.Reason = strings.Join(slices.Insert(lines, max(running, 1), log...), "\n")
+		if d.Problems = d.Explain(); len(log) > 1 && len(d.Problems) > 0 {
+			last := &d.Problems[len(d.Problems)-1] // the failure comes after a problem with a later commit
+			last.Details = append(last.Details, log...)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func renderNodes(out io.Writer, st *status.Status, wide bool) error {
 	if wide {
 		header = append(header, "ADDRESS", "LABELS", "HEARTBEAT", "CLOCK", "PRESSURE", "WIREGUARD", "FIREWALL", "CPU", "MEMORY", "DISK")
 	}
-	t := newTable(out, append(header, "REASON")...)
+	t := newTable(out, header...)
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		row := []cell{
@@ -35,12 +35,39 @@ func renderNodes(out io.Writer, st *status.Status, wide bool) error {
 				textCell(pressure(n)), textCell(n.WireGuard), firewallCell(n.Firewall),
 				usedCell(n.Resources.CPU), usedCell(n.Resources.Memory), usedCell(n.Resources.Disk))
 		}
-		t.add(append(row, t.reason(n.Name, n.Reason))...)
+		t.add(row...)
 	}
-	if err := t.flush(); err != nil || !wide {
+	if err := t.flush(); err != nil {
 		return err
 	}
+	for i := range st.Nodes {
+		newProblemWriter(out, wide).node(st, &st.Nodes[i])
+	}
+	if !wide {
+		return nil
+	}
 	return renderPeers(out, st)
+}
+
+// node prints a node's reason and problem. Wide output has the full reasons in place of the problem.
+func (w problemWriter) node(st *status.Status, n *status.Node) {
+	if n.Reason == "" {
+		return
+	}
+	fmt.Fprintln(w.out)
+	p := st.NodeProblem(n)
+	if p == nil || w.wide || n.State != cluster.NodeDown {
+		w.text("", "    ", n.Name+": "+n.Reason)
+	}
+	switch {
+	case p == nil:
+	case !w.wide:
+		w.problem(n.Name, p)
+	case n.Drain != nil:
+		for _, stay := range n.Drain.Stays {
+			w.text("  ", "    ", st.Cluster.DisplayName(stay.Replica)+" cannot move: "+stay.Reason)
+		}
+	}
 }
 
 // availability returns a node's availability, or "drained" once its drain has finished.

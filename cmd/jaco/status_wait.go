@@ -23,6 +23,10 @@ import (
 // the git remote.
 const refreshInterval = 2 * time.Second
 
+// blockedDelay is how long a deployment must stay held before --wait fails. A node needs a few seconds to notice that
+// data was copied into a host path.
+const blockedDelay = 8 * time.Second
+
 // errStopWatch ends a status watch.
 var errStopWatch = errors.New("stop watching")
 
@@ -31,7 +35,10 @@ var errStopWatch = errors.New("stop watching")
 func waitConverged(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer, retry *reconnector) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, flags.timeout, errTimeout)
 	defer cancel()
-	head, err := waitHead(ctx, client, flags.revision, retry)
+	progress := &waitProgress{out: retry.notes}
+	defer progress.stop()
+	retry.notes = progress
+	head, err := waitHead(ctx, client, flags.revision, retry, progress)
 	if err != nil {
 		why := "no leader has polled the repository"
 		if flags.revision != "" {
@@ -39,7 +46,8 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 		}
 		return timeoutError(ctx, err, flags.timeout, retry.explain(why))
 	}
-	last, outcome, err := watchOutcome(ctx, client, head, flags.revision, t, retry)
+	last, outcome, err := watchOutcome(ctx, client, head, flags.revision, t, retry, progress)
+	progress.stop()
 	if err != nil {
 		return timeoutError(ctx, err, flags.timeout, retry.explain(outcome.message))
 	}
@@ -49,6 +57,9 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 	addFailedLogs(ctx, client, last, t, flags.output)
 	if err := showStatus(last, t, flags.output, out); err != nil && outcome.converged {
 		return err
+	}
+	if !outcome.converged {
+		printStatusPatchHint(context.WithoutCancel(ctx), out, last, t, flags.output)
 	}
 	if flags.output == "table" || flags.output == "wide" {
 		outcome.message = cmp.Or(outcome.summary, outcome.message)
@@ -63,13 +74,14 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 // and its outcome. If the watch breaks, it starts a new watch.
 //
 // During an upgrade, and while a route fails, it polls instead. A watch would miss the nodes'
-// progress, which arrives in heartbeats.
+// progress, which arrives in heartbeats. It also polls until blockedDelay has passed.
 func watchOutcome(
-	ctx context.Context, client *rpc.Client, head, revision string, t target, retry *reconnector,
+	ctx context.Context, client *rpc.Client, head, revision string, t target, retry *reconnector, progress *waitProgress,
 ) (last *status.Status, outcome waitOutcome, err error) {
 	awaited := awaitedHead{client: client, commit: head}
 	own := awaitedRevision{client: client, revision: revision}
 	upgrading := false
+	var blockedSince time.Time
 	for {
 		err = client.WatchStatus(ctx, t.deployment, func(st *status.Status) error {
 			last = st
@@ -86,7 +98,16 @@ func watchOutcome(
 				outcome = checkRequests(st, t)
 				outcome.note = next.note
 			}
-			if outcome.done || upgrading || slices.ContainsFunc(st.Deployments, func(d status.Deployment) bool { return hasFailedRoute(st, &d, t) }) {
+			if !outcome.blocked {
+				blockedSince = time.Time{}
+			} else if blockedSince = cmp.Or(blockedSince, time.Now()); time.Since(blockedSince) >= blockedDelay {
+				outcome.done = true
+			}
+			if !outcome.done {
+				progress.report(cmp.Or(outcome.waiting, "Waiting for the cluster: "+outcome.message))
+			}
+			routeFails := slices.ContainsFunc(st.Deployments, func(d status.Deployment) bool { return hasFailedRoute(st, &d, t) })
+			if outcome.done || outcome.blocked || upgrading || routeFails {
 				return errStopWatch
 			}
 			return nil
@@ -121,16 +142,19 @@ func timeoutError(ctx context.Context, err error, after time.Duration, message s
 
 // waitHead returns the branch head. If a revision is given, waitHead polls until the head is that
 // commit or one of its descendants.
-func waitHead(ctx context.Context, client *rpc.Client, revision string, retry *reconnector) (string, error) {
+func waitHead(ctx context.Context, client *rpc.Client, revision string, retry *reconnector, progress *waitProgress) (string, error) {
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
 	for {
+		slow := time.AfterFunc(refreshInterval, func() { progress.report("Waiting for the leader to poll the repository") })
 		head, contains, err := client.Refresh(ctx, revision)
+		slow.Stop()
 		switch {
 		case err == nil:
 			if retry.succeeded(); revision == "" || contains {
 				return head, nil
 			}
+			progress.report("Waiting for commit " + shortID(revision) + " to be pushed to the branch")
 		case !retry.shouldRetry(ctx, err):
 			return "", err
 		}
@@ -183,6 +207,8 @@ func (a *awaitedHead) check(ctx context.Context, st *status.Status, t target) (w
 type waitOutcome struct {
 	done      bool
 	converged bool
+	blocked   bool   // a deployment is held until a user acts
+	waiting   string // the lines for waitProgress
 	message   string // why the commit has not converged
 	summary   string // replaces the message if the printed status already has the reason
 	note      string // printed whether or not the commit has converged
@@ -208,14 +234,15 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 	if st.Sync.Invalid != nil && t.deployment == "" {
 		return waitOutcome{done: true, message: st.Sync.Invalid.Reason}
 	}
-	var pending []string
+	var pending awaitedWork
+	var blocked *status.Deployment
 	for _, p := range pendingSettings(&st.Sync) {
 		switch {
 		case t.deployment != "":
 		case p.Invalid:
 			return waitOutcome{done: true, message: strings.TrimSpace(p.Reason + "\n" + p.Command)}
 		default:
-			pending = append(pending, fmt.Sprintf("change %s is pending: %s", shortID(p.Revision), p.Reason))
+			pending.add(fmt.Sprintf("change %s is pending: %s", shortID(p.Revision), p.Reason), awaitedApproval(&st.Cluster, &p))
 		}
 	}
 	for i := range st.Deployments {
@@ -225,13 +252,13 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 		}
 		switch name, healthy := d.DisplayName(), d.Health == status.HealthHealthy || d.Health == status.HealthSuspended; {
 		case d.Target == "" && d.Sync == status.AxisOutOfSync:
-			pending = append(pending, name+" is being removed")
+			pending.add(name+" is being removed", name+" to be removed")
 		case d.Sync == status.AxisInvalid:
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", name, d.Reason)}
 		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect: // waiting cannot resolve these states
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s is %s: %s", name, d.Sync, d.Reason)}
 		case awaitsRetry(d):
-			pending = append(pending, name+" is being retried or rolled back")
+			pending.add(name+" is being retried or rolled back", name+" to be retried or rolled back")
 		case d.Sync == status.AxisHeld && d.RolledBackOnRequest && healthy: // as requested
 		case d.Sync == status.AxisHeld && !d.RolledBackOnRequest:
 			return heldOutcome(d)
@@ -239,16 +266,22 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 			summary := "deployment " + name + ": the rollout is paused"
 			return waitOutcome{done: true, message: summary + ": " + pausedService(d), summary: summary}
 		case d.Sync != status.AxisSynced || !healthy:
-			pending = append(pending, describeUnconverged(d))
+			pending.add(describeUnconverged(d), awaitedDeployment(st, d))
+			if d.Blocker() != nil && d.Sync == status.AxisOutOfSync {
+				blocked = d
+			}
 		}
 	}
 	for _, n := range st.Nodes {
 		if t.deployment == "" && n.Drain != nil && !n.Drain.Done {
-			pending = append(pending, "node "+n.Name+" is "+n.Drain.Text())
+			pending.add("node "+n.Name+" is "+n.Drain.Text(), fmt.Sprintf("node %s to be drained: %d left to move or finish", n.Name, n.Drain.Moving))
 		}
 	}
-	if len(pending) > 0 {
-		return waitOutcome{message: strings.Join(pending, "; ")}
+	if outcome := pending.outcome(); !outcome.done {
+		if blocked != nil {
+			outcome.blocked, outcome.summary = true, "deployment "+blocked.DisplayName()+" is held"
+		}
+		return outcome
 	}
 	if t.deployment != "" {
 		if _, err := selectTarget(st, t); err != nil {
@@ -260,8 +293,11 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 
 // heldOutcome returns the outcome for a deployment whose newest revision is rolled back.
 func heldOutcome(d *status.Deployment) waitOutcome {
-	summary, _, _ := strings.Cut(d.Reason, ": ")
-	return waitOutcome{done: true, message: "deployment " + d.DisplayName() + ": " + d.Reason, summary: "deployment " + d.DisplayName() + ": " + summary}
+	outcome := waitOutcome{done: true, message: "deployment " + d.DisplayName() + ": " + d.Reason}
+	if count := len(d.Problems); count > 0 { // the rollback comes after a problem with a later commit
+		outcome.summary = "deployment " + d.DisplayName() + ": " + d.Problems[count-1].Summary
+	}
+	return outcome
 }
 
 // pausedService returns the reason of a paused rollout, or "".
@@ -362,7 +398,7 @@ func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t target
 // checkRequests decides whether the work that a converged commit or a tag started has finished.
 // That work is an upgrade of jacod, and the job runs, backups and actions that tags requested.
 func checkRequests(st *status.Status, t target) waitOutcome {
-	var pending []string
+	var pending awaitedWork
 	for _, tag := range st.Sync.Tags {
 		if t.deployment != "" && tag.Deployment != t.deployment {
 			continue
@@ -371,7 +407,7 @@ func checkRequests(st *status.Status, t target) waitOutcome {
 		case status.TagFailed:
 			return waitOutcome{done: true, message: message}
 		case status.TagPending:
-			pending = append(pending, message)
+			pending.add(message, strings.ReplaceAll(message, "\n", ": ")) // the second line is a command
 		case status.TagDone:
 		}
 	}
@@ -380,13 +416,11 @@ func checkRequests(st *status.Status, t target) waitOutcome {
 			if u := n.Upgrade; u != nil && u.Version == st.Cluster.Upgrade && u.GivenUp {
 				return waitOutcome{done: true, message: fmt.Sprintf("node %s: %s", n.Name, u.Text())}
 			}
-			pending = append(pending, fmt.Sprintf("node %s: %s", n.Name, cmp.Or(n.Upgrade.Text(), "waiting to upgrade to jacod "+st.Cluster.Upgrade)))
+			message := fmt.Sprintf("node %s: %s", n.Name, cmp.Or(n.Upgrade.Text(), "waiting to upgrade to jacod "+st.Cluster.Upgrade))
+			pending.add(message, message)
 		}
 	}
-	if len(pending) > 0 {
-		return waitOutcome{message: strings.Join(pending, "; ")}
-	}
-	return waitOutcome{done: true, converged: true}
+	return pending.outcome()
 }
 
 // awaitsRetry reports whether a deployment is held or paused, but a retry or rollback tag is about to end that.

@@ -12,6 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
+var errInterrupted = errors.New("the request was interrupted by a change of leader or a restart")
+
 // reconnector decides whether --wait continues after a call has failed.
 type reconnector struct {
 	notes io.Writer // receives one line for each outage
@@ -35,9 +37,12 @@ func (r *reconnector) shouldRetry(ctx context.Context, err error) bool {
 		return false
 	case errors.Is(err, cluster.ErrToken), errors.Is(err, rpc.ErrForbidden):
 		return false
+	case errors.Is(err, context.Canceled): // ctx is alive, so the server has canceled the call
+		err = errInterrupted
 	case !r.answered && (!r.viaIngress || !errors.Is(err, rpc.ErrUnreachable)):
 		return false
-	case r.failure == nil:
+	}
+	if r.failure == nil {
 		fmt.Fprintf(r.notes, "jaco: %v\nRetrying until --timeout ends.\n", err)
 	}
 	r.failure = err

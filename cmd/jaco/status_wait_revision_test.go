@@ -46,15 +46,15 @@ func TestAwaitedRevision(t *testing.T) {
 		},
 		{
 			name: "later build failed", accepted: commitC, revision: commitA, target: commitC, sync: status.AxisHeld, supersedes: true,
-			want: waitOutcome{done: true, message: "deployment shop: ", summary: "deployment shop: ", note: note},
+			want: waitOutcome{done: true, message: "deployment shop: ", note: note},
 		},
 		{
 			name: "revision is pending", accepted: commitC, revision: commitA, target: commitA, sync: status.AxisAwaitingApproval,
-			want: waitOutcome{message: "shop is AwaitingApproval, Healthy"},
+			want: waitOutcome{message: "shop is AwaitingApproval, Healthy", waiting: "Waiting for shop to roll out"},
 		},
 		{
 			name: "rollout behind a pending commit", accepted: commitC, revision: commitA, target: commitB, sync: status.AxisAwaitingApproval,
-			want: waitOutcome{message: "shop is AwaitingApproval, Healthy"},
+			want: waitOutcome{message: "shop is AwaitingApproval, Healthy", waiting: "Waiting for shop to roll out"},
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {

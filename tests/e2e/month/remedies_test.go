@@ -58,7 +58,7 @@ func (d *deployment) waitForRemedies(code verified.VerdictCode, key string) (rem
 		remedies = found.DataWaits[0].Remedies
 		return slices.ContainsFunc(remedies, func(r verified.Remedy) bool { return len(r.Set) > 0 && r.Set[0].Key == key })
 	})
-	d.m.waitUntilPrinted("jaco status "+d.name, regexp.QuoteMeta(verified.Verdict{Remedies: remedies}.String()))
+	d.m.waitUntilPrinted("jaco status -o wide "+d.name, regexp.QuoteMeta(verified.Verdict{Remedies: remedies}.String()))
 	return remedies
 }
 

@@ -124,7 +124,8 @@ func (m Member) Obey(clone *rig.Repo, line string) string {
 // PrintedCommand returns the first line of jaco's output that is a command for a signer, or "".
 func PrintedCommand(out string) string {
 	for line := range strings.Lines(out) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "git ") || strings.HasPrefix(line, "jaco audit review ") {
+		line = strings.TrimPrefix(strings.TrimSpace(line), "To approve it, run: ")
+		if strings.HasPrefix(line, "git ") || strings.HasPrefix(line, "jaco audit review ") {
 			return line
 		}
 	}
