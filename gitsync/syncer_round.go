@@ -159,13 +159,12 @@ const maxUnsignedChanges = 20
 
 // describeUnsigned explains why the newest commits are not accepted yet.
 func describeUnsigned(e *Evaluation) string {
-	text := fmt.Sprintf("the %d commits after %s have no valid signature, and are", e.Unsigned.Commits, e.To.Short())
+	text := fmt.Sprintf("%d unsigned commits need approval", e.Unsigned.Commits)
 	if e.Unsigned.Commits == 1 {
-		text = fmt.Sprintf("the commit after %s has no valid signature, and is", e.To.Short())
+		text = "1 unsigned commit needs approval"
 	}
-	text += " accepted with the next signed commit or approval tag"
 	if more := len(e.Unsigned.Pending) - maxUnsignedChanges; more > 0 {
-		text += fmt.Sprintf("; %d more changed deployments are not listed until then", more)
+		text += fmt.Sprintf("; %d more changed deployments are not listed yet", more)
 	}
 	return text
 }

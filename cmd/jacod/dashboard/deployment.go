@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -87,7 +86,7 @@ func (d *Dashboard) serveDeployment(w http.ResponseWriter, r *http.Request) {
 	one.Jobs = filterSlice(st.Jobs, func(v *status.Job) bool { return v.Deployment == name })
 	one.Backups = filterSlice(st.Backups, func(v *status.Backup) bool { return v.Deployment == name })
 	one.Unprotected = filterSlice(st.Unprotected, func(v *status.Unprotected) bool { return v.Deployment == name })
-	one.Pending = d.pendingCards(r.Context(), &st.Sync, filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
+	one.Pending = d.pendingCards(r.Context(), st, filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
 	var err error
 	if viewerOf(r).mayReadLogs() {
 		ctx, cancel := context.WithTimeout(r.Context(), remoteDataTimeout)
@@ -118,14 +117,13 @@ func restrictHistory(reader status.Reader, all *history.Page) *history.Page {
 	return &shown
 }
 
-// Explanation splits the reason into the lines before and after the log of a failed replica.
-func (p *deploymentPage) Explanation() [2]string {
-	cause, rest, _ := strings.Cut(p.Reason, "\n")
-	if len(p.Pending) > 0 { // its card has the first lines
-		_, rest, _ = strings.Cut(rest, "\n")
-		cause, rest, _ = strings.Cut(rest, "\n")
+// Cards returns the deployment's problems. The last has the log of the failed replica.
+func (p *deploymentPage) Cards() []problemCard {
+	cards := deploymentCards(p.Deployment, p.Explain())
+	if len(cards) > 0 {
+		cards[len(cards)-1].Lines = p.FailedLines
 	}
-	return [2]string{cause, rest}
+	return cards
 }
 
 // addServices sets the fields Services and Unmeasured. The field History must be set.

@@ -14,10 +14,11 @@ import (
 
 // fleetPage is the data of fleet.html: one page of the deployment list, most urgent first.
 type fleetPage struct {
-	Pending []pendingCard
-	Find    string
-	Filters []fleetFilter
-	Rows    []fleetRow
+	Pending  []pendingCard
+	Problems []problemCard
+	Find     string
+	Filters  []fleetFilter
+	Rows     []fleetRow
 	// Healthy is the number of healthy deployments, regardless of the filters.
 	Healthy int
 	Matches int // number of matching deployments on all pages
@@ -77,7 +78,8 @@ func (d *Dashboard) serveFleet(w http.ResponseWriter, r *http.Request) {
 	p := page{Title: "Fleet", Menu: "/", Status: d.statusFor(r)}
 	if p.Status != nil {
 		data := newFleetPage(p.Status.Deployments, routesByDeployment(p.Status.Routes), r.URL.Query())
-		data.Pending = d.pendingCards(r.Context(), &p.Status.Sync, p.Status.Sync.Pending)
+		data.Pending = d.pendingCards(r.Context(), p.Status, p.Status.Sync.Pending)
+		data.Problems = fleetCards(p.Status)
 		p.Data = data
 	}
 	d.renderPage(w, r, "fleet.html", p)

@@ -43,7 +43,7 @@ func (d *Dashboard) serveRevision(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		data := revisionPage{trace, linkToCommit(st.Sync.Repo, trace.Revision), map[string]*history.Revision{}, nil}
-		data.Pending = d.pendingCards(r.Context(), &st.Sync, filterSlice(st.Sync.Pending, func(p *status.Pending) bool { return p.Revision == trace.Revision.String() }))
+		data.Pending = d.pendingCards(r.Context(), st, filterSlice(st.Sync.Pending, func(p *status.Pending) bool { return p.Revision == trace.Revision.String() }))
 		ctx, cancel := context.WithTimeout(r.Context(), historyTimeout)
 		defer cancel()
 		for i := range trace.Deployments {

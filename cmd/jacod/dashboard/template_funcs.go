@@ -41,12 +41,13 @@ func (d *Dashboard) functions() template.FuncMap {
 func tone(state string) string {
 	switch state {
 	case string(status.HealthHealthy), string(status.AxisSynced), string(cluster.Running), string(cluster.Complete), string(cluster.NodeReady),
-		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, "present", string(proof.VerdictAccepted), "ready":
+		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, "present", string(status.HostPathLive), string(status.HostPathShared),
+		string(proof.VerdictAccepted), "ready":
 		return "good"
 	case string(status.HealthProgressing), string(status.AxisOutOfSync), string(cluster.Assigned), string(cluster.Preparing), string(cluster.Starting),
 		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(status.BackupQueued),
 		string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
-		string(cluster.SyncFetching), string(proof.VerdictPending), status.CertificatePending, "":
+		string(status.HostPathUnused), string(cluster.SyncFetching), string(proof.VerdictPending), status.CertificatePending, "":
 		return "busy"
 	case string(status.AxisAwaitingApproval), string(status.AxisPolicyOutdated), string(cluster.NodeSuspect),
 		string(status.BackupUnproved), status.NoBackup, status.CertificateExpiring,
