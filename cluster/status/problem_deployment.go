@@ -140,7 +140,7 @@ func pausedRollout(d *Deployment) *Service {
 
 func pausedProblem(in Input, a *verified.Accepted, s *Service) Problem {
 	p := Problem{
-		Summary: "the rollout of " + s.Name + " is paused", Details: strings.Split(s.Reason, "\n"),
+		Summary: s.Name + ": rollout paused", Details: strings.Split(s.Reason, "\n"),
 		Steps: []Step{{Text: "To fix it, push a commit that corrects or reverts the change"}},
 	}
 	recorded, _ := in.Snapshot.DeploymentStatus(a.Name)

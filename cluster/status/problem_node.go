@@ -51,7 +51,7 @@ func (s *Status) downProblem(n *Node) *Problem {
 			continue
 		}
 		p.Details = append(p.Details, name+b.Label()+" is on this node; its last backup is from "+b.SavedAt.UTC().Format("2006-01-02 15:04 UTC"))
-		p.Steps = append(p.Steps, Step{Text: "If the node is lost for good", Command: "jaco bootstrap restore " + name + "/" + b.Volume})
+		p.Steps = append(p.Steps, Step{Text: "If the node is lost for good", Command: "jaco bootstrap restore volume " + name + "/" + b.Volume})
 	}
 	for _, u := range s.Unprotected {
 		if slices.Contains(u.Nodes, n.Name) {
