@@ -65,7 +65,7 @@ func (d *departure) checkOutdatedExport() {
 
 func (d *departure) checkComposeRefuses(folder, when string) {
 	out, code := d.alice.Try("cd ~/stacks/" + folder + " && docker compose up -d")
-	if code == 0 || !strings.Contains(out, "created-by-leave.sh") {
+	if code == 0 || !strings.Contains(out, "external volume") {
 		d.t.Fatalf("docker compose up exited with %d %s:\n%s", code, when, out)
 	}
 }
