@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -126,9 +127,11 @@ func computePlan(ctx context.Context, global *globalFlags, dir string, files []p
 	if err != nil {
 		return nil, err
 	}
-	plan.Warnings = append(plan.Warnings, unreadFiles(ctx, dir, files, plan)...)
+	plan.Warn(status.CodeIgnoredSetting, unreadFiles(ctx, dir, files, plan)...)
 	detailed := &clonePlan{Plan: plan}
-	return detailed, detailed.addCloneDetails(ctx, global, dir, how)
+	err = detailed.addCloneDetails(ctx, global, dir, how)
+	plan.SetWarnings(plan.CodedWarnings()) // puts both lists in the same order
+	return detailed, err
 }
 
 // refusedError returns an error with the exit code exitVerification if the cluster would refuse any
@@ -159,7 +162,7 @@ func planOnlineOrMerge(ctx context.Context, global *globalFlags, dir string, fil
 	if plan, err = planOnline(ctx, global, merged); err != nil {
 		return nil, nil, err
 	}
-	plan.Warnings = append(plan.Warnings, fmt.Sprintf("HEAD lacks the accepted commit %s, so this plan is for the merge of both", plan.Against.Short()))
+	plan.Warn(status.CodePlanIncomplete, fmt.Sprintf("HEAD lacks the accepted commit %s, so this plan is for the merge of both", plan.Against.Short()))
 	return plan, merged, nil
 }
 
@@ -240,7 +243,7 @@ func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *p
 		return nil, &exitCodeError{exitVerification, err}
 	}
 	if plan, err = preview.ComputeOffline(ctx, in); err == nil {
-		plan.Warnings = append(plan.Warnings, why+", so all files count as new and the trust.yaml in this directory applies")
+		plan.Warn(status.CodePlanIncomplete, why+", so all files count as new and the trust.yaml in this directory applies")
 	}
 	return plan, err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -21,7 +22,7 @@ func verifyCommits(ctx context.Context, repo *reviewClone, plan *preview.Plan, s
 		if strict {
 			plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(signing.ReasonUnsigned), Message: message})
 		} else {
-			plan.Warnings = slices.Insert(plan.Warnings, 0, message)
+			plan.SetWarnings(slices.Insert(plan.CodedWarnings(), 0, status.Warning{Code: status.CodePlanIncomplete, Message: message}))
 		}
 	}
 	// Start at the merge base, because the branch may have forked before the accepted commit.
@@ -50,15 +51,15 @@ func verifyCommits(ctx context.Context, repo *reviewClone, plan *preview.Plan, s
 	message := fmt.Sprintf("commit %s: %s", refusal.Commit.Short(), refusal.Detail)
 	if trust.UnsignedWait && !strict && refusal.Reason != signing.ReasonMalformed &&
 		refusal.Reason != signing.ReasonTooLarge && refusal.Reason != signing.ReasonTampered {
-		plan.Warnings = append(plan.Warnings, message+"\nThe deployments that this commit changes will wait for an approval tag.")
+		plan.Warn(status.CodeUnsignedCommits, message+"\nThe deployments that this commit changes will wait for an approval tag.")
 		return
 	}
 	if trust.FirstParent {
-		plan.Warnings = append(plan.Warnings, message+"\nThe cluster accepts this commit only as part of a signed merge.")
+		plan.Warn(status.CodeUnsignedCommits, message+"\nThe cluster accepts this commit only as part of a signed merge.")
 		return
 	}
 	if forges := trust.Proposers(); len(forges) > 0 {
-		plan.Warnings = append(plan.Warnings, message+"\nThe cluster accepts these changes only in a squash merge by "+strings.Join(forges, " or ")+".")
+		plan.Warn(status.CodeUnsignedCommits, message+"\nThe cluster accepts these changes only in a squash merge by "+strings.Join(forges, " or ")+".")
 		return
 	}
 	plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(refusal.Reason), Message: message +

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -87,13 +88,13 @@ func (p *clonePlan) addCloneDetails(ctx context.Context, global *globalFlags, di
 		if isRepositoryRoot := top == head.tree; isRepositoryRoot && !p.Against.IsZero() {
 			verifyCommits(ctx, repo, p.Plan, strict)
 			if err := p.addApprovals(ctx, global, repo, how); err != nil {
-				p.Warnings = append(p.Warnings, "the approvals after a merge are unknown: "+err.Error())
+				p.Warn(status.CodePlanIncomplete, "the approvals after a merge are unknown: "+err.Error())
 			}
 		}
 	}
 	branch, _ := repo.output(ctx, "branch", "--show-current") // empty for a detached HEAD
 	if len(p.Proposers) > 0 && len(p.Approvals) == 0 && branch != cmp.Or(p.Branch, "main") {
-		p.Warnings = append(p.Warnings, "a squash merge by "+strings.Join(p.Proposers, " or ")+" does not approve these changes\n"+
+		p.Warn(status.CodeAwaitingApproval, "a squash merge by "+strings.Join(p.Proposers, " or ")+" does not approve these changes\n"+
 			"To approve them before the merge, run this on the pull request's head: jaco audit review --head HEAD --sign")
 	}
 	return nil

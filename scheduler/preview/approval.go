@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -34,7 +35,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 	for _, need := range u.Needs {
 		for _, section := range signing.KnownGuardedSections() {
 			if !need.Met() && slices.Contains(need.Paths, signing.SectionPath(section)) {
-				p.warnf("the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
+				p.plan.Warnf(status.CodeAwaitingApproval, "the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
 					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), verified.ApproveCommand(u.Unit))
 			}
 		}
@@ -54,7 +55,7 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 	forges := p.Trust.Proposers()
 	switch {
 	case waiting >= 0 && (u.Unit == signing.TrustUnit || p.Units[u.Unit].Waits != u.Tree):
-		p.warnf("%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
+		p.plan.Warnf(status.CodeAwaitingApproval, "%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
 			"After the push, `%s` approves both changes.", u.Scope, pending[waiting].Reason, verified.ApproveCommand(u.Scope))
 	case waiting < 0 && len(forges) > 0 && u.Unit != signing.TrustUnit:
 		p.plan.Proposers = forges
@@ -65,7 +66,7 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 func (p *planner) warnOfUnpinnedImages(name string, d *desired.Deployment) {
 	for i := 0; d != nil && len(p.changed[name].VerifiedIn) > 0 && i < len(d.Services); i++ {
 		if s := &d.Services[i]; !strings.Contains(s.Container.Image, "@sha256:") {
-			p.warnf("%s needs a receipt, but no receipt can match, because the image of service %s is not pinned by digest\n"+
+			p.plan.Warnf(status.CodeUnpinnedImage, "%s needs a receipt, but no receipt can match, because the image of service %s is not pinned by digest\n"+
 				"Write it as NAME:TAG@sha256:…, or run `jaco bootstrap images --promote`.", p.changed[name].Scope, s.Name)
 		}
 	}
@@ -82,7 +83,7 @@ func (p *planner) warnOfStricterRename(u signing.UnitReview) {
 		from, _ := p.position().Locate(old)
 		if old != signing.TrustUnit && old != signing.ClusterUnit && p.removed(old) &&
 			!p.Trust.In(environment).Implies("deployments/"+from+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
-			p.warnf("the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
+			p.plan.Warnf(status.CodeAwaitingApproval, "the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
 				"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old)
 			return
 		}

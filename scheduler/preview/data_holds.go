@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -36,13 +37,13 @@ func (p *planner) heldRevisions(w *simulation, view *verified.View) map[string]s
 		}
 		hold := gate.Check(name)
 		p.plan.addHold(name, hold)
-		status, _ := w.state.DeploymentStatus(name)
+		recorded, _ := w.state.DeploymentStatus(name)
 		switch {
-		case status.RolledBack == p.Tree.Root:
-			p.warnf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure)
+		case recorded.RolledBack == p.Tree.Root:
+			p.plan.Warnf(status.CodeDataHeld, "the new revision of %s would be held, and the previous revision would keep running: %s", name, recorded.Failure)
 		case hold != nil:
 			messages[name] = hold.String()
-			p.warnf("%s would wait: %s", p.displayName(name), hold)
+			p.plan.Warnf(status.CodeDataHeld, "%s would wait: %s", p.displayName(name), hold)
 		default:
 			continue
 		}
@@ -78,7 +79,7 @@ func (p *planner) assumeData() {
 		isListed := slices.ContainsFunc(p.plan.DataWaits, func(w DataWait) bool { return w.Deployment == name })
 		if hold := gate.Check(name); hold != nil && !isListed {
 			p.plan.addHold(name, hold)
-			p.warnf("%s would be held if its old volumes have data, which a plan against the cluster checks: %s", p.displayName(name), hold)
+			p.plan.Warnf(status.CodeDataHeld, "%s would be held if its old volumes have data, which a plan against the cluster checks: %s", p.displayName(name), hold)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -131,7 +132,7 @@ func (p *planner) warnIgnoredFiles() {
 	if written, err := signing.LoadTreeTrust(p.source, p.Tree.Root); err == nil { // review reports an invalid policy
 		trust = written
 	}
-	ignored := func(file, why string) { p.warn(file + " is ignored: " + why) }
+	ignored := func(file, why string) { p.plan.Warn(status.CodeIgnoredSetting, file+" is ignored: "+why) }
 	if _, err := fs.Stat(files, misnamedClusterFile); err == nil {
 		ignored(misnamedClusterFile, "rename it to "+desired.ClusterFile)
 	}
@@ -147,7 +148,7 @@ func (p *planner) warnIgnoredFiles() {
 		}
 	}
 	for _, folder := range entriesOf(files, "deployments") {
-		p.plan.Warnings = append(p.plan.Warnings, undeclaredEnvironments(files, trust, path.Join("deployments", folder.Name()))...)
+		p.plan.Warn(status.CodeIgnoredSetting, undeclaredEnvironments(files, trust, path.Join("deployments", folder.Name()))...)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -79,7 +80,7 @@ func (p *planner) searchVolumes(ctx context.Context) {
 		}
 		if len(unchecked) > 0 && (len(nodes) == 0 || s.volume.Home != "") {
 			p.unchecked[s.volume.EngineName(s.deployment.Name)] = unchecked
-			p.warnf("%s: not checked whether the Docker volume %s exists on %s, which did not answer",
+			p.plan.Warnf(status.CodePlanIncomplete, "%s: not checked whether the Docker volume %s exists on %s, which did not answer",
 				s.deployment.Name, s.name, cluster.ListNames(unchecked))
 			if s.volume.External || s.volume.Engine != "" && s.volume.Home != "" {
 				nodes = append(slices.Clone(nodes), unchecked[0]) // or the simulation would report that the volume does not exist
@@ -121,7 +122,7 @@ func (p *planner) warnOfComposeVolume(s searchedVolume, nodes []string) {
 	if len(nodes) > 1 {
 		edit += ", and choose the node with x-jaco-home"
 	}
-	p.warnf("%s: volume %s will start empty, although the Docker Compose volume %s exists on %s; "+
+	p.plan.Warnf(status.CodeDataRisk, "%s: volume %s will start empty, although the Docker Compose volume %s exists on %s; "+
 		"to use that data, %s; to start empty, set `x-jaco-from: %s`; the existing volume needs a privilege first, and %s",
 		d.Name, v.Name, s.name, strings.Join(nodes, ", "), edit, desired.FromNothing, d.VolumeGrantAdvice(p.privileges(p.policy, d.Name), s.name))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -77,7 +78,7 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.DockerName, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
 		if _, isReplaced := replaced[key]; p.existing(&old) != nil && (next != nil || isReplaced) { // a copy that is only planned has no writes yet
-			p.warn(p.describeHidden(hidden, next))
+			p.plan.Warn(status.CodeDataRisk, p.describeHidden(hidden, next))
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -28,7 +29,7 @@ func (p *planner) warnLogins() {
 		for i := range after[name].Routes {
 			r := &after[name].Routes[i]
 			if problem := p.loginProblem(r, protected[r.Key()], after); problem != "" {
-				p.warnf("route %s of deployment %s %s", r.Key(), p.displayName(name), problem)
+				p.plan.Warnf(status.CodeRouteRisk, "route %s of deployment %s %s", r.Key(), p.displayName(name), problem)
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -86,13 +87,13 @@ func mergePlans(plans []*Plan) *Plan {
 	all.Deployments = mergeLists(plans, func(p *Plan) []Deployment { return p.Deployments },
 		func(d *Deployment, name string) { d.Environment = cmp.Or(d.Environment, name) })
 	all.Volumes = mergeLists(plans, func(p *Plan) []Volume { return p.Volumes }, func(v *Volume, name string) { v.Environment = cmp.Or(v.Environment, name) })
-	all.Warnings = mergeLists(plans, func(p *Plan) []string { return p.Warnings }, func(w *string, name string) { *w = name + ": " + *w })
+	all.SetWarnings(mergeLists(plans, (*Plan).CodedWarnings, func(w *status.Warning, name string) { w.Message = name + ": " + w.Message }))
 	return &all
 }
 
 // mergeLists concatenates one list of each plan. An item that all plans have appears once. Any other
 // item is labelled with the first environment of its plan.
-func mergeLists[T Refusal | Unit | Deployment | Volume | string](plans []*Plan, list func(*Plan) []T, label func(item *T, environment string)) []T {
+func mergeLists[T Refusal | Unit | Deployment | Volume | status.Warning](plans []*Plan, list func(*Plan) []T, label func(item *T, environment string)) []T {
 	merged := []T{}
 	for i, p := range plans {
 		for _, item := range list(p) {

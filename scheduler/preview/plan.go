@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -42,6 +43,8 @@ type Plan struct {
 	// Settled is set if the simulation reached the end of the rollout.
 	Settled  bool     `json:"settled"`
 	Warnings []string `json:"warnings"`
+	// WarningDetails lists the same warnings with their codes. Warn adds to both lists.
+	WarningDetails []status.Warning `json:"warning_details,omitempty"`
 	// RecipientWarnings holds the Warnings of an offline plan about files that may lack their deployment's recipient.
 	RecipientWarnings []string `json:"-"`
 }
@@ -139,10 +142,11 @@ func (d *Deployment) RevealOldValues(old *desired.Deployment) {
 
 // Note is a remark about a location in a file.
 type Note struct {
-	File    string `json:"file"`
-	Line    int    `json:"line"`
-	Field   string `json:"field"`
-	Message string `json:"message"`
+	File    string      `json:"file"`
+	Line    int         `json:"line"`
+	Field   string      `json:"field"`
+	Message string      `json:"message"`
+	Code    status.Code `json:"code,omitempty"`
 	// Warning is set if the note is also in Plan.Warnings.
 	Warning bool `json:"warning,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -39,14 +40,14 @@ func (p *planner) restores(view *verified.View) {
 			case p.holdsData(v.Engine):
 				running, _ := p.inForce(name)
 				if text := w.UsedLatestWarning(name, v); text != "" && (running == nil || running.EngineVolume(v.Name) != v.Engine) {
-					p.warn(text)
+					p.plan.Warn(status.CodeDataRisk, text)
 				}
 			// The simulation reports why a service waits. A wait for a password may end when the target is read again.
 			case w.Objection(name, v) != "" && w.RestoreAdvice(name, v.Name).Locked == "":
 			case isUnlisted(w, name, v):
-				p.warnf("volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).String())
+				p.plan.Warnf(status.CodeRestoring, "volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).String())
 			default:
-				p.warn(p.describeRestore(view, name, v))
+				p.plan.Warn(status.CodeRestoring, p.describeRestore(view, name, v))
 			}
 		}
 	}

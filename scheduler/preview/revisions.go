@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -60,10 +61,10 @@ func (p *planner) warnOfHold(name string) (held bool) {
 	}
 	switch s, next := p.statusOf(name), p.nextRevision(name); {
 	case next.RolledBack(s):
-		p.warnf("%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
+		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
 		return true
 	case s.OnRequest && a.RolledBack(s):
-		p.warnf("this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), s.RolledBack.Short())
+		p.plan.Warnf(status.CodeRolledBackOnRequest, "this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), s.RolledBack.Short())
 	}
 	return false
 }

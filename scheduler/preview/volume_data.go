@@ -131,7 +131,7 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 		}
 		place := fmt.Sprintf("%s/%s: volume %s will start empty on node %s", p.displayName(v.Deployment), v.Service, v.Name, v.Node)
 		if sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.DockerName }); len(sets) > 0 {
-			p.warnf("%s, although it has data on %s", place, joinCopies(sets))
+			p.plan.Warnf(status.CodeDataRisk, "%s, although it has data on %s", place, joinCopies(sets))
 			continue
 		}
 		if explicitlyEmpty(next, &v) {
@@ -139,7 +139,7 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 		}
 		if old := p.formerData(next, &v); old != nil {
 			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.DockerName })
-			p.warnf("%s, although %s on %s has data that no deployment declares; "+
+			p.plan.Warnf(status.CodeDataRisk, "%s, although %s on %s has data that no deployment declares; "+
 				"to use that data, write `%s` %s",
 				place, old.DockerName, joinCopies(sets), next.TakeOverLine(v.Deployment, old.DockerName), next.VolumePlace(v.Deployment, v.Name))
 		}
@@ -224,13 +224,13 @@ func (p *planner) separateData(name string, before, after *desired.Deployment) {
 			was = before.Service(s.Name)
 		}
 		if text := verified.SeparateData(after, s); text != "" && verified.SeparateData(before, was) == "" {
-			p.warn(name + "/" + s.Name + ": " + text)
+			p.plan.Warn(status.CodeDataRisk, name+"/"+s.Name+": "+text)
 		}
 		if p.State == nil {
 			continue
 		}
 		if text := verified.UnmergedData(after, s, p.State.Replicas); text != "" && verified.UnmergedData(before, was, p.State.Replicas) == "" {
-			p.warn(name + "/" + s.Name + ": " + text)
+			p.plan.Warn(status.CodeDataRisk, name+"/"+s.Name+": "+text)
 		}
 	}
 }

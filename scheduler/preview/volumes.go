@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -90,7 +91,7 @@ func (p *planner) consent(terms claimcheck.TakeOver, name string, n desired.Need
 		return nil
 	}
 	if review.Renamed == "" && p.mayMoveFiles() {
-		p.warnf("%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source)
+		p.plan.Warnf(status.CodeDataRisk, "%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source)
 	}
 	return &r
 }
@@ -230,7 +231,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		engine := after.EngineVolume(v.Name)
 		old, known := had[engine]
 		if v.CopiesPath() && known && old.From != v.From && (p.State == nil || p.holdsData(engine)) {
-			p.warnf("volume %s/%s already exists, so host path %s is not copied into it; to copy the path, give the volume a new name", name, v.Name, v.FromPath())
+			p.plan.Warnf(status.CodeDataRisk, "volume %s/%s already exists, so host path %s is not copied into it; to copy the path, give the volume a new name", name, v.Name, v.FromPath())
 		}
 		delete(had, engine)
 		running, _ := p.inForce(name)
@@ -241,7 +242,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		case !known && !v.External:
 			add(v, engine, VolumeMake)
 			if v.Restores() && p.State == nil {
-				p.warnf("volume %s/%s will be restored (%s); run the plan against the cluster to see which writes will no longer be visible", name, v.Name, v.Restore)
+				p.plan.Warnf(status.CodeRestoring, "volume %s/%s will be restored (%s); run the plan against the cluster to see which writes will no longer be visible", name, v.Name, v.Restore)
 			}
 		case replaced[v.Name]:
 			add(v, engine, VolumeUse)
