@@ -187,7 +187,7 @@ func moveDatabaseFiles(m *month, to *deployment) {
 	const refusedPlan = "jaco status plan; test $? = 4"
 	entry := m.mustPrint(refusedPlan, `\{deployment: shopdb, .*\]\}`)[0]
 	m.edit("trust.yaml", `(?m)^allow:`, "$0\n  - "+entry)
-	m.edit("trust.yaml", `(?m)^version: 3`, "version: 4")
+	m.alice.Run(`v=$(sed -n 's/^version: //p' trust.yaml) && sed -i "s/^version: .*/version: $((v+1))/" trust.yaml`)
 	m.alice.Run("git commit -qS -m 'Grant privileges to the database' trust.yaml && git push -q && jaco status --wait")
 	m.alice.Run(m.mustPrint(refusedPlan, `sops rotate .*`)[0])
 }
