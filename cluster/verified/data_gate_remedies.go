@@ -142,7 +142,7 @@ func (g *DataGate) leave(a *Accepted, v *desired.Volume, own *boundVolume, relea
 			r.Note = "to restore again, write the time of a backup from jaco status backups " + g.view.DisplayName(a.Name)
 		}
 	case v.Restores() && sameFamily(released[0].DockerName, v.Engine):
-		return Remedy{Purpose: "to restore again, write another line from jaco status backups " + g.view.DisplayName(a.Name), HidesWrites: true}
+		return Remedy{Purpose: "to restore again, run jaco bootstrap restore volume " + g.view.DisplayName(a.Name) + "/" + v.Name, HidesWrites: true}
 	case v.Restores():
 		r.Purpose = "restore the backup"
 	default:
