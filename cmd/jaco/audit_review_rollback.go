@@ -189,8 +189,8 @@ func rollbackProgress(st *status.Status, tag string) (_ status.Action, found boo
 	if at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag }); at >= 0 {
 		return status.Action{State: st.Sync.Tags[at].State, Reason: st.Sync.Tags[at].Reason}, true
 	}
-	if at := slices.IndexFunc(st.Cluster.Warnings, func(w string) bool { return strings.Contains(w, tag) }); at >= 0 {
-		return status.Action{State: status.TagFailed, Reason: st.Cluster.Warnings[at]}, true
+	if warning := st.Cluster.WarningAboutTag(tag); warning != "" {
+		return status.Action{State: status.TagFailed, Reason: warning}, true
 	}
 	return status.Action{}, false
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -191,9 +192,9 @@ func (f *importFlags) plan(ctx context.Context, global *globalFlags, dir string,
 // trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also
 // removes the warnings about recipients, which an offline import reports once.
 func trimImportPlan(plan *preview.Plan) {
-	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(w string) bool {
-		return w == preview.CommitTrustFirst || slices.Contains(plan.RecipientWarnings, w)
-	})
+	plan.SetWarnings(slices.DeleteFunc(plan.CodedWarnings(), func(w status.Warning) bool {
+		return w.Code == status.CodeTrustFirst || w.Code == status.CodeRecipient
+	}))
 	plan.Refused = slices.DeleteFunc(plan.Refused, func(r preview.Refusal) bool {
 		return r.Reason == string(signing.ReasonTrust) && r.Unit != signing.TrustUnit
 	})

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -65,10 +67,10 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	}
 	if in.Stalled != "" {
 		reason, _, _ := strings.Cut(in.Stalled, "\n")
-		p.warn("the cluster accepts no new commits until this is resolved: " + reason + " (see jaco status sync)")
+		p.plan.Warn(status.CodeSyncStalled, "the cluster accepts no new commits until this is resolved: "+reason+" (see jaco status sync)")
 	}
 	if in.Policy != nil {
-		p.warnf("a change of the trust policy is not in force yet, so this plan uses version %d (see jaco status sync)", in.Trust.Version)
+		p.plan.Warnf(status.CodeAwaitingApproval, "a change of the trust policy is not in force yet, so this plan uses version %d (see jaco status sync)", in.Trust.Version)
 	}
 	if in.Accepted != nil {
 		p.source = append(p.source, in.Accepted)
@@ -92,7 +94,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.refuseEarlyPrivileges()
 	p.warnPolicyEffects()
 	p.warnLogins()
-	p.plan.Warnings = append(p.plan.Warnings, ambiguousNames(p.old, p.next, p.removed)...)
+	p.plan.Warn(status.CodeRiskyField, ambiguousNames(p.old, p.next, p.removed)...)
 	p.warnLimits()
 	p.searchVolumes(ctx)
 	p.leftVolumes()
@@ -178,7 +180,7 @@ func (p *planner) review() error {
 	}
 	p.policy = p.Trust
 	if p.Trust.RequireTarget && len(p.changed) > 0 {
-		p.warn("trust.yaml sets require_target, so the commit needs the trailer \"Deploy-Target: <branch>\" or an approval tag")
+		p.plan.Warn(status.CodeAwaitingApproval, "trust.yaml sets require_target, so the commit needs the trailer \"Deploy-Target: <branch>\" or an approval tag")
 	}
 	if _, trust := p.changed[signing.TrustUnit]; !trust || p.invalidTrust || p.plan.RefusedWhole {
 		return nil
@@ -187,7 +189,7 @@ func (p *planner) review() error {
 		state := p.Units[u.Unit]
 		return u.Unit != signing.TrustUnit && (state.Since.IsZero() || state.Waits != u.Tree) // not a change that already waits
 	}) {
-		p.warn(CommitTrustFirst)
+		p.plan.Warn(status.CodeTrustFirst, commitTrustFirst)
 		p.grants, _ = signing.LoadTreeTrust(p.source, p.Tree.Root) // the review has parsed it
 		return nil
 	}
@@ -229,7 +231,7 @@ func (p *planner) warnOfWaitingRemovals(waiting []signing.Pending) {
 		for ; len(waiting) > 0 && waiting[0].Command == first.Command; waiting = waiting[1:] {
 			names = append(names, waiting[0].Unit)
 		}
-		p.warnf("removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
+		p.plan.Warnf(status.CodeAwaitingApproval, "removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
 			cluster.ListNames(names), strings.Join(first.Eligible, " or "), first.Command)
 	}
 }
@@ -436,25 +438,25 @@ func (p *planner) warnPolicyEffects() {
 	}
 	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.policy.ClusterKeys, 1)
 	if rotates.CA != 0 {
-		p.warn("this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/security/incidents.md)")
+		p.plan.Warn(status.CodeKeyRotation, "this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/security/incidents.md)")
 	}
 	if rotates.Secret != 0 {
-		p.warn("this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/security/incidents.md)")
+		p.plan.Warn(status.CodeKeyRotation, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/security/incidents.md)")
 	}
 	if p.State != nil {
 		for _, name := range p.policy.Extend(p.Environments, p.State.ClusterID)[len(p.Environments):] {
-			p.warn("this adds the environment " + name + " to the cluster, which cannot be undone (docs/deploy/environments.md)")
+			p.plan.Warn(status.CodeTrustChange, "this adds the environment "+name+" to the cluster, which cannot be undone (docs/deploy/environments.md)")
 		}
 	}
 	for _, signer := range p.Trust.Signers {
 		if !slices.ContainsFunc(p.policy.Signers, func(s signing.Signer) bool { return s.Name == signer.Name }) {
-			p.warn("this removes the signer " + signer.Name + ", but not their access to secrets or the git host (docs/security/incidents.md#a-colleague-leaves)")
+			p.plan.Warn(status.CodeTrustChange, "this removes the signer "+signer.Name+", but not their access to secrets or the git host (docs/security/incidents.md#a-colleague-leaves)")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {
 		now, then := p.objections(p.Trust, name), p.objections(p.policy, name)
 		if then != "" && now == "" {
-			p.warn(p.displayName(name) + " will keep running, but no longer satisfies the trust policy (PolicyOutdated): " + then)
+			p.plan.Warn(status.CodePolicyOutdated, p.displayName(name)+" will keep running, but no longer satisfies the trust policy (PolicyOutdated): "+then)
 		}
 	}
 }
@@ -550,15 +552,15 @@ func (p *planner) addDeployments() {
 		p.warnOfPasswords(name, running, after)
 		if after != nil {
 			for _, n := range after.Notes(p.privileges(p.policy, name)) {
-				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Warning: n.Warning})
+				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Code: status.FieldCode(n.Warning), Warning: n.Warning})
 				if n.Warning && !slices.Contains(p.plan.Warnings, n.String()) { // environments share files
-					p.warn(n.String())
+					p.plan.Warn(status.CodeRiskyField, n.String())
 				}
 			}
 		}
 		for _, n := range cancelledEdits(p.source, p.accepted(name), p.Units[name].Tree, p.after.Units[name].Tree, after) {
 			if !slices.Contains(p.plan.Warnings, n.String()) {
-				p.warn(n.String())
+				p.plan.Warn(status.CodeRiskyField, n.String())
 			}
 		}
 		p.plan.Deployments = append(p.plan.Deployments, d)
@@ -591,7 +593,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
 	w.order = updateOrder{}
-	p.plan.Warnings = append(p.plan.Warnings, w.checkDestinations(ctx, p.CheckRequirements, view)...)
+	p.plan.Warn(status.CodeNodeUnsuitable, w.checkDestinations(ctx, p.CheckRequirements, view)...)
 	p.plan.Settled = w.run(ctx, view) && settled
 	w.order.mark(p.plan.Deployments)
 	p.emptyVolumes(view, volumes, w.volumes())
@@ -599,23 +601,23 @@ func (p *planner) simulate(ctx context.Context) {
 	p.hiddenWrites(view, live, w)
 	held := p.heldRevisions(w, view)
 	p.drains(w, view)
-	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view), w.filled)...)
+	p.plan.Warn(status.CodeDataRisk, hostPathWarnings(unchanged, w.input(view), w.filled)...)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
-	p.plan.Warnings = append(p.plan.Warnings, checkNewNodes(ctx, p.CheckRequirements, view, p.plan.Replicas, unchanged.Volumes)...)
+	p.plan.Warn(status.CodeNodeUnsuitable, checkNewNodes(ctx, p.CheckRequirements, view, p.plan.Replicas, unchanged.Volumes)...)
 	for key, reason := range w.reasons() {
 		record, _ := w.state.Service(key.Deployment, key.Service)
 		stillBlocked := p.next[key.Deployment] != nil && record.Code() == cluster.ServiceVolumeUnavailable
 		if (earlier[key] != reason || stillBlocked) && reason != held[key.Deployment] {
-			p.warn(p.displayName(key.Deployment) + "/" + key.Service + ": " + reason)
+			p.plan.Warn(cmp.Or(status.ServiceCode(&record), status.CodeRolloutPaused), p.displayName(key.Deployment)+"/"+key.Service+": "+reason)
 		}
 	}
 	slices.Sort(p.plan.Warnings)
 	if w.err != nil {
-		p.warnf("the cluster state refuses a simulated step of the rollout (%v), "+
+		p.plan.Warnf(status.CodePlanIncomplete, "the cluster state refuses a simulated step of the rollout (%v), "+
 			"so the list of replica changes is incomplete; this is a bug in JACO: report it", w.err)
 	} else if !p.plan.Settled {
-		p.warn("the rollout is too long to simulate completely, so the list of replica changes is incomplete")
+		p.plan.Warn(status.CodePlanIncomplete, "the rollout is too long to simulate completely, so the list of replica changes is incomplete")
 	}
 }
 

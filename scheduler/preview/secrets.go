@@ -53,16 +53,13 @@ func (p *planner) checkSecrets(ctx context.Context) {
 				continue
 			}
 			if key.EarlierUnknown {
-				p.warn(file + ": " + wrongRecipient(name, file, key.Recipient))
+				p.plan.Warn(status.CodeSecretRisk, file+": "+wrongRecipient(name, file, key.Recipient))
 				continue
 			}
 			p.refuseSecret(name, file, key.Recipient)
 		}
 	}
-	p.plan.RecipientWarnings = shared.warnings()
-	for _, warning := range p.plan.RecipientWarnings {
-		p.warn(warning)
-	}
+	p.plan.Warn(status.CodeRecipient, shared.warnings()...)
 	p.checkClusterValues(ctx)
 }
 
@@ -89,7 +86,7 @@ func (s sharedRecipients) warnings() (warnings []string) {
 func (p *planner) key(ctx context.Context, unit string) (Key, bool) {
 	key, err := p.Key(ctx, unit)
 	if err != nil {
-		p.warnf("the recipients of the secrets of %s were not checked: %v", unit, err)
+		p.plan.Warnf(status.CodePlanIncomplete, "the recipients of the secrets of %s were not checked: %v", unit, err)
 	}
 	return key, err == nil
 }
@@ -194,10 +191,10 @@ func (p *planner) warnPlaintextFiles(name string, used map[string][]string) {
 		}
 		switch parsed, err := sops.Parse(relative, data); {
 		case errors.Is(err, sops.ErrNotEncrypted):
-			p.warn(file + " is not encrypted, although its name suggests it; do not commit secrets in plaintext")
+			p.plan.Warn(status.CodeSecretRisk, file+" is not encrypted, although its name suggests it; do not commit secrets in plaintext")
 		case err == nil:
 			if warning := desired.UnencryptedWarning(parsed); warning != "" {
-				p.warn(desired.Note{File: file, Message: warning}.String())
+				p.plan.Warn(status.CodeSecretRisk, desired.Note{File: file, Message: warning}.String())
 			}
 		}
 	}
@@ -214,7 +211,7 @@ func (p *planner) checkClusterValues(ctx context.Context) {
 		return
 	}
 	if key.Opens == nil {
-		p.warn("the encrypted values of cluster.yaml were not checked, because this node is not a voter")
+		p.plan.Warn(status.CodePlanIncomplete, "the encrypted values of cluster.yaml were not checked, because this node is not a voter")
 		return
 	}
 	for _, value := range p.clusterValues {

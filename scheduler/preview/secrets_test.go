@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 func TestSecrets(t *testing.T) {
@@ -59,8 +60,8 @@ func TestSharedRecipientsAreReportedOnce(t *testing.T) {
 	}
 	plan := offline(t, fileTree(t, "trust.yaml", trust1), fileTree(t, files...), nil)
 	wantMessages(t, plan, "", "deployments/blog/db.sops.env and 1 more have the same recipients")
-	if len(plan.Warnings) != 1 || !slices.Equal(plan.Warnings, plan.RecipientWarnings) {
-		t.Errorf("warnings %q, of which about recipients %q; want one", plan.Warnings, plan.RecipientWarnings)
+	if len(plan.Warnings) != 1 || plan.WarningDetails[0].Code != status.CodeRecipient {
+		t.Errorf("warnings %q; want one about recipients", plan.WarningDetails)
 	}
 }
 

@@ -2,28 +2,22 @@ package preview
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// warn adds a warning to the plan.
-func (p *planner) warn(text string) { p.plan.Warnings = append(p.plan.Warnings, text) }
-
-// warnf adds a formatted warning to the plan.
-func (p *planner) warnf(format string, args ...any) { p.warn(fmt.Sprintf(format, args...)) }
-
 // warnOfPasswords warns if a new revision changes a database's password variable. Either revision may be nil.
 func (p *planner) warnOfPasswords(name string, running, next *desired.Deployment) {
 	for _, warning := range review.PasswordWarnings(running, next) {
-		p.warn(p.displayName(name) + ": " + warning)
+		p.plan.Warn(status.CodeSecretRisk, p.displayName(name)+": "+warning)
 	}
 }
 
@@ -44,7 +38,7 @@ func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) 
 		for d := range a.Revisions() {
 			old := cmp.Or(d.Service(s.Name), &desired.Service{}).Container.Image
 			if ranLater = ranLater || old == s.Container.Image; ranLater && old == to.Container.Image {
-				p.warnf("%s/%s returns to the earlier image %s, which may be unable to read the data that %s has written",
+				p.plan.Warnf(status.CodeDataRisk, "%s/%s returns to the earlier image %s, which may be unable to read the data that %s has written",
 					p.displayName(name), s.Name, desired.ShortImage(old), desired.ShortImage(s.Container.Image))
 				break
 			}
@@ -80,7 +74,7 @@ func (p *planner) warnLimits() {
 		total, warnings = total.Add(d.Size), append(warnings, d.NearLimits...)
 	}
 	warnings = append(warnings, total.NearLimits(verified.MaxFleetSize(p.verifyOptions().Rules))...)
-	p.plan.Warnings = append(p.plan.Warnings, warnings.Messages()...)
+	p.plan.Warn(status.CodeNearLimit, warnings.Messages()...)
 }
 
 // backupsBeforeUpdate warns of the before_update backups that the rollout of the given view will
@@ -89,7 +83,7 @@ func (p *planner) warnLimits() {
 func (p *planner) backupsBeforeUpdate(w *simulation, view *verified.View) {
 	for name, hold := range scheduler.BackupHolds(w.input(view)) {
 		for _, b := range hold.Pending {
-			p.warnf("volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded",
+			p.plan.Warnf(status.CodeAwaitingBackup, "volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded",
 				p.displayName(name), b.Volume, p.displayName(name))
 		}
 	}
@@ -103,7 +97,7 @@ func (p *planner) drains(w *simulation, next *verified.View) {
 			continue
 		}
 		for _, s := range d.Stays {
-			p.warn(s.Replica + " will stay on drained node " + node + ": " + s.Reason)
+			p.plan.Warn(status.CodeCannotMove, s.Replica+" will stay on drained node "+node+": "+s.Reason)
 		}
 	}
 }
@@ -122,11 +116,11 @@ func (p *planner) upgrades(next *verified.View) {
 	}
 	for _, version := range slices.Sorted(maps.Keys(from)) {
 		slices.Sort(from[version])
-		p.warnf("jacod will change from %s to %s on %s, one node at a time; containers keep running, but the edge (mesh, DNS and ingress) restarts",
+		p.plan.Warnf(status.CodeUpgrading, "jacod will change from %s to %s on %s, one node at a time; containers keep running, but the edge (mesh, DNS and ingress) restarts",
 			version, wanted.Version, strings.Join(from[version], ", "))
 	}
 }
 
-// CommitTrustFirst is the warning for a working tree that changes both the trust policy and other files.
-const CommitTrustFirst = "changes to trust.yaml and keys/ need a commit of their own, so commit them first; " +
+// commitTrustFirst is the warning for a working tree that changes both the trust policy and other files.
+const commitTrustFirst = "changes to trust.yaml and keys/ need a commit of their own, so commit them first; " +
 	"this plan checks the other changes against the new privileges, and otherwise against the current trust policy"
