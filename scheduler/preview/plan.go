@@ -45,8 +45,6 @@ type Plan struct {
 	Warnings []string `json:"warnings"`
 	// WarningDetails lists the same warnings with their codes. Warn adds to both lists.
 	WarningDetails []status.Warning `json:"warning_details,omitempty"`
-	// RecipientWarnings holds the Warnings of an offline plan about files that may lack their deployment's recipient.
-	RecipientWarnings []string `json:"-"`
 }
 
 // Refusal is one reason why a change would be refused.
