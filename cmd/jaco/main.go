@@ -98,7 +98,9 @@ func newRoot() *cobra.Command {
 		Long: `Inspect, audit and set up a JACO cluster.
 
 JACO runs the compose files of a signed git repository on Docker hosts. This
-command does not deploy anything: to change what runs, push a signed commit.`,
+command does not deploy anything: to change what runs, push a signed commit.
+
+` + describeCommonTasks(),
 		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
