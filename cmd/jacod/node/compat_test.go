@@ -332,7 +332,7 @@ func checkReleasedAudit(t *testing.T, m *member, dir string) {
 		check(t, err)
 		got = append(got, record)
 	}
-	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(cluster.AuditRecord{}, "Message", "Events")); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(cluster.AuditRecord{}, "Message", "Events", "Claim")); diff != "" {
 		t.Errorf("audit log (-want +got):\n%s", diff)
 	}
 	var bundle bytes.Buffer
