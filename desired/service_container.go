@@ -2,7 +2,9 @@ package desired
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math"
 	"net/netip"
@@ -188,7 +190,7 @@ func (b *builder) envFile(service string, i int, file types.EnvFile, own, before
 			return v, ok
 		},
 	})
-	if err != nil && (bool(file.Required) || readError(err) != "no such file") {
+	if err != nil && (bool(file.Required) || !errors.Is(err, fs.ErrNotExist)) {
 		b.rep.addf(at.line, at.name, "%s: %s", quoted(file.Path), readError(err))
 	}
 	return values
