@@ -181,7 +181,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		}
 	}
 	if r.Exact && r.Started.IsZero() {
-		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
+		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; to write the line, run jaco bootstrap restore volume`)
 		return
 	}
 	written := WrittenTakeOver{Source: r.Volume, Backup: text.text, BackupLine: lineAfter(e.line, text.line)}

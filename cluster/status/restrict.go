@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -119,6 +120,10 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 	for i := range d.Problems {
 		texts = append(texts, d.Problems[i].texts()...)
 	}
+	d.DataWaits = slices.Clone(d.DataWaits)
+	for i := range d.DataWaits {
+		texts = append(texts, verdictTexts(&d.DataWaits[i])...)
+	}
 	d.IgnoredTags = slices.Clone(d.IgnoredTags)
 	for i := range d.IgnoredTags {
 		texts = append(texts, &d.IgnoredTags[i].Tag, &d.IgnoredTags[i].Reason)
@@ -132,6 +137,21 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 		}
 	}
 	return d.Name, texts
+}
+
+// verdictTexts returns the texts that may name the deployment whose data a volume could take over. It copies their lists.
+func verdictTexts(v *verified.Verdict) []*string {
+	texts := []*string{&v.Problem}
+	v.Remedies = slices.Clone(v.Remedies)
+	for i := range v.Remedies {
+		r := &v.Remedies[i]
+		r.Set = slices.Clone(r.Set)
+		texts = append(texts, &r.Purpose, &r.Note, &r.Trailer)
+		for k := range r.Set {
+			texts = append(texts, &r.Set[k].Value)
+		}
+	}
+	return texts
 }
 
 // backupTexts is like deploymentTexts.

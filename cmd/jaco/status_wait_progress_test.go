@@ -19,9 +19,9 @@ func TestWaitProgressDoesNotFlood(t *testing.T) {
 		}
 		for i := range 3000 {
 			p.report(fmt.Sprint("bob\nshop ", i))
-			time.Sleep(100 * time.Millisecond)
+			<-time.After(100 * time.Millisecond)
 		}
-		time.Sleep(time.Hour)
+		<-time.After(time.Hour)
 		p.stop()
 		text := out.String()
 		if strings.Count(text, "bob") != 1 || strings.Count(text, "\n") > 30 || !strings.HasSuffix(text, "shop 2999\n") {
