@@ -204,7 +204,7 @@ func (p *policyEdit) recipientsOf(name string, key signerKey) []string {
 	if key.age != "" {
 		return []string{key.age}
 	}
-	if recorded := append(p.readingKeys(name).recipients, recordedAgeKeys(key.material)...); len(recorded) > 0 {
+	if recorded := slices.Concat(p.readingKeys(name).recipients, recordedAgeKeys(key.material)); len(recorded) > 0 {
 		return slices.Compact(slices.Sorted(slices.Values(recorded)))
 	}
 	return sshRecipients(key.material)
