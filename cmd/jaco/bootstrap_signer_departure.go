@@ -184,7 +184,8 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	r.list("   With age (docs/reference/cluster-yaml.md#encrypted-values):", readable)
 	r.list("   These are not encrypted to "+r.name+". Change those that "+r.name+" wrote or knows:", others)
 	if len(files) > 0 {
-		fmt.Fprintf(r.out, "   A new password variable does not change the password of an existing database. Follow\n   %s.\n", review.PasswordGuide)
+		fmt.Fprintf(r.out, "   For a database, first change the password in the database, and then its secret. The database\n"+
+			"   ignores a new secret. See %s.\n", review.PasswordGuide)
 	}
 	if len(readable)+len(others) > 0 {
 		fmt.Fprintln(r.out, "   Keep an old backup password; see docs/data/backup-targets.md#change-a-targets-password.")

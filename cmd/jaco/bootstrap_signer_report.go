@@ -178,5 +178,7 @@ func (r *signerReport) printSecretsStep(subject string) {
 	r.list("   These services restart, with the same values, because their encrypted files change:", r.restarts)
 	if len(r.restarts) == 0 {
 		fmt.Fprintln(r.out, "   No service restarts.")
+	} else {
+		fmt.Fprintln(r.out, `   The plan cannot decrypt the values, so it shows them as "changed".`)
 	}
 }

@@ -125,7 +125,8 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 		t.Errorf("trust.yaml differs in more than its version:\n%s", got)
 	}
 	wantParts(t, m.run("", "audit review shop --head HEAD --base HEAD~3"), "dave can no longer read 5 secrets", "encrypted again", "!existing database")
-	wantParts(t, m.run("", "status plan --offline --base HEAD~1"), "!existing database")
+	wantParts(t, m.run("", "status plan --offline --base HEAD~1"), "POSTGRES_PASSWORD: changed", "!existing database")
+	wantParts(t, removed, `shows them as "changed"`, "first change the password in the database")
 }
 
 func TestSignerUnderRootThreshold(t *testing.T) {
