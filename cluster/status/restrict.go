@@ -60,6 +60,7 @@ func (r Reader) Status(all *Status) *Status {
 		Unprotected:    readable(r, all.Unprotected, func(u *Unprotected) (string, []*string) { return u.Deployment, nil }),
 		BackupRequests: readable(r, all.BackupRequests, func(b *BackupRequest) (string, []*string) { return b.Deployment, []*string{&b.Reason} }),
 		Nodes:          []Node{}, Certificates: []Certificate{}, HostPaths: []HostPath{}, Tokens: []Token{},
+		Partial: true,
 	}
 	const hidden = "a reader with access to the whole cluster can see the cause"
 	if s.Reason != "" {

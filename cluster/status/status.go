@@ -32,6 +32,8 @@ type Status struct {
 	// Tokens lists the read and join tokens that have not expired.
 	Tokens []Token `json:"tokens"`
 	Keys   Keys    `json:"keys"`
+	// Partial is set if the reader may see only some deployments.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Cluster describes the cluster as a whole, as seen by the node that answers the request.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -47,21 +48,35 @@ plaintext. The program sops decrypts them with your own key.`,
 				if err != nil {
 					return err
 				}
-				if err := writeExport(dir, result.Files); err != nil {
-					return fmt.Errorf("nothing was exported: %w", err)
-				}
-				fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Keep it private: secrets are in plaintext.\n\n", args[0])
-				for line := range strings.Lines(result.Report) {
-					fmt.Fprintln(cmd.OutOrStdout(), sanitize(strings.TrimSuffix(line, "\n")))
-				}
-				if len(result.LeftOut) > 0 {
-					return withHint(fmt.Errorf("the export lacks %s", sanitize(strings.Join(result.LeftOut, ", "))),
-						"Fix the problems above, delete "+args[0]+", and export again.")
-				}
-				return nil
+				return finishExport(cmd.OutOrStdout(), dir, args[0], result)
 			})
 		},
 	}
+}
+
+// finishExport writes the files to dir, and prints the report. The parameter shown is dir as the user typed it.
+func finishExport(out io.Writer, dir, shown string, result *stackexport.Result) error {
+	if len(result.Files) > 0 {
+		if err := writeExport(dir, result.Files); err != nil {
+			return fmt.Errorf("nothing was exported: %w", err)
+		}
+	}
+	for line := range strings.Lines(result.Report) {
+		fmt.Fprintln(out, sanitize(strings.TrimSuffix(line, "\n")))
+	}
+	const fix = "Fix the problems above, or remove those deployments from the cluster."
+	switch {
+	case len(result.Files) == 0 && len(result.LeftOut) == 0:
+		return errors.New("nothing was exported, because no deployment has run on this cluster")
+	case len(result.Files) == 0:
+		return withHint(errors.New("nothing was exported"), fix+" Then export again.")
+	}
+	fmt.Fprintf(out, "\nWrote %s. Keep it private: secrets are in plaintext.\n", shown)
+	if len(result.LeftOut) > 0 {
+		return withHint(fmt.Errorf("the export lacks %s, so it has no leave.sh", sanitize(strings.Join(result.LeftOut, ", "))),
+			fix+"\nThen delete "+shown+", and export again.")
+	}
+	return nil
 }
 
 // checkExportFolder returns the real path of a folder that does not exist yet, and is outside any git work tree.
@@ -90,6 +105,10 @@ func checkExportFolder(dir string) (string, error) {
 
 // exportClone converts the running deployments, with the files of a clone.
 func exportClone(ctx context.Context, clone string, st *status.Status) (*stackexport.Result, error) {
+	if st.Partial {
+		return nil, withHint(errors.New("nothing was exported, because your token shows only some deployments, and no host paths"),
+			"Use a read token for the whole cluster, or run this command on a node.")
+	}
 	head, err := openHead(ctx, clone)
 	if err != nil {
 		return nil, withHint(err, "Run this command in a clone of the fleet repository.")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/stackexport"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -117,10 +118,13 @@ func TestExportLeavesOutUncertainDeployments(t *testing.T) {
 		want   string
 	}{
 		"restore": {func(st *status.Status) {
-			st.Volumes = append(st.Volumes, status.Volume{Engine: "new", Deployment: "shop", State: cluster.VolumePlanned})
+			st.Volumes[0].State, st.Volumes[0].Live = cluster.VolumePlanned, false
 		}, "being created, restored or moved"},
 		"move": {func(st *status.Status) {
-			st.Volumes = append(st.Volumes, status.Volume{Engine: "new", Deployment: "shop", State: cluster.VolumeCopying, CopiedFrom: "node-1"})
+			st.Volumes = append(st.Volumes, status.Volume{Engine: st.Volumes[0].Engine, Deployment: "shop", State: cluster.VolumeCopying, CopiedFrom: "node-1"})
+		}, "being created, restored or moved"},
+		"move of an unnamed volume": {func(st *status.Status) {
+			st.Volumes = append(st.Volumes, status.Volume{Engine: "first", Deployment: "shop", Service: "cache", Path: "/cache", CopiedFrom: "node-1"})
 		}, "being created, restored or moved"},
 		"no live copy":   {func(st *status.Status) { st.Volumes[0].Live = false }, "unknown or missing"},
 		"no record":      {func(st *status.Status) { st.Volumes = nil }, "unknown or missing"},
@@ -142,6 +146,78 @@ func TestExportLeavesOutUncertainDeployments(t *testing.T) {
 			}
 			wantReportParts(t, result.Report, test.want)
 		})
+	}
+}
+
+func TestExportAfterFailedRestore(t *testing.T) {
+	f := newExportFixture(t)
+	d := f.deploy(exportedFiles())
+	live := f.compiled.EngineVolume("data")
+	d.Sync, d.Target = status.AxisHeld, f.commit(map[string]string{"compose.yaml": strings.Replace(exportedShop, "12-19", "12-20", 1)})
+	planned := f.compiled.EngineVolume("data")
+	f.status.Volumes = append(f.status.Volumes, status.Volume{Node: "node-1", Engine: planned, Deployment: "shop", State: cluster.VolumePlanned})
+	model, report := f.load()
+	if source := model.mountSource("db", "/data"); source != live {
+		t.Errorf("db mounts %s, want %s", source, live)
+	}
+	wantParts(t, report, "leave.sh stop", "!INCOMPLETE", "!Older data")
+	wantReportParts(t, report, "volume "+planned+" is not exported")
+}
+
+func TestExportNamesOlderCopies(t *testing.T) {
+	f := newExportFixture(t)
+	f.deploy(exportedFiles())
+	live := f.compiled.EngineVolume("data")
+	f.status.Volumes = append(f.status.Volumes,
+		status.Volume{Node: "node-1", Engine: "shop_pgdata", Deployment: "shop", State: cluster.VolumePresent, Orphan: true},
+		status.Volume{Node: "node-2", Engine: live, Deployment: "shop", State: cluster.VolumeSuperseded},
+		status.Volume{Node: "node-2", Engine: "jaco_removed_data", Deployment: "removed", State: cluster.VolumePresent, Orphan: true},
+		status.Volume{Node: "node-2", Engine: "jaco_shop_moved", Deployment: "shop", State: cluster.VolumeSuperseded, Removable: true})
+	f.status.HostPaths = []status.HostPath{{Node: "node-2", Path: "/srv/wal", State: status.HostPathUnused}}
+	dir, result := f.export()
+	_, older, _ := strings.Cut(string(rig.Must[[]byte](t)(os.ReadFile(dir+"/README.txt"))), "Older data")
+	wantParts(t, older, "shop_pgdata on node-1", live+" on node-2", "jaco_removed_data on node-2", "/srv/wal on node-2", "!"+live+" on node-1", "!shop_moved")
+	wantParts(t, result.Report, "shop_pgdata on node-1")
+}
+
+func TestExportThatIsIncompleteStopsNothing(t *testing.T) {
+	f := newExportFixture(t)
+	f.deploy(exportedFiles())
+	f.status.Deployments = append(f.status.Deployments, status.Deployment{Name: "blog", Revision: commitA})
+	finish := func() (dir, output string) {
+		var out strings.Builder
+		dir = filepath.Join(t.TempDir(), "stacks")
+		if err := finishExport(&out, dir, "stacks", rig.Must[*stackexport.Result](t)(exportClone(t.Context(), f.clone, &f.status))); err == nil {
+			t.Errorf("the export succeeded:\n%s", &out)
+		}
+		return dir, out.String()
+	}
+	dir, output := finish()
+	for _, text := range []string{output, string(rig.Must[[]byte](t)(os.ReadFile(dir + "/README.txt")))} {
+		if !strings.HasPrefix(text, "INCOMPLETE") {
+			t.Errorf("the text does not start with the warning:\n%s", text)
+		}
+		wantParts(t, text, "blog: ", "!systemctl stop", "!sh leave.sh")
+	}
+	if _, err := os.Stat(dir + "/leave.sh"); err == nil {
+		t.Error("leave.sh was written")
+	}
+	for _, deployments := range [][]status.Deployment{f.status.Deployments[1:], {{Name: "new"}}, nil} {
+		f.status.Deployments = deployments
+		dir, output = finish()
+		wantParts(t, output, "!Wrote", "!systemctl stop")
+		if _, err := os.Stat(dir); err == nil {
+			t.Errorf("a folder was written for %+v", deployments)
+		}
+	}
+}
+
+func TestExportRefusesLimitedToken(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	dir := filepath.Join(t.TempDir(), "stacks")
+	wantParts(t, m.run("", "bootstrap export "+dir+" "+m.limitedReader("shop")), "nothing was exported", "only some deployments")
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("a folder was written")
 	}
 }
 
@@ -188,7 +264,7 @@ secrets:
 
 	f.newEncrypter() // another person's key
 	_, result := f.export()
-	wantReportParts(t, result.Report, "NOT EXPORTED", "sops cannot decrypt deployments/shop/", "SOPS_AGE_KEY_FILE")
+	wantReportParts(t, result.Report, "INCOMPLETE", "sops cannot decrypt deployments/shop/", "SOPS_AGE_KEY_FILE")
 }
 
 const everyContainerField = `services:

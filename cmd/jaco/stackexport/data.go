@@ -28,16 +28,58 @@ func (d *dataset) canPack() bool { return len(d.nodes) == 1 && !d.hasDriver }
 
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
 
-// checkNoTransfer returns an error while a volume of the deployment is being created, restored or moved.
-func checkNoTransfer(st *status.Status, deployment string) error {
+// checkNoTransfer returns an error while a volume of the exported services is being created, restored or moved.
+// Other volumes do not matter: the volume of a failed restore stays planned until a commit removes it.
+func (p *project) checkNoTransfer(st *status.Status) error {
 	for i := range st.Volumes {
 		v := &st.Volumes[i]
 		isPlanned := v.State == cluster.VolumePlanned && !v.Orphan
-		if v.Deployment == deployment && (isPlanned || v.CopiedFrom != "") {
+		if v.Deployment != p.name || !isPlanned && v.CopiedFrom == "" {
+			continue
+		}
+		if slices.ContainsFunc(p.services, func(s *service) bool { return s.mounts(p.name, v) }) {
 			return fmt.Errorf("volume %s is being created, restored or moved on %s; wait with `jaco status --wait`", v.Engine, v.Node)
 		}
+		p.addNote("volume " + v.Engine + " is not exported, because it is unfinished and the running revision does not use it")
 	}
 	return nil
+}
+
+// mounts reports whether the service uses a volume of its deployment.
+func (s *service) mounts(deployment string, v *status.Volume) bool {
+	if v.Path != "" {
+		return v.Service == s.Name && (v.CopiedFrom != "" || len(v.UsedBy) > 0)
+	}
+	return slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
+		return m.Kind == desired.VolumeMount && m.Volume != "" && s.revision.Volume(m.Volume).EngineName(deployment) == v.Engine
+	})
+}
+
+// listUnusedData lists the volume copies and host paths that no project uses, and that may hold unique writes.
+// It omits the volumes of the deployments in leftOut, because their live copies are not known.
+func listUnusedData(st *status.Status, projects []*project, leftOut []string) (unused []string) {
+	add := func(name, node string) {
+		isExported := slices.ContainsFunc(projects, func(p *project) bool {
+			data := p.findDataset(name)
+			return data != nil && slices.Contains(data.nodes, node)
+		})
+		if !isExported {
+			unused = append(unused, name+" on "+node)
+		}
+	}
+	for i := range st.Volumes {
+		v := &st.Volumes[i]
+		exists := v.State != cluster.VolumePlanned && v.State != cluster.VolumeMissing
+		if exists && !v.Removable && !slices.Contains(leftOut, v.Deployment) {
+			add(v.Engine, v.Node)
+		}
+	}
+	for _, h := range st.HostPaths {
+		if h.State == status.HostPathUnused {
+			add(h.Path, h.Node)
+		}
+	}
+	return sortedSet(unused)
 }
 
 // locateData finds the live copy of each volume and host path that the service mounts.

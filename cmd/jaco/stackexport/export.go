@@ -41,6 +41,8 @@ type File struct {
 
 // Result is an export that is not yet written.
 type Result struct {
+	// Files is empty if no deployment was exported. It has leave.sh only if LeftOut is empty, because that
+	// script stops every deployment.
 	Files []File
 	// Report lists the folders, the data, the routes and the differences from JACO. It contains no secret.
 	Report string
@@ -84,8 +86,14 @@ func Export(in Input) *Result {
 			projects, result.Files = append(projects, p), append(result.Files, p.files...)
 		}
 	}
-	result.Report = formatReport(projects, neverRan, failures)
-	result.Files = append(result.Files, File{"README.txt", result.Report, 0o600}, File{scriptFile, formatScript(&in, projects), 0o700})
+	result.Report = formatReport(projects, neverRan, failures, listUnusedData(in.Status, projects, result.LeftOut))
+	if len(projects) == 0 {
+		return result
+	}
+	result.Files = append(result.Files, File{"README.txt", result.Report, 0o600})
+	if len(failures) == 0 {
+		result.Files = append(result.Files, File{scriptFile, formatScript(&in, projects), 0o700})
+	}
 	return result
 }
 
@@ -97,7 +105,7 @@ func exportDeployment(in *Input, d *status.Deployment) (*project, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkNoTransfer(in.Status, d.Name); err != nil {
+	if err := p.checkNoTransfer(in.Status); err != nil {
 		return nil, err
 	}
 	for _, s := range p.services {

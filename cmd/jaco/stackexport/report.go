@@ -27,13 +27,27 @@ data is. To bring the data together, run "sh leave.sh pack" on the other nodes a
 the subfolder "data" that it writes to the remaining machine, before you run "prepare" there.
 `
 
+const incompleteHeading = "INCOMPLETE: do not stop JACO. These deployments could not be exported:"
+
+const unusedDataHeading = `Older data that the export does not use or pack. It may have the only copy of some writes, for
+example from before a restore. Check it before you delete it or its node:`
+
 // report builds the text of Result.Report.
 type report struct{ strings.Builder }
 
-func formatReport(projects []*project, neverRan []string, failures []leftOut) string {
+func formatReport(projects []*project, neverRan []string, failures []leftOut, unusedData []string) string {
 	var r report
-	r.writeData(projects)
 	var routes, notes, problems []string
+	for _, f := range failures {
+		problems = append(problems, f.name+": "+f.err.Error())
+	}
+	r.writeList(incompleteHeading, problems)
+	if len(projects) == 0 {
+		return r.String()
+	}
+	isComplete := len(failures) == 0
+	r.writeData(projects, isComplete)
+	r.writeList(unusedDataHeading, unusedData)
 	for _, p := range projects {
 		for i := range p.base.Routes {
 			routes = append(routes, describeRoute(p, &p.base.Routes[i]))
@@ -45,17 +59,23 @@ func formatReport(projects []*project, neverRan []string, failures []leftOut) st
 	for _, name := range neverRan {
 		notes = append(notes, name+" has never run, and is not exported")
 	}
-	for _, f := range failures {
-		problems = append(problems, f.name+": "+f.err.Error())
-	}
 	r.writeList("These routes need a proxy, with the same protection:", routes)
 	r.writeList("Differences from JACO:", append(notes, describeNameConflicts(projects)...))
-	r.WriteString(switchSteps)
-	r.writeList("NOT EXPORTED, although leave.sh would stop them too:", problems)
+	if isComplete {
+		r.WriteString(switchSteps)
+	}
 	return r.String()
 }
 
-func (r *report) writeData(projects []*project) {
+// startSection writes an empty line, except at the start of the report.
+func (r *report) startSection() {
+	if r.Len() > 0 {
+		r.WriteString("\n")
+	}
+}
+
+func (r *report) writeData(projects []*project, isComplete bool) {
+	r.startSection()
 	table := tabwriter.NewWriter(r, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "FOLDER\tREVISION\tDATA ON\tVOLUME OR HOST PATH")
 	var nodes, unpackable []string
@@ -76,7 +96,7 @@ func (r *report) writeData(projects []*project) {
 		}
 	}
 	_ = table.Flush() // writes to memory
-	if len(sortedSet(nodes)) > 1 {
+	if isComplete && len(sortedSet(nodes)) > 1 {
 		r.WriteString(severalNodesAdvice)
 		r.writeList("This data is not packed, so start its services on a node that has it:", unpackable)
 	}
@@ -85,7 +105,8 @@ func (r *report) writeData(projects []*project) {
 // writeList writes a heading and its wrapped items, unless there are none.
 func (r *report) writeList(heading string, items []string) {
 	if len(items) > 0 {
-		r.WriteString("\n" + heading + "\n")
+		r.startSection()
+		r.WriteString(heading + "\n")
 	}
 	for _, item := range items {
 		line := "  -"
