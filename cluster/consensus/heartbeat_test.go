@@ -3,6 +3,8 @@ package consensus
 import (
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // TestLeaderSendsHeartbeats checks that followers receive heartbeats from an idle leader even if
@@ -10,9 +12,21 @@ import (
 func TestLeaderSendsHeartbeats(t *testing.T) {
 	r := newRig(t, 3)
 	r.bootstrap()
-	leader := r.leader()
+	// A busy machine can depose the leader, but a leader without heartbeats never lasts.
+	for range 5 {
+		if r.keepsContact(t, r.leader()) {
+			return
+		}
+	}
+	t.Error("no leader has kept contact with its followers")
+}
+
+// keepsContact turns off a leader's own timers. It reports whether the followers then had contact five times
+// while the node was the leader.
+func (r *rig) keepsContact(t *testing.T, leader *testNode) bool {
+	deposed := func() bool { return leader.raft.State() != raft.Leader }
 	eventually(t, "the leader's timers are set", func() bool {
-		return leader.raft.ReloadableConfig().HeartbeatTimeout > leader.cfg.Heartbeat
+		return deposed() || leader.raft.ReloadableConfig().HeartbeatTimeout > leader.cfg.Heartbeat
 	})
 	timers := leader.raft.ReloadableConfig()
 	timers.HeartbeatTimeout, timers.ElectionTimeout = 100*testTimeout, 100*testTimeout
@@ -22,10 +36,11 @@ func TestLeaderSendsHeartbeats(t *testing.T) {
 	for _, follower := range r.others(leader) {
 		var heard time.Time
 		for range 5 { // a timer that was already running may account for one
-			eventually(t, follower.name+" has contact with its leader", func() bool { return follower.LastContact().After(heard) })
+			eventually(t, follower.name+" has contact with its leader", func() bool { return deposed() || follower.LastContact().After(heard) })
 			heard = follower.LastContact()
 		}
 	}
+	return !deposed()
 }
 
 // TestPulse checks that Config.Pulse is called for heartbeats on the leader and on followers.
