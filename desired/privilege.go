@@ -161,8 +161,10 @@ func (d *Deployment) gate(o Options, rep *report) {
 			d.gateTakeOver(n, o, rep)
 		case said:
 			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s, which the same `allow` entry grants", n.Why, n.Privilege)
+			rep.markGrantable()
 		default:
 			rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, d.grantAdvice(o.Privileges), "refused: %s and needs the privilege %s", n.Why, n.Privilege)
+			rep.markGrantable()
 			said = true
 		}
 	}

@@ -32,6 +32,8 @@ type Problem struct {
 	Line    int    // 1-based; 0 if the problem concerns the whole file
 	Field   string // "services.web.privileged"; "" for the whole file
 	Message string
+	// Grantable is set if the problem is only a privilege that an `allow` entry in trust.yaml can grant.
+	Grantable bool `json:"-"`
 }
 
 // String formats the problem as "file:line: field: message".
@@ -61,6 +63,11 @@ func (ps Problems) Error() string {
 		lines[i] = p.String()
 	}
 	return strings.Join(lines, "\n")
+}
+
+// Grantable reports whether `allow` entries in trust.yaml can solve all problems.
+func (ps Problems) Grantable() bool {
+	return len(ps) > 0 && !slices.ContainsFunc(ps, func(p Problem) bool { return !p.Grantable })
 }
 
 // report collects the problems and notes for one file.
@@ -113,7 +120,9 @@ func (r *report) withLists(problems *Problems, notes *[]Note) *report {
 
 func (r *report) addf(line int, field, format string, args ...any) {
 	file, line := r.splitLine(line)
-	*r.problems = append(*r.problems, Problem{sanitize(file), line, sanitize(r.originalField(field)), sanitize(fmt.Sprintf(format, args...))})
+	*r.problems = append(*r.problems, Problem{
+		File: sanitize(file), Line: line, Field: sanitize(r.originalField(field)), Message: sanitize(fmt.Sprintf(format, args...)),
+	})
 }
 
 func (r *report) notef(line int, field, format string, args ...any) {
@@ -126,6 +135,9 @@ func (r *report) warnf(line int, field, format string, args ...any) {
 	r.notef(line, field, format, args...)
 	(*r.notes)[len(*r.notes)-1].Warning = true
 }
+
+// markGrantable sets Problem.Grantable in the last problem.
+func (r *report) markGrantable() { (*r.problems)[len(*r.problems)-1].Grantable = true }
 
 func (r *report) failed() bool { return len(*r.problems) > 0 }
 

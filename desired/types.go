@@ -77,7 +77,9 @@ type Note struct {
 }
 
 // String formats the note as "file:line: field: message".
-func (n Note) String() string { return Problem{n.File, n.Line, n.Field, n.Message}.String() }
+func (n Note) String() string {
+	return Problem{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message}.String()
+}
 
 // Mode selects how a service's replica count is determined.
 type Mode string

@@ -24,10 +24,10 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		if d.RolledBack != a.Revision {
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because it would bring the withdrawn change back.", a.Revision.Short()))
 		}
+		running := "Running now: revision " + back.Revision.Short() + changedImages(a.Desired, back.Desired)
 		p := &status.Problem{
 			Summary: fmt.Sprintf("revision %s is held", d.RolledBack.Short()), Details: parts,
-			Running: fmt.Sprintf("Running now: revision %s%s, %s", back.Revision.Short(),
-				changedImages(a.Desired, back.Desired), cluster.JoinReasons(string(h.State), h.Reason)),
+			Running: running + ", " + cluster.JoinReasons(string(h.State), h.Reason),
 		}
 		if len(d.Awaits) == 0 { // otherwise the failure has the remedies
 			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
@@ -35,6 +35,9 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		lines := append([]string{p.Summary + ": " + parts[0], p.Running}, parts[1:]...)
 		for _, step := range p.Steps {
 			lines = append(lines, step.String())
+		}
+		if h.State == status.HealthHealthy && !d.OnRequest { // the problem is shown beside the deployment's health, which is Degraded
+			p.Running = cluster.JoinReasons(running, "all services have their replicas", h.Reason)
 		}
 		h.Reason, h.Problem = strings.Join(lines, "\n"), p
 		switch {

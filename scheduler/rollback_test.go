@@ -51,6 +51,9 @@ func TestRollback(t *testing.T) {
 			if h.State != status.HealthDegraded || !strings.Contains(h.Reason, "revision "+bad.Short()+" was rolled back to "+good.Short()+": web: slot") || !strings.Contains(h.Reason, "push a commit that changes a file in deployments/shop (an empty commit has no effect)\nTo retry it unchanged, run: git fetch origin && git tag") {
 				t.Errorf("health %+v", h)
 			}
+			if !strings.HasSuffix(h.Problem.Running, "; all services have their replicas") {
+				t.Errorf("beside Degraded, the problem has %q", h.Problem.Running)
+			}
 			if !slices.ContainsFunc(byValue(m.replicas), func(r *cluster.Replica) bool { return r.SpecHash == "v2-web" }) {
 				t.Error("no record of the failed replica is left")
 			}

@@ -22,7 +22,9 @@ func (rv *rangeVerifier) pendingPolicy() Pending {
 		p.Invalid = true
 		p.Reason = fmt.Sprintf("%s; version %d stays in force until a root signer's commit fixes this", waiting.Problem, rv.trust.Version)
 		if len(waiting.Suspended) == 0 { // restoring the files would undo the revocation
-			p.Reason += ", or restores that version with the command below"
+			if next == nil || next.Version > rv.trust.Version { // for a forgotten version, status advises a patch instead
+				p.Reason += ", or restores that version with the command below"
+			}
 			p.Command = rv.restorePolicyCommand(p.Paths)
 		}
 	default:

@@ -22,11 +22,12 @@ const (
 	Superseded Outcome = "Superseded" // a later revision arrived before the rollout ended
 	Failed     Outcome = "Failed"     // a service failed during the rollout, and there was no rollback
 	RolledBack Outcome = "Rolled back"
+	Held       Outcome = "Held"    // the newest revision would leave data behind, so it is not rolled out
 	Invalid    Outcome = "Invalid" // the files do not compile, so the revision never ran
 )
 
 // Failure reports whether the outcome is a failure of any kind.
-func (o Outcome) Failure() bool { return o == Failed || o == RolledBack || o == Invalid }
+func (o Outcome) Failure() bool { return o == Failed || o == RolledBack || o == Held || o == Invalid }
 
 // Revision is one revision of a deployment.
 type Revision struct {
@@ -152,6 +153,8 @@ func correctOutcomes(s *cluster.Snapshot, newest *verified.Accepted, all []entry
 		switch {
 		case e.commit == recorded.Converged:
 			e.outcome = Deployed
+		case isNewest && newest.RolledBack(recorded) && len(recorded.Awaits) > 0 && !recorded.OnRequest:
+			e.outcome, e.reason = Held, recorded.Failure
 		case isNewest && newest.RolledBack(recorded) && e.outcome != RolledBack:
 			e.outcome, e.reason = RolledBack, recorded.Failure
 		case e.outcome != RollingOut:

@@ -33,16 +33,21 @@ func addDataWaits(in Input, deployments []Deployment) {
 
 // addPathHolds adds the verdicts on host paths.
 func addPathHolds(in Input, deployments []Deployment) {
-	s := in.Snapshot
-	records := s.HostPaths()
-	if len(records) == 0 || in.View == nil {
-		return
-	}
-	statuses := s.DeploymentStatuses()
-	holds := in.View.InForce(statuses).PathHolds(verified.PathState{Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: s.Services(), HostPaths: records})
+	holds := pathHolds(in)
 	for i := range deployments {
 		if hold := holds[deployments[i].Name]; hold != nil {
 			deployments[i].DataWaits = append(deployments[i].DataWaits, hold.Verdict())
 		}
 	}
+}
+
+// pathHolds returns the deployments whose revision waits for content in a host path.
+func pathHolds(in Input) map[string]*verified.PathHold {
+	s := in.Snapshot
+	records := s.HostPaths()
+	if len(records) == 0 || in.View == nil {
+		return nil
+	}
+	statuses := s.DeploymentStatuses()
+	return in.View.InForce(statuses).PathHolds(verified.PathState{Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: s.Services(), HostPaths: records})
 }

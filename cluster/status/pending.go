@@ -47,6 +47,7 @@ func pendingStatus(p signing.Pending) Pending {
 // reviewedStatus returns the status of a waiting change, with the fields for its review.
 func reviewedStatus(view *verified.View, p signing.Pending) Pending {
 	status, base := pendingStatus(p), view.Approved[p.Unit]
+	status.Patchable = p.Unit == signing.TrustUnit && p.Invalid && view.TrustVersionForgotten
 	if p.Unit == signing.ReanchorUnit || base.Removed {
 		return status
 	}
@@ -58,7 +59,12 @@ func reviewedStatus(view *verified.View, p signing.Pending) Pending {
 }
 
 // NextStep returns the command that a signer should run for a waiting change, or "".
-func (p *Pending) NextStep() string { return cmp.Or(p.Review, p.Command) }
+func (p *Pending) NextStep() string {
+	if p.Patchable {
+		return patchCommand("")
+	}
+	return cmp.Or(p.Review, p.Command)
+}
 
 // approvalReason returns the reason shown for a deployment that is waiting for approval. It names
 // the change and the missing approvals, followed by the approval command on its own line.

@@ -15,6 +15,8 @@ type Problem struct {
 	Alternatives []Step `json:"alternatives,omitempty"`
 	// Blocked is set if the newest revision is held before its rollout, and waiting will not release it.
 	Blocked bool `json:"blocked,omitempty"`
+	// Patchable is set if the first step applies the output of "jaco status NAME --patch".
+	Patchable bool `json:"patchable,omitempty"`
 }
 
 // Step is one thing that a user can do about a problem.

@@ -38,6 +38,9 @@ func changeProblem(in Input, sync *Sync, d *Deployment) *Problem {
 			Summary: "commit " + invalid.Revision.Short() + " is invalid", Details: strings.Split(strings.TrimSpace(invalid.Reason), "\n"),
 			Steps: []Step{{Text: "Fix this in a new commit. To check it before you push", Command: "jaco status plan"}},
 		}
+		if invalid.Grantable {
+			p.Patchable, p.Steps = true, []Step{{Text: "To add the grant to trust.yaml in your clone", Command: patchCommand(d.DisplayName())}}
+		}
 		if d.Revision != "" && d.Revision != invalid.Revision.String() {
 			p.Running = "Nothing changed. "
 		}

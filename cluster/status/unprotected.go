@@ -51,8 +51,8 @@ func unprotectedData(in Input, volumes []Volume) (out []Unprotected) {
 		return nil
 	}
 	inventory := dataInventory{
-		snapshot: in.Snapshot, view: in.View.InForce(in.Snapshot.DeploymentStatuses()), paths: in.Snapshot.HostPaths(),
-		backedUp: map[string]bool{},
+		snapshot: in.Snapshot, paths: in.Snapshot.HostPaths(), backedUp: map[string]bool{},
+		view: in.View.InForce(in.Snapshot.DeploymentStatuses()).WithoutPathHolds(pathHolds(in)),
 	}
 	inventory.detected = cluster.DetectedPaths(inventory.paths, in.Snapshot.Nodes())
 	var deployments []*desired.Deployment

@@ -2,6 +2,7 @@ package status
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -51,5 +52,31 @@ volumes:
 	}
 	if got := unprotectedData(in, unnamed); len(got) != len(want)+1 || got[2].Volume != "in-use" {
 		t.Errorf("with unnamed volumes, the list is %+v", got)
+	}
+}
+
+func TestUnprotectedPathDuringAHold(t *testing.T) {
+	mount := func(path string) func(*desired.Deployment) {
+		return func(d *desired.Deployment) {
+			d.Volumes, d.Services[0].Container.Mounts = nil, []desired.Mount{{Kind: desired.BindMount, Source: path, Target: "/data"}}
+		}
+	}
+	running := shopRevision(1, nil, mount("/srv/db"))
+	writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}, Slot: 1}
+	state, err := cluster.NewMemoryState(cluster.Records{
+		Meta:        cluster.Meta{Format: cluster.FormatNewest},
+		Nodes:       []cluster.Node{{Name: "n1", State: cluster.NodeReady}},
+		Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: running.Revision}},
+		HostPaths: []cluster.HostPath{
+			{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Writers: []cluster.PathWriter{writer}},
+			{Node: "n1", Path: "/srv/new", Content: cluster.PathEmpty},
+		},
+	}, 1, time.Unix(2e9, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := unprotectedData(Input{Snapshot: state.Read(), View: viewOf(shopRevision(2, running, mount("/srv/new")))}, nil)
+	if diff := cmp.Diff([]Unprotected{{Deployment: "shop", HostPath: "/srv/db", Nodes: []string{"n1"}}}, got); diff != "" {
+		t.Errorf("unprotected data (-want +got):\n%s", diff)
 	}
 }

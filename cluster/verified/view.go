@@ -90,6 +90,8 @@ type View struct {
 	GuardBackupSecrets bool
 	// Refusal is why this node refused the newest claim. It is nil if the claim was accepted.
 	Refusal *signing.Refusal
+	// TrustVersionForgotten is set if the trust files on the branch have changed without a higher version.
+	TrustVersionForgotten bool
 }
 
 // ApprovedRevision locates the approved content of a unit, with which a review compares a waiting change.
@@ -249,6 +251,8 @@ type Invalid struct {
 	Reason   string // includes file:line
 	// Final is set if only a new revision or a new trust policy can end the refusal.
 	Final bool
+	// Grantable is set if the revision lacks only privileges that trust.yaml can grant.
+	Grantable bool
 }
 
 // CheckOnDemand returns nil if a tag can start the job. Otherwise the error explains why not, and

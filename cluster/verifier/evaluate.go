@@ -209,9 +209,11 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	for name, result := range results {
 		unit, before := e.Verdict.Position.Units[name], e.Units[name]
 		if result.invalid != nil {
+			problems, _ := errors.AsType[desired.Problems](result.invalid)
 			before.Invalid = &InvalidPin{
 				Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(),
 				Format: cluster.FormatNewest, Policy: result.policy, Lapsed: e.unstarted[name].Lapsed,
+				Grantable: e.Rules >= signing.RulesRelease5 && problems.Grantable(),
 			}
 			e.Units[name] = before
 			continue

@@ -209,6 +209,9 @@ type InvalidPin struct {
 	Policy string `json:"policy,omitempty"`
 	// Lapsed is verified.Unstarted.Lapsed.
 	Lapsed bool `json:"lapsed,omitempty"`
+	// Grantable is verified.Invalid.Grantable. It is set from signing.RulesRelease5 on, because earlier versions
+	// would drop it from a checkpoint.
+	Grantable bool `json:"grantable,omitempty"`
 }
 
 // Store keeps the Record in trust.json and, for a large fleet, a units file. The Verifier owns it. Only Raise may be called

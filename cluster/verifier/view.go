@@ -28,6 +28,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			view.Approved[name] = verified.ApprovedRevision{Commit: unit.Revision, Environment: unit.Environment, Removed: !unit.Removed.IsZero()}
 		}
 	}
+	view.TrustVersionForgotten = trustVersionForgotten(v.config.Objects, record.Position)
 	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {
 		if name == signing.ClusterUnit {
@@ -45,7 +46,9 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		}
 		accepted.Removed, accepted.Leaving = unit.Removed, unit.Removed || isLeaving(record.Position.Units[name])
 		if unit.Invalid != nil {
-			accepted.Invalid = &verified.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
+			accepted.Invalid = &verified.Invalid{
+				Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != "", Grantable: unit.Invalid.Grantable,
+			}
 			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
 			if key := unitKey(name, record.Position.Units[name]); known[key] == nil { // only RulesChanges reuses this entry
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
@@ -64,6 +67,20 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.mu.Unlock()
 	v.changed.Broadcast()
 	return nil
+}
+
+// trustVersionForgotten returns the value of View.TrustVersionForgotten. The result only selects advice, so a policy that
+// cannot be loaded yields false.
+func trustVersionForgotten(src signing.Source, at signing.Position) bool {
+	if at.Policy == nil || at.Policy.Problem == "" {
+		return false
+	}
+	inForce, err := at.Trust(src)
+	if err != nil {
+		return false
+	}
+	next, err := signing.LoadTrust(src, at.Commit)
+	return err == nil && next.Version <= inForce.Version
 }
 
 // linkEarlier appends the earlier revisions of a deployment to its newest revision. It omits the revisions

@@ -11,7 +11,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -68,7 +67,7 @@ func problemsInStatus(st *status.Status, name string) patchProblems {
 			p.refused = append(p.refused, d.Name)
 		}
 	}
-	p.addWaitingPolicy(st, name == "")
+	p.addWaitingPolicy(st, name == "" || name == signing.TrustUnit)
 	return p
 }
 
@@ -138,7 +137,9 @@ func runStatusPatch(cmd *cobra.Command, client *rpc.Client, t target, flags patc
 		return err
 	}
 	command := "jaco status --patch"
-	if t.deployment != "" {
+	if t.deployment == signing.TrustUnit {
+		command = "jaco status trust --patch"
+	} else if t.deployment != "" {
 		d, err := selectTarget(st, t)
 		if err != nil {
 			return err
@@ -151,13 +152,7 @@ func runStatusPatch(cmd *cobra.Command, client *rpc.Client, t target, flags patc
 }
 
 // shellName returns a name such as shop@prod as one word of a command line.
-func shellName(name string) string {
-	folder, environment := signing.SplitQualifiedName(sanitize(name))
-	if environment != "" {
-		environment = status.ShellQuote(environment)
-	}
-	return signing.QualifiedName(status.ShellQuote(folder), environment)
-}
+func shellName(name string) string { return status.ShellName(sanitize(name)) }
 
 // readPatchTree reads the fleet repository that contains the current directory.
 func readPatchTree(ctx context.Context) (*patchTree, error) {
@@ -192,6 +187,7 @@ func planPatchCommand(args []string, how planFlags) string {
 // deployment, that check needs a clone.
 func printStatusPatchHint(ctx context.Context, out io.Writer, st *status.Status, t target, output string) {
 	problems := problemsInStatus(st, t.deployment)
+	problems.refused = slices.DeleteFunc(problems.refused, func(unit string) bool { return advisesPatch(st, unit) })
 	if output != "table" && output != "wide" || len(problems.waits)+len(problems.refused) == 0 {
 		return
 	}
@@ -203,6 +199,15 @@ func printStatusPatchHint(ctx context.Context, out io.Writer, st *status.Status,
 		job.tree = tree
 	}
 	job.printHint(ctx, out)
+}
+
+// advisesPatch reports whether the printed status already has the patch command for a deployment or the trust policy.
+func advisesPatch(st *status.Status, unit string) bool {
+	if d, err := selectTarget(st, target{deployment: unit}); err == nil {
+		return slices.ContainsFunc(d.Problems, func(p status.Problem) bool { return p.Patchable })
+	}
+	pending := st.Sync.PendingOf(unit)
+	return pending != nil && pending.Patchable
 }
 
 // patchJob builds one patch.
@@ -217,7 +222,7 @@ type patchJob struct {
 
 // printHint prints the job's command if a patch exists.
 func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
-	hasEdit := func(w preview.DataWait) bool { return slices.ContainsFunc(w.Remedies, isEdit) }
+	hasEdit := func(w preview.DataWait) bool { return slices.ContainsFunc(w.Remedies, status.IsEdit) }
 	exists := slices.ContainsFunc(j.clusters, func(p patchProblems) bool { return slices.ContainsFunc(p.waits, hasEdit) })
 	if !exists && j.tree != nil {
 		steps, err := patchTrust(ctx, j.tree, j.clusters)
@@ -227,8 +232,6 @@ func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
 		fmt.Fprintf(out, "\nTo get the fix as a patch, run in a clone: %s\n", j.command)
 	}
 }
-
-func isEdit(r verified.Remedy) bool { return len(r.Set)+len(r.Remove) > 0 }
 
 // run writes the patch to out, and everything else to notes.
 func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {

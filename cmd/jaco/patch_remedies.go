@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -59,7 +60,7 @@ func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []previ
 				continue
 			}
 			for _, r := range wait.Remedies {
-				if !isEdit(r) {
+				if !status.IsEdit(r) {
 					q.manual = append(q.manual, r.String())
 					continue
 				}
@@ -102,7 +103,7 @@ func hasDefault(wait preview.DataWait, all []preview.DataWait) bool {
 		return false
 	}
 	first := wait.Remedies[0]
-	keepsData := func(r verified.Remedy) bool { return isEdit(r) && !r.HidesWrites }
+	keepsData := func(r verified.Remedy) bool { return status.IsEdit(r) && !r.HidesWrites }
 	if !keepsData(first) || first.Note != "" || slices.ContainsFunc(wait.Remedies[1:], keepsData) {
 		return false
 	}

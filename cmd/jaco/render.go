@@ -41,8 +41,8 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		}
 	}
 	for _, p := range pendingSettings(&st.Sync) {
-		fmt.Fprintf(out, "Waiting  %s  %s\n", shortID(p.Revision), p.Reason)
-		renderCommand(out, p.NextStep())
+		newProblemWriter(out, wide).text("Waiting  "+shortID(p.Revision)+"  ", strings.Repeat(" ", labelWidth), p.Reason)
+		renderNextStep(out, &p, wide)
 		renderIgnoredTags(out, st.Sync.IgnoredTagsOf(p.Deployment), wide)
 	}
 	fmt.Fprintln(out)
@@ -127,8 +127,8 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 	}
 	for _, p := range s.Pending {
 		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", st.Cluster.DisplayName(p.Deployment), shortID(p.Revision), p.Reason)
-		renderCommand(out, p.Review)
-		if p.Review == "" || wide {
+		renderNextStep(out, &p, wide)
+		if p.Review != "" && wide {
 			renderCommand(out, p.Command)
 		}
 		renderIgnoredTags(out, s.IgnoredTagsOf(p.Deployment), wide)
@@ -151,6 +151,20 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 		renderOtherIgnoredTags(out, s)
 	}
 	return nil
+}
+
+// renderNextStep prints the command for a waiting change. If a patch fixes the change, only wide output has the command
+// that discards it.
+func renderNextStep(out io.Writer, p *status.Pending, wide bool) {
+	if !p.Patchable {
+		renderCommand(out, p.NextStep())
+		return
+	}
+	w := newProblemWriter(out, wide)
+	w.step(status.Step{Text: "To increase the version in your clone", Command: p.NextStep()})
+	if wide && p.Command != "" {
+		w.step(status.Step{Text: "To discard the change instead", Command: p.Command})
+	}
 }
 
 // pendingSettings returns the waiting changes of cluster.yaml and of the trust policy.

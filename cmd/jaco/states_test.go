@@ -118,6 +118,11 @@ var states = map[string]func(*status.Status){
 	"invalid-cluster": func(s *status.Status) {
 		s.Sync.Invalid = &status.Invalid{Revision: commitB, Reason: "cluster.yaml:1: sync.interval: 1s is not between 5s and 1h0m0s"}
 	},
+	"forgotten-version": func(s *status.Status) {
+		s.Sync.Pending = []status.Pending{{
+			Deployment: "trust", Revision: commitB, Base: commitA, Reason: "version is 1, expected 2", Command: "git restore trust.yaml", Invalid: true, Patchable: true,
+		}}
+	},
 	"paused": pause,
 	"awaiting": func(s *status.Status) {
 		shop(s).Sync, shop(s).Reason = status.AxisAwaitingApproval, "needs one more of bob"

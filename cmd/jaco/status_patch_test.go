@@ -90,7 +90,11 @@ func TestStatusPatchFixesPushedMistakesInTheTrustPolicy(t *testing.T) {
 	m.as("root").edit("trust.yaml", "s/bob, carol/bob, erin/").push()
 	m.wantWaiting(signing.TrustUnit)
 	wantParts(t, m.run("", "status"), "jaco status --patch")
-	_, notes := m.applyPatch("status --patch")
+	named, _ := m.streams("status trust --patch")
+	patch, notes := m.applyPatch("status --patch")
+	if named != patch {
+		t.Errorf("status trust --patch printed:\n%s", named)
+	}
 	m.runPrinted(notes, "git add trust.yaml")
 	m.wantWaiting()
 
@@ -99,7 +103,7 @@ func TestStatusPatchFixesPushedMistakesInTheTrustPolicy(t *testing.T) {
 	m.wantNoPatch("status shop --patch")
 	node.report("shop", status.AxisInvalid)
 	wantParts(t, m.run("", "status shop"), "jaco status shop --patch")
-	patch, notes := m.applyPatch("status shop --patch")
+	patch, notes = m.applyPatch("status shop --patch")
 	wantParts(t, patch, "+version: 3", "pid:host")
 	m.as("root").runPrinted(notes, "git add trust.yaml")
 	m.wantWaiting()

@@ -55,13 +55,13 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 		defer fmt.Fprintln(retry.notes, outcome.note)
 	}
 	addFailedLogs(ctx, client, last, t, flags.output)
-	if err := showStatus(last, t, flags.output, out); err != nil && outcome.converged {
+	if err = showStatus(last, t, flags.output, out); err != nil && outcome.converged {
 		return err
 	}
 	if !outcome.converged {
 		printStatusPatchHint(context.WithoutCancel(ctx), out, last, t, flags.output)
 	}
-	if flags.output == "table" || flags.output == "wide" {
+	if err == nil && (flags.output == "table" || flags.output == "wide") {
 		outcome.message = cmp.Or(outcome.summary, outcome.message)
 	}
 	if !outcome.converged {
@@ -232,7 +232,7 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 		return waitOutcome{message: message}
 	}
 	if st.Sync.Invalid != nil && t.deployment == "" {
-		return waitOutcome{done: true, message: st.Sync.Invalid.Reason}
+		return waitOutcome{done: true, message: st.Sync.Invalid.Reason, summary: "cluster.yaml is invalid"}
 	}
 	var pending awaitedWork
 	var blocked *status.Deployment
@@ -240,7 +240,7 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 		switch {
 		case t.deployment != "":
 		case p.Invalid:
-			return waitOutcome{done: true, message: strings.TrimSpace(p.Reason + "\n" + p.Command)}
+			return waitOutcome{done: true, message: strings.TrimSpace(p.Reason + "\n" + p.Command), summary: "trust.yaml is invalid"}
 		default:
 			pending.add(fmt.Sprintf("change %s is pending: %s", shortID(p.Revision), p.Reason), awaitedApproval(&st.Cluster, &p))
 		}
@@ -254,9 +254,10 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 		case d.Target == "" && d.Sync == status.AxisOutOfSync:
 			pending.add(name+" is being removed", name+" to be removed")
 		case d.Sync == status.AxisInvalid:
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", name, d.Reason)}
+			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", name, d.Reason), summary: "deployment " + name + " is invalid"}
 		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect: // waiting cannot resolve these states
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s is %s: %s", name, d.Sync, d.Reason)}
+			summary := fmt.Sprintf("deployment %s is %s", name, d.Sync)
+			return waitOutcome{done: true, message: summary + ": " + d.Reason, summary: summary}
 		case awaitsRetry(d):
 			pending.add(name+" is being retried or rolled back", name+" to be retried or rolled back")
 		case d.Sync == status.AxisHeld && d.RolledBackOnRequest && healthy: // as requested

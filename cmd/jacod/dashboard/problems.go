@@ -1,6 +1,9 @@
 package dashboard
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
@@ -28,6 +31,10 @@ func deploymentCards(d *status.Deployment, problems []status.Problem) (cards []p
 			card.Tone = "bad"
 		}
 		cards = append(cards, card)
+	}
+	if len(cards) > 0 { // the problem with the data comes after a problem with a later commit
+		last := &cards[len(cards)-1]
+		last.Steps = slices.Concat(d.DataPatchSteps(), last.Steps)
 	}
 	return cards
 }
@@ -59,4 +66,22 @@ func fleetCards(st *status.Status) (cards []problemCard) {
 		}
 	}
 	return cards
+}
+
+// textSpan is a part of a message. The template "prose" escapes it like any other text.
+type textSpan struct {
+	Text string
+	Code bool // the text was between backticks
+}
+
+// splitCode splits a message at the pairs of backticks in each line. A backtick without a partner stays in the text.
+func splitCode(message string) (spans []textSpan) {
+	for line := range strings.Lines(message) {
+		for strings.Count(line, "`") >= 2 {
+			parts := strings.SplitN(line, "`", 3)
+			spans, line = append(spans, textSpan{Text: parts[0]}, textSpan{Text: parts[1], Code: true}), parts[2]
+		}
+		spans = append(spans, textSpan{Text: line})
+	}
+	return spans
 }

@@ -33,7 +33,7 @@ func (d *Dashboard) functions() template.FuncMap {
 		},
 		"name":       func(deployment string) string { return d.names().DisplayName(deployment) },
 		"names":      func(deployments []string) string { return d.names().DisplayList(deployments) },
-		"volumeSize": volumeSize, "text": func(v any) string { return fmt.Sprint(v) },
+		"volumeSize": volumeSize, "spans": splitCode, "text": func(v any) string { return fmt.Sprint(v) },
 	}
 }
 

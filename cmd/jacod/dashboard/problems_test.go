@@ -1,0 +1,28 @@
+package dashboard
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+func TestProblemCardsOfferPatchesAndShowCode(t *testing.T) {
+	s := busyShop(t)
+	d := &s.status.Deployments[slices.IndexFunc(s.status.Deployments, func(d status.Deployment) bool { return d.Name == "shop" })]
+	d.Sync, d.Problems = status.AxisHeld, []status.Problem{{
+		Summary: "is held", Details: []string{"one ` stays <i>"}, Steps: []status.Step{{Text: "Add `x-jaco-from: <b>` to the volume"}},
+	}}
+	d.DataWaits = []verified.Verdict{{Remedies: []verified.Remedy{{Purpose: "copy the data"}}}}
+	wantInPage(t, pageAt(serve(t, s), shopPage), "!--patch")
+
+	d.DataWaits[0].Remedies[0].Remove = []string{"name"}
+	s.status.Sync.Pending = []status.Pending{{Deployment: signing.TrustUnit, Invalid: true, Patchable: true, Command: "git restore"}}
+	handler := serve(t, s)
+	for _, path := range []string{"/", shopPage} {
+		wantInPage(t, pageAt(handler, path), "jaco status shop --patch | git apply", "Add <code>x-jaco-from: &lt;b&gt;</code> to", "one ` stays &lt;i&gt;")
+	}
+	wantInPage(t, pageAt(handler, "/"), "jaco status --patch | git apply", "!git restore")
+}
