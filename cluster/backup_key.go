@@ -41,6 +41,9 @@ func (k *BackupTargetKey) Password(deployment string) (string, error) {
 	return strings.ToLower(base32.StdEncoding.EncodeToString(secret)), nil
 }
 
+// DeploymentsBackupFolder is the folder of a target that has a subfolder for each deployment.
+const DeploymentsBackupFolder = "deployments"
+
 // BackupFolder returns the location of a repository, relative to its target. The last element
 // depends on the repository's password, so a new password leads to a new repository.
 //
@@ -52,5 +55,5 @@ func BackupFolder(deployment, password string) string {
 	if deployment == StateBackup {
 		return path.Join("cluster", id)
 	}
-	return path.Join("deployments", deployment, id)
+	return path.Join(DeploymentsBackupFolder, deployment, id)
 }

@@ -77,6 +77,36 @@ func (t *target) folders(ctx context.Context, parent string) ([]Folder, error) {
 	return folders, err
 }
 
+// FolderNames returns the sorted names of the folders directly below a folder of a target, such as the deployments
+// that have repositories. It needs no password, and ignores the place's folder.
+func (c *Client) FolderNames(ctx context.Context, place Place, parent string) ([]string, error) {
+	place.Folder, place.Password = "", "unused"
+	a, err := c.run(ctx, request{Task: listFolderNames, Place: place, Directory: parent}, nil, nil)
+	return a.Names, err
+}
+
+func (t *target) folderNames(ctx context.Context, parent string) ([]string, error) {
+	info, err := t.probe(ctx, false)
+	if err != nil || info.Identity == "" {
+		return nil, cmp.Or(err, ErrNoRepository)
+	}
+	prefix := parent + "/"
+	if t.place.S3 == nil { // see folders for the form of the IDs
+		prefix = strings.ReplaceAll(parent, "/", "")
+	}
+	names := map[string]bool{}
+	err = t.ListBlobs(ctx, blob.ID(prefix), func(m blob.Metadata) error {
+		rest := strings.TrimPrefix(string(m.BlobID), prefix)
+		if name, _, isFolder := strings.Cut(rest, "/"); isFolder {
+			names[name] = true
+		} else if folder, found := strings.CutSuffix(rest, format.KopiaRepositoryBlobID); found && len(folder) > folderNameLength {
+			names[folder[:len(folder)-folderNameLength]] = true
+		}
+		return nil
+	})
+	return slices.Sorted(maps.Keys(names)), err
+}
+
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return !errors.Is(err, os.ErrNotExist)

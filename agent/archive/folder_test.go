@@ -52,6 +52,10 @@ func folderRoundTrip(t *testing.T, target Place) {
 	if must(t, err); len(folders) != 1 || folders[0].Path != "deployments/shop/0123456789abcdef" || folders[0].Changed.Before(first.At.Add(-time.Second)) {
 		t.Errorf("folders %+v, want the repository of shop that has a full name", folders)
 	}
+	names, err := client.FolderNames(t.Context(), blog, "deployments")
+	if must(t, err); strings.Join(names, " ") != "shop shopa" {
+		t.Errorf("folder names %q, want shop and shopa", names)
+	}
 	blog.FolderUsed = true
 	if _, err := client.SaveStream(t.Context(), blog, volume, strings.NewReader("posts")); !errors.Is(err, ErrWrongRepository) {
 		t.Errorf("save into a folder that has vanished: error %v, want ErrWrongRepository", err)

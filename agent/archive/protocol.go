@@ -26,6 +26,7 @@ const (
 	extractFiles    task = "extract-files"
 	probe           task = "probe"
 	listFolders     task = "list-folders"
+	listFolderNames task = "list-folder-names"
 	compare         task = "compare"
 	remove          task = "remove"
 	setVerification task = "set-verification"
@@ -39,7 +40,7 @@ type request struct {
 	Place        Place
 	Source       Source
 	ID           string
-	Directory    string   // the directory to save, restore into or compare; for listFolders, a folder of the target
+	Directory    string   // the directory to save, restore into or compare; to list folders, a folder of the target
 	Paths        []string // for listFiles and extractFiles, as encodePaths returns them
 	Draft        bool     // see Input.Draft
 	Repair       bool
@@ -63,6 +64,7 @@ type answer struct {
 	Snapshots []Snapshot
 	Target    TargetInfo // set by probe
 	Folders   []Folder   // set by listFolders
+	Names     []string   // set by listFolderNames
 	Files     []File     // set by listFiles, with encoded paths
 }
 

@@ -150,6 +150,10 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 		a.Target, err = w.target.probe(ctx, false)
 		return err
 	}
+	if w.Task == listFolderNames {
+		a.Names, err = w.target.folderNames(ctx, w.Directory)
+		return err
+	}
 	if w.Task == listFolders {
 		a.Folders, err = w.target.folders(ctx, w.Directory)
 		return err

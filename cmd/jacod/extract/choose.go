@@ -54,10 +54,19 @@ func findBackups(ctx context.Context, out io.Writer, target *backupstore.Offline
 		return nil, failures[0]
 	case len(others) > 0:
 		slices.Sort(others)
-		return nil, fmt.Errorf("no backup matches the name and --cluster; the target has backups of %s", strings.Join(slices.Compact(others), ", "))
+		return nil, fmt.Errorf("no backup matches the name and --cluster; the target has backups of %s\n%s", strings.Join(slices.Compact(others), ", "), renameAdvice)
 	}
-	return nil, fmt.Errorf("the target has no backup of deployment %s; check the name and the target file", signing.QualifiedName(r.Folder, r.Environment))
+	advice := "check the name and the target file"
+	if stored, err := target.Deployments(ctx); err == nil && len(stored) > 0 { // without the list, the general advice remains
+		for i, name := range stored {
+			stored[i] = printable(name)
+		}
+		advice = "it has folders for " + strings.Join(stored, ", ") + "\n" + renameAdvice
+	}
+	return nil, fmt.Errorf("the target has no backup of deployment %s; %s", signing.QualifiedName(r.Folder, r.Environment), advice)
 }
+
+const renameAdvice = "A backup from before a rename is stored under the old name."
 
 // matches reports whether a value passes a filter. The filter "" accepts every value.
 func matches(filter, value string) bool { return filter == "" || filter == value }
@@ -78,7 +87,8 @@ func chooseBackup(out io.Writer, backups []backupstore.OfflineBackup, r *Request
 	}
 	i, err := cluster.ChooseRestore(entries, wanted, "", time.Now())
 	if err != nil {
-		return nil, fmt.Errorf("no good backup of volume %s matches; list the backups without --list and --to, and pass a TIME to --backup", r.Volume)
+		return nil, fmt.Errorf("no good backup of volume %s matches; list the backups without --list and --to, and pass a TIME to --backup\n%s",
+			r.Volume, renameAdvice)
 	}
 	b := &backups[i]
 	fmt.Fprintf(out, "Backup of %s UTC (%s, verification: %s)\n", b.At.Format(time.DateTime), display.Size(b.Size), printable(b.Verification.Describe()))

@@ -1,6 +1,7 @@
 package extract
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -103,13 +104,14 @@ func TestRun(t *testing.T) {
 		"existing files": {request: Request{Volume: "uploads"}, before: files{"photos.txt": "mine"}, after: files{"photos.txt": "mine"}, want: "not empty"},
 		"folder and link": {request: Request{Volume: "uploads", Paths: []string{"/photos/", "../up"}},
 			after: files{"photos/cat.jpg": "photos/cat.jpg", "photos/dog\x1b\xff": "photos/dog\x1b\xff", "up": ".."}},
-		"missing path":   {request: Request{Volume: "uploads", Paths: []string{"photos.txt", "up/x"}}, want: `no file or directory "up/x"`},
-		"missing volume": {request: Request{Volume: "dta"}, want: "has backups of shop@prod/data, shop@prod/uploads"},
-		"wrong password": {request: Request{Volume: "data"}, password: "x", want: "no password in the target file opens"},
+		"missing path":       {request: Request{Volume: "uploads", Paths: []string{"photos.txt", "up/x"}}, want: `no file or directory "up/x"`},
+		"missing volume":     {request: Request{Volume: "dta"}, want: "has backups of shop@prod/data, shop@prod/uploads"},
+		"renamed deployment": {request: Request{Folder: "store", Volume: "data"}, want: "has folders for shop, shop--staging"},
+		"wrong password":     {request: Request{Volume: "data"}, password: "x", want: "no password in the target file opens"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, r := t.TempDir(), test.request
-			if r.Folder = "shop"; !test.lists {
+			if r.Folder = cmp.Or(r.Folder, "shop"); !test.lists {
 				r.Directory = dir
 			}
 			for name, text := range test.before {

@@ -73,6 +73,15 @@ func (t *OfflineTarget) Backups(ctx context.Context, deployment string) (all []O
 	return all, warnings, nil
 }
 
+// Deployments returns the names of the deployments that have a folder in the target.
+func (t *OfflineTarget) Deployments(ctx context.Context) ([]string, error) {
+	top, err := placeOf(t.target, func(_, secret string) (string, error) { return secret, nil })
+	if err != nil {
+		return nil, err
+	}
+	return t.client.FolderNames(ctx, top, cluster.DeploymentsBackupFolder)
+}
+
 // Files lists the files of a backup; see archive.Client.Files.
 func (t *OfflineTarget) Files(ctx context.Context, b *OfflineBackup, paths []string) (files []archive.File, err error) {
 	err = b.repositories.open(ctx, t.client, b.id.repository, func(place archive.Place) (err error) {
