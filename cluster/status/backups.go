@@ -91,11 +91,21 @@ type BackupEntry struct {
 	Reason       string               `json:"reason,omitempty"`
 	Code         Code                 `json:"code,omitempty"`
 	FormerName   string               `json:"former_name,omitempty"`
+	// NeedsFormerName is true if x-jaco-restore must have FormerName in its field `volume` to select the backup.
+	NeedsFormerName bool `json:"needs_former_name,omitempty"`
 	// Target is set if the backup is in the volume's previous target.
 	Target string `json:"target,omitempty"`
 	// Restore is the compose file line that restores this backup. Only jaco status backups fills it
 	// in.
 	Restore string `json:"restore,omitempty"`
+}
+
+// RestoreVolume returns the value for the field `volume` of x-jaco-restore, or "" if the backup needs none.
+func (e *BackupEntry) RestoreVolume() string {
+	if e.NeedsFormerName {
+		return e.FormerName
+	}
+	return ""
 }
 
 // BackupState summarizes the backups of a volume.
@@ -165,8 +175,10 @@ func volumeBackupStatus(
 	if !found || !record.Describes(engine) {
 		record = cluster.Backup{}
 	}
+	source := record // the record that lists the backups
 	if record.Saved.IsZero() {
-		inheritBackups(&record, view.BackupsOf(records, cluster.DataName{Deployment: deployment, Volume: v.Name}), in.Now)
+		source = view.BackupsOf(records, cluster.DataName{Deployment: deployment, Volume: v.Name})
+		inheritBackups(&record, source, in.Now)
 	}
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved
@@ -176,7 +188,16 @@ func volumeBackupStatus(
 	if next := v.Backup.Schedule.Next(since); record.Node != "" && record.Problem == "" && !next.IsZero() && !v.Backup.Schedule.SkipMissed {
 		due = next.Add(cluster.DataName{Deployment: deployment, Volume: v.Name}.Jitter(v.Backup.Jitter))
 	}
-	return backupStatus(in, &record, v.Backup, since), due
+	s = backupStatus(in, &record, v.Backup, since)
+	for _, e := range source.Listed() {
+		if view.RestoreVolumeField(deployment, v, &source, &e) == "" {
+			continue
+		}
+		if i := slices.IndexFunc(s.Entries, func(o BackupEntry) bool { return o.At.Equal(e.At) && o.Cluster == e.Cluster }); i >= 0 {
+			s.Entries[i].NeedsFormerName = true
+		}
+	}
+	return s, due
 }
 
 // dueBackup is an element of a list of Backup, whose next backup has been due since the given time.

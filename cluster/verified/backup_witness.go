@@ -333,6 +333,9 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	if i, err := cluster.ChooseRestore(entries, &desired.VolumeRestore{}, w.Cluster.ID, w.Now); err == nil {
 		advice.Backup = entries[i]
 	}
+	if line.Volume == "" {
+		line.Volume = w.View.RestoreVolumeField(deployment, v, &own, &advice.Backup)
+	}
 	line.Target, line.Cluster = source.Target, cmp.Or(advice.Backup.Cluster, line.Cluster)
 	if line.Volume == "" && advice.Backup.Environment != "" && len(w.View.Environments) > 0 {
 		line.Cluster = "" // naming the cluster would need a privilege

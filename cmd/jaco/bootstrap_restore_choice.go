@@ -50,7 +50,7 @@ func chooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 	if b.Lost != nil && b.Lost.BackupAt != nil && b.Lost.BackupAt.Equal(c.At) && clusterID == "" {
 		c.values = []string{b.Lost.Restore} // the cluster knows of more used values than status lists
 	}
-	line := desired.VolumeRestore{At: c.At.Truncate(time.Minute), Exact: true, Target: cmp.Or(c.Target, b.Target), Cluster: clusterID}
+	line := desired.VolumeRestore{At: c.At.Truncate(time.Minute), Exact: true, Target: cmp.Or(c.Target, b.Target), Volume: c.RestoreVolume(), Cluster: clusterID}
 	for _, line.Started = range []time.Time{verified.ExactTime(entries, c.At), c.At} {
 		c.values = append(c.values, line.Setting())
 	}

@@ -205,6 +205,12 @@ func (r *volumeRestore) describeBackup() []string {
 	if lines = append(lines, details); c.Verification.Doubtful() {
 		lines = append(lines, "Warning: this backup has not passed verification.")
 	}
+	if former := c.RestoreVolume(); former != "" {
+		lines = append(lines, "The backup is stored under the former name "+r.status.Cluster.DisplayName(former)+".")
+		if !strings.HasPrefix(former, r.deployment.Name+"/") {
+			lines = append(lines, "If that folder has stricter rules, the plan names the approval or privilege that is missing.")
+		}
+	}
 	return append(lines, c.warnings...)
 }
 

@@ -69,15 +69,20 @@ func restoreLine(b *status.Backup, at time.Time, clusterID string) string {
 	if len(b.Entries) > 0 && b.Entries[0].Target != "" { // all entries are in one target
 		target = b.Entries[0].Target
 	}
+	source := "from: " + target
+	i := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.Cluster == clusterID && e.At.Equal(at) })
+	if i >= 0 && b.Entries[i].NeedsFormerName {
+		source += ", volume: " + b.Entries[i].FormerName
+	}
 	switch {
 	case b.Deployment == cluster.StateBackup && clusterID != "":
 		return "jaco bootstrap restore --before " + started + " --cluster " + clusterID + " --target FILE"
 	case b.Deployment == cluster.StateBackup:
 		return "jaco bootstrap restore --before " + started + " --target FILE"
 	case clusterID != "":
-		return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s, cluster: %q}", started, target, clusterID)
+		return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, %s, cluster: %q}", started, source, clusterID)
 	}
-	return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s}", started, target)
+	return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, %s}", started, source)
 }
 
 // secondFormat is rpc.MinuteFormat with seconds.

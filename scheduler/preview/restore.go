@@ -18,12 +18,20 @@ func (p *planner) chooseBackup(view *verified.View, deployment string, v *desire
 	if record.Deployment == "" { // the change may also give the volume another Docker name
 		record = p.State.View.BackupsOf(p.State.Backups, verified.RestoreSource(deployment, v))
 	}
+	name := cluster.DataName{Deployment: deployment, Volume: v.Name}
+	if record.Deployment == "" && v.Restore.Volume != "" { // a former name may have no record of its own
+		record = p.State.View.BackupsOf(p.State.Backups, name)
+		record.Kept, record.Entries = nil, slices.DeleteFunc(slices.Clone(record.Entries), func(e cluster.BackupEntry) bool { return e.FormerName != v.Restore.Volume })
+	}
 	entries := slices.DeleteFunc(slices.Clone(record.Listed()), func(e cluster.BackupEntry) bool {
 		return !p.State.View.Deployments[deployment].MayRestore(v.Engine, e.At)
 	})
 	i, err := view.ChooseRestore(deployment, v.Restore, entries, p.State.Witness(view).Cluster, p.Now)
 	if err != nil {
 		return record, cluster.BackupEntry{}, err
+	}
+	if former := verified.FormerName(name, &record, &entries[i]); former != "" && v.Restore.Volume == "" && !record.Describes(v.Engine) {
+		return record, cluster.BackupEntry{}, fmt.Errorf("the backup is stored under a former name: add `volume: %s` to x-jaco-restore", former)
 	}
 	return record, entries[i], nil
 }

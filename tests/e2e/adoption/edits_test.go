@@ -45,12 +45,16 @@ func TestBackupAndRestoreAfterTheImport(t *testing.T) {
 	})
 	h.SQL("db", "INSERT INTO rows VALUES (2)")
 
+	// The volume keeps its Docker name, and its only backup is stored under the former name.
+	h.Run(`sed -i -E 's/(^ +|\[)pgdata:/\1database:/' deployments/db/compose.yaml deployments/db/compose.jaco.yaml`)
+	h.Run(push)
+
 	out := h.Run("jaco status backups db")
-	command := regexp.MustCompile(`jaco bootstrap restore volume db/pgdata .*`).FindString(out)
+	command := regexp.MustCompile(`jaco bootstrap restore volume db/database .*`).FindString(out)
 	if command == "" {
 		t.Fatalf("status has no command for a restore:\n%s", out)
 	}
-	t.Log(h.Run(command + " && git diff"))
+	t.Log(h.Run(command + " && git diff && jaco status plan"))
 	h.Run(push)
 	if rows := h.SQL("db", "SELECT count(*) FROM rows"); rows != "1" {
 		t.Errorf("the restored database has %s rows, want 1", rows)
