@@ -18,13 +18,15 @@ const leaveStep = "leave"
 type departure struct {
 	*month
 	nodes  []stage.Member
-	shells map[string]*stage.Shell // by node
+	shells map[string]*stage.Shell // by machine
+	// names holds the node's name of each machine. A replacement server has the name of its predecessor.
+	names map[string]string
 }
 
 // leave exports the deployments, and runs them under Docker Compose behind the old proxy. The customer
 // keeps ordering.
 func leave(m *month) {
-	d := &departure{month: m, nodes: m.Running(), shells: map[string]*stage.Shell{}}
+	d := &departure{month: m, nodes: m.Running(), shells: map[string]*stage.Shell{}, names: map[string]string{}}
 	kept := m.Member(0)
 	for _, node := range d.nodes {
 		shell := m.alice
@@ -33,6 +35,7 @@ func leave(m *month) {
 		}
 		shell.Write(map[string]string{"bin/systemctl": "#!/bin/sh\nexit 3\n"}) // the rig has no systemd
 		d.shells[node.Name()] = shell
+		d.names[node.Name()] = node.Status().Cluster.Node
 	}
 	d.checkOutdatedExport()
 
@@ -56,7 +59,7 @@ func (d *departure) checkOutdatedExport() {
 	d.shop.pushBuild()
 	d.shop.waitForRollout()
 	node := d.shop.node().Name()
-	out, code := d.shells[node].Try(fmt.Sprintf("sh %s/outdated/leave.sh stop %s", d.alice.Home, node))
+	out, code := d.shells[node].Try(fmt.Sprintf("sh %s/outdated/leave.sh stop %s", d.alice.Home, d.names[node]))
 	if code == 0 || !strings.Contains(out, "the export is outdated") {
 		d.t.Fatalf("leave.sh of an outdated export exited with %d:\n%s", code, out)
 	}
@@ -99,7 +102,7 @@ func (d *departure) follow(section string, nodes []stage.Member) {
 					run(strings.ReplaceAll(line, "/shop", "/"+folder))
 				}
 			default:
-				run(strings.ReplaceAll(line, "node-1", node.Name()))
+				run(strings.ReplaceAll(line, "node-1", d.names[node.Name()]))
 			}
 		}
 	}
