@@ -71,7 +71,7 @@ func TestHostPath(t *testing.T) {
 	t.Log("\n" + printed)
 	_, line, _ := strings.Cut(printed, "x-jaco-restore: {")
 	line, _, _ = strings.Cut(line, "}")
-	if !strings.Contains(printed, "jaco bootstrap restore volume shop:"+first) {
+	if !strings.Contains(printed, "jaco bootstrap restore volume "+status.ShellQuote("shop:"+first)) {
 		t.Errorf("status does not print the command")
 	}
 	restored := fmt.Sprintf("volumes: {%s: {x-jaco-restore: {%s}}}\n", name, line)
