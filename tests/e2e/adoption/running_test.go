@@ -23,7 +23,7 @@ services:
     restart: unless-stopped
     hostname: quiet.example
     user: "1000:1000"
-    working_dir: /work/
+    working_dir: /app/
     environment: {EMPTY: "", UNSET: null, PROJECT: "${COMPOSE_PROJECT_NAME}"}
     labels: {team: ""}
     ports: ["127.0.0.1:9001:80", "9002-9003:81-82/udp"]
