@@ -109,12 +109,14 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+	released := validReleased(local.Released, state.Pool)
+	reserved := reservedRange(state, released)
 	plan := Plan{
 		WireGuard: wireguard.Config{
 			Interface: local.Interface, Mode: local.Mode, PrivateKey: local.Key, Port: local.Port,
-			Address: self.Address, MTU: local.MTU, Pool: state.Pool,
+			Address: self.Address, MTU: local.MTU, Pool: reserved,
 		},
-		Firewall: firewall.Config{Mesh: local.Interface, MeshAddress: self.Address, Pool: state.Pool, Vacant: vacant.Interface},
+		Firewall: firewall.Config{Mesh: local.Interface, MeshAddress: self.Address, Pool: reserved, Vacant: vacant.Interface},
 		Bridge:   bridge.Config{Cluster: state.Cluster, Mesh: local.Interface, MTU: local.MTU},
 	}
 	for _, n := range byName(state.Nodes) {
@@ -149,7 +151,7 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 	plan.Firewall.HostGateway = localAddresses(state, func(s *edgestate.Service, _ string) bool { return s.HostGateway })
 	plan.Firewall.Protected = localAddresses(state, func(s *edgestate.Service, _ string) bool { return s.Protected })
 	plan.Firewall.Down = sortedPrefixes(plan.Firewall.Down)
-	plan.Firewall.Released = validReleased(local.Released, state.Pool)
+	plan.Firewall.Released = released
 	plan.Firewall.RoutePorts = local.RoutePorts
 	addMetrics(&plan, state.Metrics)
 	return plan, nil
@@ -230,7 +232,7 @@ func localAddresses(state *edgestate.State, wanted func(s *edgestate.Service, ne
 
 // BuildDNS computes the DNS configuration. It does not depend on the kernel or the engine.
 func BuildDNS(state *edgestate.State, local Local) dns.Config {
-	config := dns.Config{Pool: state.Pool, Upstreams: local.Upstreams}
+	config := dns.Config{Pool: state.ReservedRange(), Upstreams: local.Upstreams}
 	if state.Metrics != nil {
 		config.Metrics = state.Metrics.Listen.Addr()
 	}

@@ -14,8 +14,9 @@ type Config struct {
 	// Mesh is the name of the WireGuard interface, and MeshAddress is this node's address on it.
 	Mesh        string
 	MeshAddress netip.Addr
-	// Pool contains all container and mesh addresses. Packets from outside the cluster may not have
-	// a source or destination in the pool.
+	// Pool contains all container and mesh addresses. It is the reserved range of the cluster's pool;
+	// see edgestate.ReservedRange. Packets from outside the cluster may not have a source or
+	// destination in it.
 	Pool netip.Prefix
 	// Peers are the mesh addresses of the other nodes. They may ping this node.
 	Peers []netip.Addr

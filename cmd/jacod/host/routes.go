@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
@@ -23,9 +25,13 @@ const bridgePrefix = "jb"
 const defaultBits = 1
 
 // RouteConflicts describes the host's routes that overlap pool, in the form "10.64.0.0/16 via
-// eth0". Such a route and the mesh would compete for the same addresses. The mesh's own routes are
-// ignored.
-func RouteConflicts(pool netip.Prefix) ([]string, error) {
+// eth0". Such a route and the mesh would compete for the same addresses. In a cloud, other networks are
+// behind the default route, so the result also lists the host's resolvers and TCP peers in the pool.
+// The mesh's own routes and connections are ignored.
+func RouteConflicts(pool netip.Prefix) ([]string, error) { return poolConflicts(os.DirFS("/"), pool) }
+
+// poolConflicts implements RouteConflicts for the host whose root file system is root.
+func poolConflicts(root fs.FS, pool netip.Prefix) ([]string, error) {
 	routes, err := hostRoutes()
 	if err != nil {
 		return nil, err
@@ -42,6 +48,18 @@ func RouteConflicts(pool netip.Prefix) ([]string, error) {
 	for i := range routes {
 		if text := conflict(&routes[i], pool.Masked(), names); text != "" {
 			conflicts = append(conflicts, text)
+		}
+	}
+	for _, address := range resolvers(root) {
+		if pool.Contains(address) {
+			conflicts = append(conflicts, "the resolver "+address.String())
+		}
+	}
+	meshRoutes := slices.DeleteFunc(routes, func(r netlink.Route) bool { return r.Protocol != wireguard.RouteProtocol || r.Dst == nil })
+	for _, address := range tcpPeers(root) {
+		leadsToPeer := func(r netlink.Route) bool { return r.Dst.Contains(address.AsSlice()) }
+		if pool.Contains(address) && !slices.ContainsFunc(meshRoutes, leadsToPeer) {
+			conflicts = append(conflicts, "a connection with "+address.String())
 		}
 	}
 	slices.Sort(conflicts)

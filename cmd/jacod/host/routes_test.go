@@ -43,6 +43,7 @@ func ownNamespace(t *testing.T) (run func(command string)) {
 func TestRouteConflicts(t *testing.T) {
 	run := ownNamespace(t)
 	pool := netip.MustParsePrefix("10.64.0.0/10")
+	noFiles := os.DirFS(t.TempDir())
 	// Do not use subtests. Each would run on another thread, outside the namespace.
 	for _, test := range []struct {
 		add  []string // arguments for "ip route add"
@@ -67,7 +68,7 @@ func TestRouteConflicts(t *testing.T) {
 		for _, route := range test.add {
 			run("ip route add " + route)
 		}
-		got, err := RouteConflicts(pool)
+		got, err := poolConflicts(noFiles, pool)
 		if err != nil || strings.Join(got, ", ") != test.want {
 			t.Errorf("with %q: %q, %v; want %q", test.add, got, err, test.want)
 		}
@@ -77,10 +78,10 @@ func TestRouteConflicts(t *testing.T) {
 	}
 	// Adding an address to an interface also creates a route.
 	run("ip addr add 10.70.0.1/24 dev eth1")
-	if got, err := RouteConflicts(pool); err != nil || strings.Join(got, ", ") != "10.70.0.0/24 via eth1" {
+	if got, err := poolConflicts(noFiles, pool); err != nil || strings.Join(got, ", ") != "10.70.0.0/24 via eth1" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if got, err := RouteConflicts(netip.MustParsePrefix("100.64.0.0/10")); err != nil || len(got) > 0 {
+	if got, err := poolConflicts(noFiles, netip.MustParsePrefix("100.64.0.0/10")); err != nil || len(got) > 0 {
 		t.Errorf("%q, %v", got, err)
 	}
 }
