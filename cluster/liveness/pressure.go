@@ -41,6 +41,19 @@ var (
 	calmMemory    = threshold{2, 5}
 )
 
+// inUse is the percentage of a machine's CPU or memory that must be in use for the machine to be short of it. The
+// kernel also reports the stalls of a container that has reached its own limit, and moving a replica cannot end those.
+var inUse = threshold{80, 70}
+
+// percentInUse returns the used part of a resource. An unknown amount counts as fully used, which leaves the decision
+// to the pressure.
+func percentInUse[N int64 | float64](amount *Amount[N]) float64 {
+	if amount == nil {
+		return 100
+	}
+	return amount.Percent()
+}
+
 func (t threshold) holds(average float64, before bool) bool {
 	limit := t.enter
 	if before {
@@ -57,9 +70,11 @@ func (t threshold) holds(average float64, before bool) bool {
 type Pressures struct{ nodes map[string]*pressureRecord }
 
 type pressureRecord struct {
-	since, updated time.Time
-	cpu, memory    float64 // moving averages
-	pressure       Pressure
+	since, updated    time.Time
+	cpu, memory       float64 // moving averages
+	cpuUse, memoryUse float64 // moving averages of percentInUse
+	pressure          Pressure
+	stalls            memoryStalls
 }
 
 // RecordHeartbeat records the pressure values in a heartbeat, and reports whether the result of
@@ -73,23 +88,31 @@ func (p *Pressures) RecordHeartbeat(hb Heartbeat, now time.Time) bool {
 		delete(p.nodes, hb.Node)
 		return r != nil && r.pressure != Pressure{}
 	}
+	cpuUse, memoryUse := percentInUse(hb.Resources.CPU), percentInUse(hb.Resources.Memory)
 	if r == nil || now.Sub(r.updated) > pressureMaxGap || now.Before(r.updated) {
-		p.nodes[hb.Node] = &pressureRecord{since: now, updated: now, cpu: *hb.CPUPressure, memory: *hb.MemoryPressure}
+		p.nodes[hb.Node] = &pressureRecord{since: now, updated: now, cpu: *hb.CPUPressure, memory: *hb.MemoryPressure, cpuUse: cpuUse, memoryUse: memoryUse}
+		if r != nil { // a node that thrashes may miss heartbeats
+			p.nodes[hb.Node].stalls = r.stalls
+		}
 		return r != nil && r.pressure != Pressure{}
 	}
 	weight := 1 - math.Exp(-float64(now.Sub(r.updated))/float64(pressureTimeConstant))
 	r.cpu += weight * (*hb.CPUPressure - r.cpu)
 	r.memory += weight * (*hb.MemoryPressure - r.memory)
+	r.cpuUse += weight * (cpuUse - r.cpuUse)
+	r.memoryUse += weight * (memoryUse - r.memoryUse)
+	r.stalls.record(*hb.MemoryPressure, memoryUse, now.Sub(r.updated), now)
 	r.updated = now
 	if now.Sub(r.since) < pressureWarmUp {
 		return false
 	}
 	was := r.pressure
 	r.pressure = Pressure{Calm: calmCPU.holds(r.cpu, was.Calm) && calmMemory.holds(r.memory, was.Calm)}
+	lackedMemory, lackedCPU := was.Short == ShortOfMemory, was.Short == ShortOfCPU
 	switch {
-	case shortOfMemory.holds(r.memory, was.Short == ShortOfMemory):
+	case shortOfMemory.holds(r.memory, lackedMemory) && inUse.holds(r.memoryUse, lackedMemory):
 		r.pressure.Short = ShortOfMemory
-	case shortOfCPU.holds(r.cpu, was.Short == ShortOfCPU):
+	case shortOfCPU.holds(r.cpu, lackedCPU) && inUse.holds(r.cpuUse, lackedCPU):
 		r.pressure.Short = ShortOfCPU
 	}
 	return r.pressure != was
