@@ -52,6 +52,8 @@ func (fakeWireGuard) Set(context.Context, wireguard.Config) (wireguard.Result, e
 
 func (fakeWireGuard) Handshakes(context.Context) (map[string]time.Time, error) { return nil, nil }
 
+func (fakeWireGuard) Read(context.Context) (wireguard.Status, error) { return wireguard.Status{}, nil }
+
 type fakeFirewall struct{ *fakeHost }
 
 func (fakeFirewall) Set(context.Context, firewall.Config) (firewall.Result, error) {

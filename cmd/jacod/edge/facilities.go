@@ -75,7 +75,7 @@ func (h *facilities) deps() mesh.Deps {
 	return mesh.Deps{
 		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
 		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges},
-		HasAddress: hasAddress, Forwards: wireguard.Forwards, IgnoresPings: wireguard.IgnoresPings,
+		HasAddress: hasAddress, Forwards: wireguard.Forwards,
 	}
 }
 
@@ -120,12 +120,15 @@ func (p meshProber) Probe(ctx context.Context, targets []wireguard.Target, mtu i
 // meshContainers probes DNS and connectivity from inside a container's network namespace.
 type meshContainers struct{ bridges networks }
 
-func (c meshContainers) Look(ctx context.Context, from mesh.Lookout, mtu int) (seen mesh.Outlook, err error) {
+func (c meshContainers) Look(ctx context.Context, from mesh.Lookout, _ int) (seen mesh.Outlook, err error) {
 	err = c.bridges.Visit(ctx, from.Network, from.Address, func() (err error) {
 		if seen.Named, err = dns.Answers(ctx, from.Gateway); err != nil {
 			return err
 		}
-		seen.Others, err = meshProber{new(wireguard.Prober)}.Probe(ctx, from.Others, mtu)
+		answers, err := wireguard.AnswersTCP(ctx, from.Others)
+		for _, answered := range answers {
+			seen.Others = append(seen.Others, mesh.Probe{Answered: answered})
+		}
 		return err
 	})
 	return seen, err
