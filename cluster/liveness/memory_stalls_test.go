@@ -55,6 +55,6 @@ func TestMemoryStalls(t *testing.T) {
 	n.now = n.now.Add(2 * pressureMaxGap)
 	n.run(time.Second, 0, 0, 30)
 	expect("after missed heartbeats", true, true)
-	n.run(StallPeriod, 0, 0, 30)
+	n.run(StallPeriod+stallTimeConstant, 0, 0, 30)
 	expect("after the stalls", false, false)
 }
