@@ -217,7 +217,9 @@ func TestLiveContainer(t *testing.T) {
 		t.Errorf("remove a running container: %v, want a conflict", err)
 	}
 	img, err := e.Image(ctx, testImage)
-	if err != nil || img.ID != c.ImageID || img.Digest != img.ID {
+	// Only the containerd image store gives a local image a digest in its repository.
+	digests := []string{img.ID, repository(testImage) + "@" + img.ID}
+	if err != nil || img.ID != c.ImageID || !slices.Contains(digests, img.Digest) {
 		t.Errorf("image %+v, error %v, want the container's %s", img, err, c.ImageID)
 	}
 	if list, err := e.List(ctx); err != nil || len(list) != 1 || list[0].ID != created {

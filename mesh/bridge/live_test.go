@@ -48,10 +48,15 @@ func TestLiveSet(t *testing.T) {
 		}
 		return err
 	}))
-	// Without JACO's iptables rules, the traffic is blocked.
+	// Without JACO's iptables rules, the engine blocks the traffic, unless the network has the
+	// gateway mode of Docker 28 and later.
 	h.must(h.removeRules(t.Context(), h.id))
-	h.cut(h.remote, remoteAddress, one.space, one.address)
-	h.cut(one.space, one.address, other.space, other.address)
+	if got.Options[optionGatewayMode] == "" {
+		h.cut(h.remote, remoteAddress, one.space, one.address)
+		h.cut(one.space, one.address, other.space, other.address)
+	} else {
+		h.reaches(h.remote, remoteAddress, one.space, one.address)
+	}
 	back := h.set(h.config(a, b))
 	if len(back.Repaired) != 3 || !strings.Contains(back.Repaired[0], h.mesh) {
 		t.Errorf("repaired %q, want three rules", back.Repaired)
@@ -190,9 +195,13 @@ func TestLiveMove(t *testing.T) {
 	a := h.network("a", 1)
 	h.set(h.config(a))
 	one := h.run("one", a.Name)
+	isolation := "DOCKER-ISOLATION-STAGE-1"
+	if strings.Contains(h.tablesRun("-S", "FORWARD"), "-j DOCKER-FORWARD") { // from Docker 28
+		isolation = "DOCKER-FORWARD"
+	}
 	sent, received := h.sendNewFlows(h.remote, remoteAddress, one.space, one.address)
 	for range 5 {
-		for _, chain := range []string{"DOCKER-ISOLATION-STAGE-1", "DOCKER-USER"} {
+		for _, chain := range []string{isolation, "DOCKER-USER"} {
 			h.tablesRun("-D", "FORWARD", "-j", chain)
 			h.tablesRun("-I", "FORWARD", "-j", chain)
 			h.set(h.config(a))

@@ -462,7 +462,12 @@ func (h *host) snapshot() string {
 	if strings.Count(settings, "\n") < 300 {
 		h.t.Fatalf("the settings could not be read:\n%s", settings)
 	}
-	b.WriteString(settings)
+	for line := range strings.Lines(settings) {
+		// The kernel's WireGuard driver clears this setting whenever an interface goes up.
+		if !strings.HasPrefix(line, "/proc/sys/net/ipv4/conf/all/send_redirects:") {
+			b.WriteString(line)
+		}
+	}
 	sockets, err := filepath.Glob(socketDirectory + "/*")
 	if err != nil {
 		h.t.Fatal(err)

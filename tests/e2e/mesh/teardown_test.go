@@ -25,8 +25,11 @@ func teardown(f *trial) {
 	f.Deploy(shop(8)) // two replicas on each of the four nodes
 	f.Settle(settleTime)
 	f.MeshReady(settleTime)
-	if diff := cmp.Diff(before, facts(f, m.Node)); !strings.Contains(diff, "table inet jaco") || !strings.Contains(diff, m.Node.WireGuard) {
-		f.t.Errorf("joining the mesh did not add both the nftables table and the WireGuard interface:\n%s", diff)
+	joined := facts(f, m.Node)
+	for fact, want := range map[string]string{"nft": "table inet jaco", "links": m.Node.WireGuard} {
+		if strings.Contains(before[fact], want) || !strings.Contains(joined[fact], want) {
+			f.t.Errorf("joining the mesh did not add %q; before:\n%s\nafter:\n%s", want, before[fact], joined[fact])
+		}
 	}
 
 	f.Commit(map[string]string{"cluster.yaml": fmt.Sprintf("nodes:\n  %s: {availability: removed}\n", m.Name())})
@@ -77,15 +80,24 @@ func facts(f *trial, node *rig.Node) map[string]string {
 	} {
 		found[name] = lasting(f, run("ip", strings.Fields(args)...))
 	}
-	found["sysctls"] = lines(run("sh", "-c", "sysctl -a 2>/dev/null"), func(line string) bool {
-		return strings.HasPrefix(line, "net.") && !strings.Contains(line, "nf_conntrack_count")
+	// Some settings are unreadable, and newer versions of sysctl then exit with an error.
+	found["sysctls"] = lines(run("sh", "-c", "sysctl -a 2>/dev/null || true"), func(line string) bool {
+		name, _, _ := strings.Cut(line, " ")
+		return strings.HasPrefix(name, "net.") && !slices.Contains(kernelSysctls, name)
 	})
+	if !strings.Contains(found["sysctls"], "net.ipv4.ip_forward") {
+		f.t.Fatalf("sysctl -a did not list the network settings:\n%s", found["sysctls"])
+	}
 	found["nft"] = strings.ReplaceAll(withoutCounters(run("nft", "-s", "list", "ruleset")), " # progname nft", "")
 	for _, name := range []string{"iptables-save", "iptables-legacy-save", "ip6tables-save", "ip6tables-legacy-save"} {
 		found[name] = lines(withoutCounters(run(name)), func(line string) bool { return !strings.HasPrefix(line, "#") })
 	}
 	return found
 }
+
+// kernelSysctls lists the values that the kernel changes. Its WireGuard driver clears send_redirects
+// whenever an interface goes up.
+var kernelSysctls = []string{"net.netfilter.nf_conntrack_count", "net.ipv4.conf.all.send_redirects"}
 
 // passing lists the volatile fields in iproute2's JSON output.
 var passing = []string{
