@@ -17,14 +17,6 @@ if [ $# -eq 0 ]; then
 	clients="darwin/amd64 darwin/arm64 windows/amd64"
 fi
 
-# Package managers compare versions. Give an untagged build a version that sorts after the previous
-# tag and after builds of earlier commits.
-package_version=${version#v}
-if ! [[ $package_version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-(alpha|beta|rc)[.0-9]*)?$ ]]; then
-	tag=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null || echo v0.0.0)
-	package_version=${tag#v}+git$(git log -1 --format=%cd --date=format:%Y%m%d%H%M%S)
-fi
-
 # Make the build reproducible, so that the same commit always gives the same bytes.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
@@ -56,6 +48,7 @@ for arch in "$@"; do
 	rm -rf "${work:?}/bin"
 	GOARCH=$arch GOOS=linux CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$version" -o "$work/bin/" ./cmd/jaco ./cmd/jacod
 	for format in deb rpm apk; do
+		package_version=$(build/package/version.sh "$version" "$format")
 		(cd "$work" && ARCH=$arch PACKAGE_VERSION=$package_version "$nfpm" package --packager "$format" \
 			--config "$OLDPWD/build/package/nfpm.yaml" --target "$OLDPWD/dist/jaco_$arch.$format" >/dev/null)
 	done
@@ -75,4 +68,4 @@ for client in $clients; do
 done
 cp build/install.sh docs/schemas/*.schema.json dist/
 (cd dist && sha256sum ./install.sh ./jaco_* ./jacod-* ./jaco-* ./*.schema.json | sed 's, \./, ,' >SHA256SUMS)
-echo "dist/: jaco $version for $*, as packages of version $package_version"
+echo "dist/: jaco $version for $*, as packages of version $(build/package/version.sh "$version" deb)"
