@@ -38,7 +38,7 @@ func NewDocker(socket string) *Docker {
 // FindDocker returns a client for the machine's own engine, at DOCKER_HOST or the default socket.
 // It returns nil if that engine does not respond.
 func FindDocker(ctx context.Context) *Docker {
-	socket := "/var/run/docker.sock"
+	socket := defaultSocket
 	if host, ok := strings.CutPrefix(os.Getenv("DOCKER_HOST"), "unix://"); ok {
 		socket = host
 	}

@@ -10,6 +10,13 @@ import (
 	"strings"
 )
 
+// defaultSocket is the socket of the machine's own engine.
+const defaultSocket = "/var/run/docker.sock"
+
+// ErrEngineRunning protects the machine's own engine, because a starting engine flushes Docker's
+// iptables chains in its network namespace.
+var ErrEngineRunning = errors.New("a second engine would replace the firewall rules of the Docker Engine at " + defaultSocket)
+
 // Host is a node on the machine's own network, used by the demo. Its published ports are reachable
 // at 127.0.0.1.
 type Host struct {
@@ -37,8 +44,11 @@ func NewHost(ctx context.Context) (*Host, error) {
 }
 
 // StartEngine starts an engine with a bridge and a subnet that nothing else on
-// the machine uses.
+// the machine uses. It returns ErrEngineRunning if the machine's own engine is running.
 func (h *Host) StartEngine(ctx context.Context) error {
+	if NewDocker(defaultSocket).Ping(ctx) == nil {
+		return ErrEngineRunning
+	}
 	subnet, err := freeSubnet(ctx)
 	if err != nil {
 		return err

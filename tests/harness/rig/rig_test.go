@@ -2,6 +2,7 @@ package rig_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -109,7 +110,9 @@ func TestHost(t *testing.T) {
 			_ = h.Close(context.WithoutCancel(ctx))
 		}
 	}()
-	if err := h.StartEngine(ctx); err != nil {
+	if err := h.StartEngine(ctx); errors.Is(err, rig.ErrEngineRunning) {
+		t.Skip("on purpose:", err)
+	} else if err != nil {
 		t.Fatal(err)
 	}
 	// A Host cannot be powered off or on.
