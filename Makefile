@@ -7,13 +7,15 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
 MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos month adoption reference forge
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
-# Debian release NEWER. That release has a newer engine and Docker Compose 2.
+# Debian release NEWER, which has a newer engine and Docker Compose 2. It repeats them again in Debian
+# testing, with the containerd image store and the userland proxy.
 ENGINE   := engine push mesh isolation dns drift reference
 NEWER    := trixie
 IMAGE    ?= ghcr.io/jaco-sh/jaco
 FUZZTIME ?= 60s
 BENCH    ?= .
 GO       := go
+SUDO     := build/sudo.sh
 export CGO_ENABLED ?= 0
 
 .DEFAULT_GOAL := help
@@ -40,8 +42,8 @@ quick: ## Run the unit tests of the changed packages and their dependants; needs
 
 .PHONY: test
 test: ## Run the unit tests and the short form of the main end-to-end suites (under 25 minutes)
-	build/deps.sh test
-	$(MAKE) unit e2e SHORT=-short AT_ONCE=3
+	$(SUDO) build/deps.sh test
+	$(SUDO) $(MAKE) unit e2e SHORT=-short AT_ONCE=3
 
 .PHONY: test-recovery
 test-recovery: ## Run the short form of the suites for upgrades, a team's month, disasters, delivery and broken machines
@@ -56,7 +58,16 @@ test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	JACO_HISTORIES=100000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 3h ./tests/sim/histories
 	JACO_HISTORIES=20000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 1h ./tests/sim/approvals
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'
-	build/release.sh $(NEWER) go run ./tests/harness/rig/cmd/suite $(ENGINE)
+	$(MAKE) test-kernel test-engines
+
+.PHONY: test-engines
+test-engines: ## Run the suites that depend on the Docker version in newer Debian releases (ENGINE=name selects one)
+	$(SUDO) build/release.sh $(NEWER) go run ./tests/harness/rig/cmd/suite $(SHORT) $(ENGINE)
+	$(SUDO) build/release.sh testing env JACO_ENGINE_DEFAULTS=1 go run ./tests/harness/rig/cmd/suite $(SHORT) $(ENGINE)
+
+.PHONY: test-kernel
+test-kernel: ## Run the tests of kernel WireGuard in QEMU, if this machine's kernel lacks the driver
+	$(SUDO) build/kernel.sh $(NEWER)
 
 # The slowest packages, which are started first.
 LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./cmd/jacod/node/certstore ./mesh/wireguard ./cluster/verifier ./gitsync ./cluster/rpc
@@ -105,9 +116,9 @@ attacks: ## Regenerate the git histories of the attack corpus
 
 .PHONY: demo
 demo: ## Demonstrate a signed push, an unsigned push and the audit trail on one node (DEMO_EXIT=1 exits when done)
-	build/deps.sh demo
+	$(SUDO) build/deps.sh demo
 	$(MAKE) build
-	$(GO) run ./tests/demo -bin bin
+	$(SUDO) $(GO) run ./tests/demo -bin bin
 
 .PHONY: picture
 picture: ## Save screenshots of a fleet of ten applications in tmp/dashboard, and update the README's picture
@@ -117,7 +128,7 @@ picture: ## Save screenshots of a fleet of ten applications in tmp/dashboard, an
 
 .PHONY: e2e
 e2e: ## Run end-to-end suites on real Docker Engines (SUITE=name selects one, SHORT=-short runs fewer rounds)
-	$(GO) run ./tests/harness/rig/cmd/suite -timeout 40m -at-once $(or $(AT_ONCE),1) $(SHORT) $(or $(SUITE),$(SUITES))
+	$(SUDO) $(GO) run ./tests/harness/rig/cmd/suite -timeout 40m -at-once $(or $(AT_ONCE),1) $(SHORT) $(or $(SUITE),$(SUITES))
 
 .PHONY: soak
 soak: ## Run 100 rolling updates under external load (JACO_UPDATES=n changes the number)
@@ -135,4 +146,4 @@ fuzz: ## Run every fuzz target for FUZZTIME (default 60s) each
 
 .PHONY: help
 help: ## Show this list
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  \033[1m%-10s\033[0m %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  \033[1m%-14s\033[0m %s\n", $$1, $$2}' $(MAKEFILE_LIST)

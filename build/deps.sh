@@ -3,14 +3,14 @@
 #
 #   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
 #   build/deps.sh test      for "make test"
-#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap
-#                           and systemd-nspawn, and with micromamba also oauth2-proxy, Docker Compose,
-#                           Traefik, sops and Gitea
+#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap,
+#                           systemd-nspawn and QEMU, and with micromamba also oauth2-proxy, Docker
+#                           Compose, Traefik, sops and Gitea
 #   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic and the programs
 #                           of conda-forge to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
-# engines.
+# engines. No package is removed, so an existing Docker installation stays as it is.
 set -euo pipefail
 
 say() { printf 'deps: %s\n' "$*"; }
@@ -24,6 +24,9 @@ missing=()
 need() { # program package
   command -v "$1" >/dev/null || missing+=("$2")
 }
+
+# Succeeds if apt knows a real package of that name. For a virtual package, apt-cache prints nothing.
+has_package() { [ -n "$(apt-cache show "$1" 2>/dev/null)" ]; }
 
 # Succeeds if a Docker Engine responds. /_ping exists in every API version.
 engine_answers() {
@@ -43,6 +46,9 @@ engine_answers() {
 }
 
 need_engine() {
+  case $(command -v dockerd || command -v docker) in
+    /snap/*) die "Docker is a snap, whose engine cannot run in the tests' namespaces; use docker.io or docker-ce, or a virtual machine" ;;
+  esac
   need dockerd docker.io
   need containerd containerd
   need runc runc
@@ -58,7 +64,7 @@ need_cli() {
 add_cli() {
   [ -n "$cli" ] || return 0
   local package=docker.io
-  if apt-cache show docker-cli >/dev/null 2>&1; then package=docker-cli; fi
+  if has_package docker-cli; then package=docker-cli; fi
   case " ${missing[*]} " in *" $package "*) ;; *) missing+=("$package") ;; esac
 }
 
@@ -66,6 +72,8 @@ need_test() {
   need_demo
   need_engine
   need nft nftables
+  need gcc build-essential # for the race detector
+  need mkfs.ext4 e2fsprogs
   need sshd openssh-server
   need openssl openssl
   need gpg gnupg
@@ -75,7 +83,7 @@ need_test() {
   need shellcheck shellcheck
   need nginx nginx-light
   need rclone rclone
-  need busybox busybox
+  need busybox busybox-static # some test images contain only this file
   # The tests use only the PostgreSQL server's files, which are not on the PATH.
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
 }
@@ -133,12 +141,14 @@ install_tools() {
 need_prometheus() {
   need prometheus prometheus
   need prometheus-node-exporter prometheus-node-exporter
-  if apt-cache show promtool >/dev/null 2>&1; then need promtool promtool; fi # separate after Debian 12
+  if has_package promtool; then need promtool promtool; fi # separate after Debian 12
 }
 
 need_machines() {
   need debootstrap debootstrap
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
   need systemd-nspawn systemd-container
+  need qemu-system-x86_64 qemu-system-x86
 }
 
 need_demo() {
@@ -191,18 +201,20 @@ install_missing() {
     say "nothing to install"
     return
   fi
-  local cmd=(apt-get install -y -q --no-install-recommends)
+  # Without --no-remove, apt would remove the packages of Docker CE to install docker.io or containerd.
+  local cmd=(apt-get install -y -q --no-install-recommends --no-remove)
   [ "$(id -u)" -eq 0 ] || die "missing: ${missing[*]}. Run as root, or install them: sudo ${cmd[*]} ${missing[*]}"
   command -v apt-get >/dev/null || die "missing: ${missing[*]}. apt-get was not found, so install them manually"
   say "installing with apt: ${missing[*]}"
   log=$(mktemp)
   trap 'unguard; rm -f "$log"' EXIT
   guard
-  export DEBIAN_FRONTEND=noninteractive
+  # Ubuntu's needrestart would restart running services after the installation.
+  export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
   apt-get update -q >"$log" 2>&1 || { cat "$log" >&2; die "apt-get update failed; see above"; }
   add_cli # again, because the package lists may have been empty before
   prepare_issuer
-  "${cmd[@]}" "${missing[@]}" >"$log" 2>&1 || { cat "$log" >&2; die "apt-get install failed; see above"; }
+  "${cmd[@]}" "${missing[@]}" >"$log" 2>&1 || { cat "$log" >&2; die "apt-get install failed; see above. If packages of Docker CE conflict, install docker-ce first"; }
   disable_new
   say "installed; no service was started"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Creates a root file system of a Debian release with the given packages, or adds the missing
-# packages to an existing one. It starts no services. build/release.sh and build/machine.sh call
-# it. Run it as root.
+# packages to an existing one. It starts no services. build/release.sh, build/machine.sh and
+# build/kernel.sh call it. Run it as root.
 #
 #   build/root.sh RELEASE DIRECTORY PACKAGE …
 set -euo pipefail
@@ -17,18 +17,24 @@ made=$root/var/lib/jaco-packages
 add() { # root package …
   local into=$1 && shift
   install -m 755 /dev/stdin "$into/usr/sbin/policy-rc.d" <<<$'#!/bin/sh\nexit 101'
-  DEBIAN_FRONTEND=noninteractive LC_ALL=C chroot "$into" apt-get install -y -q --no-install-recommends "$@"
+  # The packages' scripts need /proc. The mount ends with its private namespace.
+  # shellcheck disable=SC2016 # the inner shell expands
+  DEBIAN_FRONTEND=noninteractive LC_ALL=C unshare --mount --propagation private -- \
+    sh -c 'mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$into" \
+    apt-get install -y -q --no-install-recommends "$@"
   chroot "$into" apt-get clean
   rm "$into/usr/sbin/policy-rc.d"
 }
 
 if [ ! -d "$root" ]; then
-  mirror=$(awk '$1 == "URIs:" { print $2; exit } $1 == "deb" { print $2; exit }' \
-    /etc/apt/sources.list.d/*.sources /etc/apt/sources.list 2>/dev/null || true)
-  command -v debootstrap >/dev/null || apt-get install -y -q --no-install-recommends debootstrap
+  # Naming the keyring makes debootstrap fail without it, instead of skipping the verification.
+  keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+  if ! command -v debootstrap >/dev/null || [ ! -e "$keyring" ]; then
+    apt-get install -y -q --no-install-recommends debootstrap debian-archive-keyring
+  fi
   rm -rf --one-file-system "$root.new"
   mkdir -p "$(dirname "$root")"
-  debootstrap --variant=minbase "$release" "$root.new" "${mirror:-http://deb.debian.org/debian}"
+  debootstrap --variant=minbase --keyring="$keyring" "$release" "$root.new" "$("$(dirname "$0")/mirror.sh")"
   add "$root.new" "$@"
   mv "$root.new" "$root" # atomic, so $root is never incomplete
 else

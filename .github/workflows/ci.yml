@@ -23,4 +23,4 @@ jobs:
           "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/micromamba" --override-channels -c conda-forge micromamba
           sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
       # Its suites make network namespaces and start container engines.
-      - run: sudo env "PATH=$PATH" CI=true .ci/run
+      - run: build/sudo.sh .ci/run

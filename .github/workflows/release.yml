@@ -22,7 +22,7 @@ jobs:
           "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/micromamba" --override-channels -c conda-forge micromamba
           sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
       # The suites make network namespaces and start container engines.
-      - run: sudo env "PATH=$PATH" CI=true JACO_REQUIRE_RIG=1 make check test-all
+      - run: JACO_REQUIRE_RIG=1 build/sudo.sh make check test-all
   release:
     needs: test
     runs-on: ubuntu-24.04

@@ -22,7 +22,7 @@ const image = "jaco-demo/web"
 func (d *demo) prepare(ctx context.Context, bin string) (err error) {
 	d.printHeading("Set up Docker, a signing key and jacod")
 	if os.Geteuid() != 0 {
-		return errors.New("the demo needs root to create networks and firewall rules; run: sudo make demo")
+		return errors.New("the demo needs root to create networks and firewall rules; run: make demo")
 	}
 	if d.host, err = rig.NewHost(ctx); err != nil {
 		return err

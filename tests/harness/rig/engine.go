@@ -16,6 +16,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// defaultsEnv is the environment variable that, if not empty, gives all engines the defaults of a new
+// Docker 29 installation: the containerd image store and the userland proxy. It needs Docker 28 or
+// later.
+const defaultsEnv = "JACO_ENGINE_DEFAULTS"
+
+// containerdStore is the value of Engine.Storage for the containerd image store.
+const containerdStore = "containerd"
+
 // EngineConfig holds the options of an Engine.
 type EngineConfig struct {
 	// Subnet is a /16 and is required. Its first /24 is used for the default bridge. Its upper half
@@ -154,10 +162,14 @@ func (e *Engine) Start(ctx context.Context) error {
 		"--data-root", engineRoot(e.space), "--exec-root", filepath.Join(dir, "exec"),
 		"--host", e.Host(), "--pidfile", pidfile,
 		"--cgroup-parent", e.space.group.path, "--exec-opt", "native.cgroupdriver=cgroupfs",
-		"--storage-driver", e.storage,
 		"--default-address-pool", fmt.Sprintf("base=%s/17,size=28", netip.AddrFrom4(half)),
-		"--userland-proxy=false", "--iptables=true",
+		"--iptables=true",
 		"--log-driver", "json-file", "--log-opt", "max-size=1m",
+	}
+	if e.storage == containerdStore {
+		args = append(args, "--feature", "containerd-snapshotter=true")
+	} else {
+		args = append(args, "--storage-driver", e.storage, "--userland-proxy=false")
 	}
 	if e.cfg.Bridge != "" {
 		args = append(args, "--bridge", e.cfg.Bridge)
@@ -219,12 +231,16 @@ func (e *Engine) Version(ctx context.Context) (string, error) {
 	return v.Version, err
 }
 
-// Storage returns the storage driver in use, overlay2 or vfs.
+// Storage returns the image store in use: overlay2, vfs or containerd.
 func (e *Engine) Storage() string { return e.storage }
 
-// storageDriver returns "overlay2" if an overlay can be mounted in dir. Otherwise, for example if
-// dir is itself on an overlay, it returns "vfs", which is slow and uses more space.
+// storageDriver returns containerdStore if defaultsEnv is set, and "overlay2" if an overlay can be
+// mounted in dir. Otherwise, for example if dir is itself on an overlay, it returns "vfs", which is
+// slow and uses more space.
 func storageDriver(dir string) string {
+	if os.Getenv(defaultsEnv) != "" {
+		return containerdStore
+	}
 	probe := filepath.Join(dir, "probe")
 	defer func() { _ = os.RemoveAll(probe) }()
 	var parts []string
