@@ -245,7 +245,9 @@ type AddressChange struct {
 	Old netip.AddrPort `json:"old"`
 	// New is the node's current address. It is zero if the node has no address to advertise.
 	New netip.AddrPort `json:"new"`
-	// Follow is true if the node's jacod.yaml asks the cluster to use New.
+	// CanAccept is true if `jaco bootstrap join` can accept New, without a change to jacod.yaml.
+	CanAccept bool `json:"can_accept,omitempty"`
+	// Follow is true if that command or the node's jacod.yaml asks the cluster to use New.
 	Follow bool `json:"follow,omitempty"`
 	// Left is true if Old was on one of the machine's interfaces, and no longer is.
 	Left bool `json:"left,omitempty"`

@@ -27,8 +27,8 @@ const (
 	maxNonMemberStreams = 8
 )
 
-// Network holds the handlers that a member serves on the control port. All fields except Grants and
-// Dial are required.
+// Network holds the handlers that a member serves on the control port. All fields except Grants,
+// Addresses and Dial are required.
 type Network struct {
 	// Identity and Members authenticate peer calls and certificate renewals.
 	Identity *identity.Identity
@@ -43,6 +43,8 @@ type Network struct {
 	Recovery PeerRecovery
 	Join     JoinServer
 	Tokens   ReadTokens
+	// Addresses is optional.
+	Addresses PeerAddresses
 	// Control is the service on the local socket. Remote readers can call its read-only methods.
 	Control *Server
 	// Dial connects back to a joining node, to check that it is reachable.

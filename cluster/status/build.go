@@ -61,6 +61,9 @@ type Soft struct {
 	IgnoredTags liveness.IgnoredTags
 	// AddressChange is set if the answering node's address has changed.
 	AddressChange *liveness.AddressChange
+	// Unchecked is true if the answering node has had no leader since jacod started, and does not work without a
+	// leader either. Its state is then from before that start, and it has not compared the state with its containers.
+	Unchecked bool
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot
 	// supply this information, because the node cannot write the log either.
 	Fault string
@@ -134,6 +137,7 @@ func Build(in Input) *Status {
 	addOIDCFailures(in, status)
 	addIngressFailures(in, status)
 	addUnreported(in, status)
+	addUnchecked(in, status)
 	addProblems(in, status)
 	dropTraefikNotes(in.View, status.Deployments)
 	if meta := in.Snapshot.Meta(); meta != nil {

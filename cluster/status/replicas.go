@@ -18,6 +18,10 @@ func correctPhase(in Input, r *cluster.Replica, shown *Replica) {
 		shown.Phase, shown.Code, shown.Reason = cluster.Unknown, OutageCode(&n), n.Outage()
 		return
 	}
+	if in.Soft.Unchecked && r.Node == in.Soft.Node {
+		shown.Phase, shown.Code, shown.Reason = cluster.Unknown, CodeNoLeader, uncheckedReason(in)
+		return
+	}
 	port := closedPort(in, r)
 	if port == 0 || r.Phase == cluster.Unhealthy {
 		return

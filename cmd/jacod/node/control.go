@@ -55,6 +55,7 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 	input.Soft.FromLeader = m.queryLeader(leader, query)
 	input.Soft.HasWebhookSecret = m.config.Webhook.SecretFile != ""
 	input.Soft.AddressChange = m.addressChange.Load()
+	input.Soft.Unchecked = leader == "" && !m.isCurrent() && !m.isolation.Alone()
 	a.addProblems(&input.Soft)
 	input.Soft.Undecryptable = m.secrets.Undecryptable(snapshot, view)
 	if syncer := m.repo.Syncer(); syncer != nil {

@@ -5603,6 +5603,96 @@ func (*CutOffResponse) Descriptor() ([]byte, []int) {
 	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{98}
 }
 
+type ExchangeAddressesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// host:port of the caller's control port.
+	Address       string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExchangeAddressesRequest) Reset() {
+	*x = ExchangeAddressesRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExchangeAddressesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExchangeAddressesRequest) ProtoMessage() {}
+
+func (x *ExchangeAddressesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExchangeAddressesRequest.ProtoReflect.Descriptor instead.
+func (*ExchangeAddressesRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *ExchangeAddressesRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+type ExchangeAddressesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// host:port of each member's control port, by node name.
+	Addresses     map[string]string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExchangeAddressesResponse) Reset() {
+	*x = ExchangeAddressesResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExchangeAddressesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExchangeAddressesResponse) ProtoMessage() {}
+
+func (x *ExchangeAddressesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExchangeAddressesResponse.ProtoReflect.Descriptor instead.
+func (*ExchangeAddressesResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *ExchangeAddressesResponse) GetAddresses() map[string]string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
 
 const file_jaco_v1_rpc_proto_rawDesc = "" +
@@ -5990,7 +6080,14 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\rCutOffRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x10\n" +
-	"\x0eCutOffResponse2\xc1\n" +
+	"\x0eCutOffResponse\"4\n" +
+	"\x18ExchangeAddressesRequest\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\"\xaa\x01\n" +
+	"\x19ExchangeAddressesResponse\x12O\n" +
+	"\taddresses\x18\x01 \x03(\v21.jaco.v1.ExchangeAddressesResponse.AddressesEntryR\taddresses\x1a<\n" +
+	"\x0eAddressesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xc1\n" +
 	"\n" +
 	"\aControl\x123\n" +
 	"\x04Init\x12\x14.jaco.v1.InitRequest\x1a\x15.jaco.v1.InitResponse\x12;\n" +
@@ -6015,7 +6112,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRecover\x12\x17.jaco.v1.RecoverRequest\x1a\x18.jaco.v1.RecoverResponse\x12E\n" +
 	"\n" +
 	"BackupKeys\x12\x1a.jaco.v1.BackupKeysRequest\x1a\x1b.jaco.v1.BackupKeysResponse\x12<\n" +
-	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\xfb\r\n" +
+	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\xd7\x0e\n" +
 	"\x04Peer\x12<\n" +
 	"\aPropose\x12\x17.jaco.v1.ProposeRequest\x1a\x18.jaco.v1.ProposeResponse\x12B\n" +
 	"\tHeartbeat\x12\x19.jaco.v1.HeartbeatRequest\x1a\x1a.jaco.v1.HeartbeatResponse\x123\n" +
@@ -6042,7 +6139,8 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\tReadIndex\x12\x19.jaco.v1.ReadIndexRequest\x1a\x1a.jaco.v1.ReadIndexResponse\x12<\n" +
 	"\aRelease\x12\x17.jaco.v1.ReleaseRequest\x1a\x18.jaco.v1.ReleaseResponse\x129\n" +
 	"\x06LogEnd\x12\x16.jaco.v1.LogEndRequest\x1a\x17.jaco.v1.LogEndResponse\x129\n" +
-	"\x06CutOff\x12\x16.jaco.v1.CutOffRequest\x1a\x17.jaco.v1.CutOffResponse\x126\n" +
+	"\x06CutOff\x12\x16.jaco.v1.CutOffRequest\x1a\x17.jaco.v1.CutOffResponse\x12Z\n" +
+	"\x11ExchangeAddresses\x12!.jaco.v1.ExchangeAddressesRequest\x1a\".jaco.v1.ExchangeAddressesResponse\x126\n" +
 	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12H\n" +
 	"\vFindVolumes\x12\x1b.jaco.v1.FindVolumesRequest\x1a\x1c.jaco.v1.FindVolumesResponse\x12Z\n" +
 	"\x11CheckRequirements\x12!.jaco.v1.CheckRequirementsRequest\x1a\".jaco.v1.CheckRequirementsResponse2\xf4\x01\n" +
@@ -6069,7 +6167,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -6170,147 +6268,153 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*LogEndResponse)(nil),              // 96: jaco.v1.LogEndResponse
 	(*CutOffRequest)(nil),               // 97: jaco.v1.CutOffRequest
 	(*CutOffResponse)(nil),              // 98: jaco.v1.CutOffResponse
-	nil,                                 // 99: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 100: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 101: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 102: jaco.v1.CopyResponse
+	(*ExchangeAddressesRequest)(nil),    // 99: jaco.v1.ExchangeAddressesRequest
+	(*ExchangeAddressesResponse)(nil),   // 100: jaco.v1.ExchangeAddressesResponse
+	nil,                                 // 101: jaco.v1.LogsRequest.FromEntry
+	nil,                                 // 102: jaco.v1.ExchangeAddressesResponse.AddressesEntry
+	(*timestamppb.Timestamp)(nil),       // 103: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 104: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 105: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,   // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
 	11,  // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	100, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	100, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	99,  // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	100, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	103, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	103, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	101, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	103, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
 	28,  // 6: jaco.v1.CheckRequirementsRequest.requirements:type_name -> jaco.v1.Requirement
-	100, // 7: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	100, // 8: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	103, // 7: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	103, // 8: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
 	72,  // 9: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
 	79,  // 10: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
 	80,  // 11: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
 	80,  // 12: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	100, // 13: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	100, // 14: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	103, // 13: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	103, // 14: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
 	94,  // 15: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
 	93,  // 16: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
-	100, // 17: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	100, // 18: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	100, // 19: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
-	2,   // 20: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
-	5,   // 21: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
-	7,   // 22: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
-	9,   // 23: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
-	14,  // 24: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
-	16,  // 25: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	37,  // 26: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
-	39,  // 27: jaco.v1.Control.Position:input_type -> jaco.v1.PositionRequest
-	18,  // 28: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	22,  // 29: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	24,  // 30: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	31,  // 31: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	33,  // 32: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	35,  // 33: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	41,  // 34: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	20,  // 35: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	85,  // 36: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	83,  // 37: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	87,  // 38: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	91,  // 39: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	89,  // 40: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	51,  // 41: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	53,  // 42: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	55,  // 43: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	59,  // 44: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,   // 45: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	12,  // 46: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
-	61,  // 47: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	22,  // 48: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	63,  // 49: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	101, // 50: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	31,  // 51: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	66,  // 52: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	66,  // 53: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	33,  // 54: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	70,  // 55: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	41,  // 56: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	43,  // 57: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	45,  // 58: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	47,  // 59: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	49,  // 60: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	81,  // 61: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	57,  // 62: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	95,  // 63: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	97,  // 64: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	24,  // 65: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	26,  // 66: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
-	29,  // 67: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
-	65,  // 68: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	66,  // 69: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	70,  // 70: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	73,  // 71: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	75,  // 72: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	77,  // 73: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,   // 74: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,   // 75: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,   // 76: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,   // 77: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10,  // 78: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	15,  // 79: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	17,  // 80: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	38,  // 81: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	40,  // 82: jaco.v1.Control.Position:output_type -> jaco.v1.PositionResponse
-	19,  // 83: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	23,  // 84: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	25,  // 85: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	32,  // 86: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	34,  // 87: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	36,  // 88: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	42,  // 89: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	21,  // 90: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	86,  // 91: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	84,  // 92: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	88,  // 93: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	92,  // 94: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	90,  // 95: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	52,  // 96: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	54,  // 97: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	56,  // 98: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	60,  // 99: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,   // 100: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	13,  // 101: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
-	62,  // 102: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	23,  // 103: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	64,  // 104: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	102, // 105: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	32,  // 106: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	67,  // 107: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	68,  // 108: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	34,  // 109: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	71,  // 110: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	42,  // 111: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	44,  // 112: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	46,  // 113: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	48,  // 114: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	50,  // 115: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	82,  // 116: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	58,  // 117: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	96,  // 118: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	98,  // 119: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	25,  // 120: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	27,  // 121: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
-	30,  // 122: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
-	69,  // 123: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	67,  // 124: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	71,  // 125: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	74,  // 126: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	76,  // 127: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	78,  // 128: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,   // 129: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	75,  // [75:130] is the sub-list for method output_type
-	20,  // [20:75] is the sub-list for method input_type
-	20,  // [20:20] is the sub-list for extension type_name
-	20,  // [20:20] is the sub-list for extension extendee
-	0,   // [0:20] is the sub-list for field type_name
+	103, // 17: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	103, // 18: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	102, // 19: jaco.v1.ExchangeAddressesResponse.addresses:type_name -> jaco.v1.ExchangeAddressesResponse.AddressesEntry
+	103, // 20: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	2,   // 21: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
+	5,   // 22: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
+	7,   // 23: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
+	9,   // 24: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
+	14,  // 25: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
+	16,  // 26: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
+	37,  // 27: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	39,  // 28: jaco.v1.Control.Position:input_type -> jaco.v1.PositionRequest
+	18,  // 29: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	22,  // 30: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	24,  // 31: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	31,  // 32: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	33,  // 33: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	35,  // 34: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	41,  // 35: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	20,  // 36: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	85,  // 37: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	83,  // 38: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	87,  // 39: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	91,  // 40: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	89,  // 41: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	51,  // 42: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	53,  // 43: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	55,  // 44: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	59,  // 45: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,   // 46: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	12,  // 47: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
+	61,  // 48: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	22,  // 49: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	63,  // 50: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	104, // 51: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	31,  // 52: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	66,  // 53: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	66,  // 54: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	33,  // 55: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	70,  // 56: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	41,  // 57: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	43,  // 58: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	45,  // 59: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	47,  // 60: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	49,  // 61: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	81,  // 62: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	57,  // 63: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	95,  // 64: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	97,  // 65: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	99,  // 66: jaco.v1.Peer.ExchangeAddresses:input_type -> jaco.v1.ExchangeAddressesRequest
+	24,  // 67: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	26,  // 68: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
+	29,  // 69: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
+	65,  // 70: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	66,  // 71: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	70,  // 72: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	73,  // 73: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	75,  // 74: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	77,  // 75: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,   // 76: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,   // 77: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,   // 78: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,   // 79: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10,  // 80: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	15,  // 81: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	17,  // 82: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	38,  // 83: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	40,  // 84: jaco.v1.Control.Position:output_type -> jaco.v1.PositionResponse
+	19,  // 85: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	23,  // 86: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	25,  // 87: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	32,  // 88: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	34,  // 89: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	36,  // 90: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	42,  // 91: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	21,  // 92: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	86,  // 93: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	84,  // 94: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	88,  // 95: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	92,  // 96: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	90,  // 97: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	52,  // 98: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	54,  // 99: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	56,  // 100: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	60,  // 101: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,   // 102: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	13,  // 103: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
+	62,  // 104: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	23,  // 105: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	64,  // 106: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	105, // 107: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	32,  // 108: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	67,  // 109: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	68,  // 110: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	34,  // 111: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	71,  // 112: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	42,  // 113: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	44,  // 114: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	46,  // 115: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	48,  // 116: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	50,  // 117: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	82,  // 118: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	58,  // 119: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	96,  // 120: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	98,  // 121: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	100, // 122: jaco.v1.Peer.ExchangeAddresses:output_type -> jaco.v1.ExchangeAddressesResponse
+	25,  // 123: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	27,  // 124: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
+	30,  // 125: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
+	69,  // 126: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	67,  // 127: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	71,  // 128: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	74,  // 129: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	76,  // 130: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	78,  // 131: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,   // 132: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	77,  // [77:133] is the sub-list for method output_type
+	21,  // [21:77] is the sub-list for method input_type
+	21,  // [21:21] is the sub-list for extension type_name
+	21,  // [21:21] is the sub-list for extension extendee
+	0,   // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_rpc_proto_init() }
@@ -6325,7 +6429,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   100,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

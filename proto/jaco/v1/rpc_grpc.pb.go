@@ -979,6 +979,7 @@ const (
 	Peer_Release_FullMethodName             = "/jaco.v1.Peer/Release"
 	Peer_LogEnd_FullMethodName              = "/jaco.v1.Peer/LogEnd"
 	Peer_CutOff_FullMethodName              = "/jaco.v1.Peer/CutOff"
+	Peer_ExchangeAddresses_FullMethodName   = "/jaco.v1.Peer/ExchangeAddresses"
 	Peer_Usage_FullMethodName               = "/jaco.v1.Peer/Usage"
 	Peer_FindVolumes_FullMethodName         = "/jaco.v1.Peer/FindVolumes"
 	Peer_CheckRequirements_FullMethodName   = "/jaco.v1.Peer/CheckRequirements"
@@ -1048,6 +1049,9 @@ type PeerClient interface {
 	LogEnd(ctx context.Context, in *LogEndRequest, opts ...grpc.CallOption) (*LogEndResponse, error)
 	// CutOff notifies a node that the caller has recovered the cluster without it.
 	CutOff(ctx context.Context, in *CutOffRequest, opts ...grpc.CallOption) (*CutOffResponse, error)
+	// ExchangeAddresses reports the caller's address, and returns the addresses that the called node uses.
+	// Members whose addresses have changed find each other with it. It needs no leader.
+	ExchangeAddresses(ctx context.Context, in *ExchangeAddressesRequest, opts ...grpc.CallOption) (*ExchangeAddressesResponse, error)
 	// Usage is like Control.Usage, but returns only the called node's own records.
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
 	// FindVolumes returns the named Docker volumes that exist on the called node.
@@ -1344,6 +1348,16 @@ func (c *peerClient) CutOff(ctx context.Context, in *CutOffRequest, opts ...grpc
 	return out, nil
 }
 
+func (c *peerClient) ExchangeAddresses(ctx context.Context, in *ExchangeAddressesRequest, opts ...grpc.CallOption) (*ExchangeAddressesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExchangeAddressesResponse)
+	err := c.cc.Invoke(ctx, Peer_ExchangeAddresses_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UsageResponse)
@@ -1438,6 +1452,9 @@ type PeerServer interface {
 	LogEnd(context.Context, *LogEndRequest) (*LogEndResponse, error)
 	// CutOff notifies a node that the caller has recovered the cluster without it.
 	CutOff(context.Context, *CutOffRequest) (*CutOffResponse, error)
+	// ExchangeAddresses reports the caller's address, and returns the addresses that the called node uses.
+	// Members whose addresses have changed find each other with it. It needs no leader.
+	ExchangeAddresses(context.Context, *ExchangeAddressesRequest) (*ExchangeAddressesResponse, error)
 	// Usage is like Control.Usage, but returns only the called node's own records.
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
 	// FindVolumes returns the named Docker volumes that exist on the called node.
@@ -1526,6 +1543,9 @@ func (UnimplementedPeerServer) LogEnd(context.Context, *LogEndRequest) (*LogEndR
 }
 func (UnimplementedPeerServer) CutOff(context.Context, *CutOffRequest) (*CutOffResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CutOff not implemented")
+}
+func (UnimplementedPeerServer) ExchangeAddresses(context.Context, *ExchangeAddressesRequest) (*ExchangeAddressesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExchangeAddresses not implemented")
 }
 func (UnimplementedPeerServer) Usage(context.Context, *UsageRequest) (*UsageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Usage not implemented")
@@ -1950,6 +1970,24 @@ func _Peer_CutOff_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_ExchangeAddresses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExchangeAddressesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).ExchangeAddresses(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_ExchangeAddresses_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).ExchangeAddresses(ctx, req.(*ExchangeAddressesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_Usage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(UsageRequest)
 	if err := dec(in); err != nil {
@@ -2086,6 +2124,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CutOff",
 			Handler:    _Peer_CutOff_Handler,
+		},
+		{
+			MethodName: "ExchangeAddresses",
+			Handler:    _Peer_ExchangeAddresses_Handler,
 		},
 		{
 			MethodName: "Usage",
