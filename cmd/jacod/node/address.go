@@ -111,12 +111,12 @@ func hasAddress(here []host.Address, address netip.Addr) bool {
 
 // findAddressChange compares the address that the cluster knows with the configuration and the
 // interfaces. The parameter wasLocal is true if an interface has ever had the known address.
-// Otherwise an advertise_address that no interface has is taken to be the address of a NAT router.
+// Otherwise a known address that no interface has is taken to be the address of a NAT router.
 func findAddressChange(settings config.Config, known netip.AddrPort, wasLocal bool, here []host.Address) *liveness.AddressChange {
 	address, _ := netip.ParseAddr(settings.AdvertiseAddress) // invalid if it is not set
 	follow, present := settings.FollowAddress, hasAddress(here, known.Addr())
 	switch {
-	case !address.IsValid() && present:
+	case !address.IsValid() && (present || !wasLocal):
 		address = known.Addr()
 	case !address.IsValid(), address == known.Addr() && wasLocal && !present:
 		follow = follow && !address.IsValid() // advertise_address must be corrected first

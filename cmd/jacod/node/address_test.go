@@ -24,6 +24,7 @@ func TestFindAddressChange(t *testing.T) {
 		{name: "the same", here: "10.0.0.5", want: unchanged},
 		{name: "an additional address", here: "10.0.0.1 10.0.0.5", want: unchanged},
 		{name: "behind NAT", advertise: "10.0.0.5", here: "192.168.0.2", behindNAT: true, want: unchanged},
+		{name: "behind NAT, without a setting", here: "192.168.0.2", behindNAT: true, want: unchanged},
 		{name: "a new lease", here: "10.0.0.6", want: "10.0.0.6:7000", follow: true},
 		{name: "a new setting", advertise: "10.0.0.7", here: "10.0.0.5", want: "10.0.0.7:7000", follow: true},
 		{name: "an outdated setting", advertise: "10.0.0.5", here: "10.0.0.6", want: "10.0.0.6:7000"},
