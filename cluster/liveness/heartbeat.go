@@ -129,6 +129,8 @@ type LeaderStatus struct {
 	// OverQuota holds, by node, the kind of log entry that the leader recently refused because the
 	// node exceeded its quota.
 	OverQuota map[string]cluster.CommandKind `json:"over_quota,omitempty"`
+	// MemoryStalls is the result of Pressures.MemoryStalls.
+	MemoryStalls map[string]MemoryStall `json:"memory_stalls,omitempty"`
 	// AddressChanges holds, by node, the address changes that are not in the state.
 	AddressChanges map[string]AddressChange `json:"address_changes,omitempty"`
 	// Diverged is the result of the function Diverged.
