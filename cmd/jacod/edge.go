@@ -18,7 +18,7 @@ import (
 func newEdgeCommand() *cobra.Command {
 	var file string
 	load := func(cmd *cobra.Command) (config.Config, *slog.Logger, error) {
-		config, err := config.LoadHost(file, cmd.Flags().Changed("config"))
+		config, err := loadConfig(file, cmd.Flags().Changed("config"))
 		config.Version = version
 		return config, newLogger(os.Stderr, config.Log).With("process", "edge"), err
 	}

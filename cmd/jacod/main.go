@@ -64,7 +64,7 @@ func newRoot() *cobra.Command {
 		Args:          cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runVersion(cmd.Context(), file, func(ctx context.Context, machine node.Machine) error {
-				config, err := config.LoadHost(file, cmd.Flags().Changed("config"))
+				config, err := loadConfig(file, cmd.Flags().Changed("config"))
 				if err != nil {
 					return err
 				}

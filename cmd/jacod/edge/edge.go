@@ -34,11 +34,12 @@ const (
 
 // process is a running edge.
 type process struct {
-	name   string // node name
-	mesh   *mesh.Mesh
-	store  *store
-	last   *edgestate.State // state in effect, or nil; used only by Feed after startup
-	logger *slog.Logger
+	name    string // node name when the edge started
+	dataDir string
+	mesh    *mesh.Mesh
+	store   *store
+	last    *edgestate.State // state in effect, or nil; used only by Feed after startup
+	logger  *slog.Logger
 	// link carries certificate storage requests to jacod. certificates is the certmagic storage
 	// built on it.
 	link         *rpc.StorageLink
@@ -82,7 +83,7 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 	}
 	deps := machine.deps()
 	deps.Keep, deps.Clock, deps.Logger = store.saveMemory, time.Now, logger
-	e := &process{name: config.Name, store: store, logger: logger, link: rpc.NewStorageLink()}
+	e := &process{name: config.Name, dataDir: config.DataDir, store: store, logger: logger, link: rpc.NewStorageLink()}
 	if err := e.openIngress(ctx, directory, config, portsOf(inherited)); err != nil {
 		return errors.Join(err, listener.Close())
 	}
@@ -207,8 +208,8 @@ func (e *process) Feed(ctx context.Context, states <-chan *edgestate.State, repo
 		case <-ctx.Done():
 			return nil
 		case state := <-states:
-			if state.Node != e.name {
-				return fmt.Errorf("this is the edge of %s, not of %s: check name and edge.socket in jacod.yaml", e.name, state.Node)
+			if err := e.checkNode(state.Node); err != nil {
+				return err
 			}
 			if err := e.apply(ctx, state); err != nil {
 				return err
@@ -220,6 +221,18 @@ func (e *process) Feed(ctx context.Context, states <-chan *edgestate.State, repo
 		case <-left:
 		}
 	}
+}
+
+// checkNode returns an error if a state is for another node. The node may have joined a cluster under another name
+// since the edge started, so the stored name counts too.
+func (e *process) checkNode(name string) error {
+	if name == e.name || e.last != nil && name == e.last.Node {
+		return nil
+	}
+	if member, err := datadir.LoadMembership(e.dataDir); err == nil && name == member.Node {
+		return nil
+	}
+	return fmt.Errorf("this is the edge of %s, not of %s: check data_dir and edge.socket in jacod.yaml", e.name, name)
 }
 
 // lock creates the edge's directory and locks it exclusively until the returned file is closed. The

@@ -119,7 +119,7 @@ func newTestEdge(t *testing.T, directory string, at testIngress) *process {
 	host := new(fakeHost)
 	logger := slog.New(slog.DiscardHandler)
 	store := newStore(directory, logger)
-	e := &process{name: "n1", store: store, logger: logger, link: rpc.NewStorageLink()}
+	e := &process{name: "n1", dataDir: directory, store: store, logger: logger, link: rpc.NewStorageLink()}
 	var err error
 	e.certificates, err = OpenCertificates(directory, t.TempDir(), e.link, logger)
 	check(t, err)

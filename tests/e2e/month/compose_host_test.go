@@ -22,7 +22,8 @@ func startComposeHost(t *testing.T) *month {
 	c := stage.NewCluster(t, stage.ClusterConfig{
 		Nodes: 1, NoInit: true, Transport: stage.HTTP, Registry: true, Images: []rig.Image{postgres},
 		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
-			config.Settings["name"], m.nextNodeName = cmp.Or(m.nextNodeName, node.Name), ""
+			config.Settings["name"] = nil // as packaged
+			config.HostName, m.nextNodeName = cmp.Or(m.nextNodeName, node.Name), ""
 		},
 	})
 	host := c.Member(0)

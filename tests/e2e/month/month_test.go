@@ -36,6 +36,7 @@ var steps = []step{
 	{"rollback-image", rollBackImage, after{"team"}},
 	{"rollback-to", rollBackThreeReleases, after{"team"}},
 	{"host-name", keepHostName, after{"import"}},
+	{"rename-host", renameHost, after{"import"}},
 	{"no-leader", crashWithoutLeader, after{"third-node"}},
 	{"hung-blog", hangWithoutData, after{"import"}},
 	{"hung-shop", hangWithData, after{"team"}},

@@ -21,6 +21,8 @@ type DaemonConfig struct {
 	// Settings are top-level keys for jacod.yaml. They override the rig's defaults for data_dir,
 	// socket, name, advertise_address, engine, edge and wireguard. A nil value removes a key.
 	Settings map[string]any
+	// HostName is the initial value of Daemon.HostName.
+	HostName string
 	// Env is added to the environment of jacod.
 	Env []string
 	// DataSize, if not 0, puts the data directory on a separate file system of that many bytes, so
@@ -37,6 +39,8 @@ type Daemon struct {
 	Socket string
 	// DataDir and ConfigFile survive Kill, Stop and Restart.
 	DataDir, ConfigFile string
+	// HostName, if set, is the host name that jacod and its edge see from their next start.
+	HostName string
 
 	jacod, jaco string
 	env         []string
@@ -57,7 +61,7 @@ func NewDaemon(node *Node, cfg DaemonConfig) (*Daemon, error) {
 	dir := filepath.Join(node.Dir, "jacod")
 	d := &Daemon{
 		Node: node, Socket: filepath.Join(dir, "jacod.sock"), DataDir: defaultDataDir(node),
-		ConfigFile: filepath.Join(dir, "jacod.yaml"), jacod: cfg.Jacod, jaco: cfg.Jaco, env: cfg.Env,
+		ConfigFile: filepath.Join(dir, "jacod.yaml"), jacod: cfg.Jacod, jaco: cfg.Jaco, env: cfg.Env, HostName: cfg.HostName,
 	}
 	for name, path := range map[string]*string{"jacod": &d.jacod, "jaco": &d.jaco} {
 		if *path != "" {
@@ -118,11 +122,12 @@ func (d *Daemon) Start(ctx context.Context) error {
 	if err := os.Remove(d.Socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove stale socket: %w", err)
 	}
+	process := ProcConfig{Name: "jacod", Path: d.jacod, Args: []string{"--config", d.ConfigFile}, Env: d.environment()}
+	if d.HostName != "" {
+		process = withHostName(process, d.HostName)
+	}
 	var err error
-	d.proc, err = d.Node.Start(ctx, ProcConfig{
-		Name: "jacod", Path: d.jacod, Args: []string{"--config", d.ConfigFile}, Env: d.environment(),
-	})
-	if err != nil {
+	if d.proc, err = d.Node.Start(ctx, process); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
