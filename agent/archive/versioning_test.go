@@ -30,14 +30,15 @@ const (
 	versionedName  = "acme-backups"
 )
 
-// documented returns the only code block of a language in protectionPage.
-func documented(t *testing.T, language string) string {
+// documented returns the only code block in protectionPage that contains a text.
+func documented(t *testing.T, text string) string {
 	t.Helper()
 	page, err := os.ReadFile(protectionPage)
 	must(t, err)
-	blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks := regexp.MustCompile("(?s)```[a-z]*\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks = slices.DeleteFunc(blocks, func(block []string) bool { return !strings.Contains(block[1], text) })
 	if len(blocks) != 1 {
-		t.Fatalf("%s has %d blocks of %s, want 1", protectionPage, len(blocks), language)
+		t.Fatalf("%s has %d code blocks with %s, want 1", protectionPage, len(blocks), text)
 	}
 	return blocks[0][1]
 }
@@ -68,7 +69,7 @@ func newVersionedBucket(t *testing.T, objectLock bool) *versionedBucket {
 	} else {
 		must(t, b.admin.EnableVersioning(t.Context(), versionedName))
 	}
-	must(t, b.admin.SetBucketPolicy(t.Context(), versionedName, strings.TrimSpace(strings.ReplaceAll(documented(t, "json"), "NODE_ACCOUNT", "node"))))
+	must(t, b.admin.SetBucketPolicy(t.Context(), versionedName, strings.TrimSpace(strings.ReplaceAll(documented(t, "NODE_ACCOUNT"), "NODE_ACCOUNT", "node"))))
 	return b
 }
 
@@ -142,6 +143,23 @@ func (b *versionedBucket) resetTimes(versions []minio.ObjectInfo) {
 	}))
 }
 
+// TestDocumentedDeletionTest runs the last step of the bucket's setup with the nodes' key, and with a key that has
+// too many rights.
+func TestDocumentedDeletionTest(t *testing.T) {
+	t.Parallel()
+	b := newVersionedBucket(t, false)
+	for user, want := range map[string]string{"node": "403\n", "admin": "204\n"} {
+		command := exec.CommandContext(t.Context(), "sh", "-eu", "-c", documented(t, "versionId"))
+		command.Env = []string{
+			"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(),
+			"ENDPOINT=http://" + b.address, "REGION=us-east-1", "ACCESS_KEY=" + user, "SECRET_KEY=" + user + "-secret",
+		}
+		if output, err := command.CombinedOutput(); err != nil || string(output) != want {
+			t.Errorf("with the key of %s: %q, %v, want %q", user, output, err, want)
+		}
+	}
+}
+
 // TestRecoverFromVersions destroys a target with the nodes' credentials, and recovers it with the
 // documented command.
 func TestRecoverFromVersions(t *testing.T) {
@@ -167,7 +185,7 @@ func TestRecoverFromVersions(t *testing.T) {
 				t.Fatalf("list the destroyed target: error %v", err)
 			}
 
-			command := exec.CommandContext(t.Context(), "sh", "-eu", "-c", documented(t, "sh"))
+			command := exec.CommandContext(t.Context(), "sh", "-eu", "-c", documented(t, "--s3-version-at"))
 			command.Env = []string{
 				"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "BEFORE=" + before.UTC().Format(time.RFC3339),
 				"RCLONE_CONFIG_STORE_TYPE=s3", "RCLONE_CONFIG_STORE_PROVIDER=Other", "RCLONE_CONFIG_STORE_ENDPOINT=http://" + b.address,
