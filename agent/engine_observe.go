@@ -33,7 +33,8 @@ func (l *loop) onListed(m engineListed) {
 		}
 	}
 	for _, o := range l.containers {
-		if o.Status == engine.StatusRunning && o.Health != engine.HealthNone && o.Labels[engine.LabelReplica] != "" {
+		checked := o.Status == engine.StatusRunning && o.Health != engine.HealthNone && o.Labels[engine.LabelReplica] != ""
+		if checked && !m.info.ResumesHealthchecks() {
 			l.update(o.Labels[engine.LabelReplica], func(m *memory) { m.healthDue = o.HealthDue })
 		}
 	}
