@@ -24,12 +24,32 @@ type prefetcher struct {
 	lastBeat *liveness.PrefetchStatus
 }
 
+// anyUnknown reports whether a registry lacks one of the wanted images.
+func (p *prefetcher) anyUnknown() bool {
+	for _, image := range p.wanted {
+		if image.unknown {
+			return true
+		}
+	}
+	return false
+}
+
 type prefetch struct {
 	cancel    context.CancelFunc // cancels the prefetch
 	present   bool
 	lastError string
 	unknown   bool // the registry does not have the image
+	// The newest claim and retry tag when the prefetch began; see liveness.PrefetchStatus.
+	claim, retry uint64
 }
+
+// A registry may count each request for an image that it does not have against a rate limit. The delay between such
+// requests is therefore the time since the first, divided by unknownImageDivisor, up to maxUnknownImageBackoff. An
+// image that is pushed a few minutes after its commit is still found soon.
+const (
+	unknownImageDivisor    = 4
+	maxUnknownImageBackoff = time.Hour
+)
 
 // recordResult records the result of a pull attempt.
 func (c *prefetch) recordResult(err error) {
@@ -114,8 +134,17 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 		return
 	}
 	wanted := in.imagesToPrefetch()
+	beat := &liveness.PrefetchStatus{Claim: in.view.Claim, Accepted: max(in.view.ClaimIndex, liveness.AcceptedNone)}
+	retries := in.retries // set only while a revision is rolled back
+	if l.prefetches.anyUnknown() {
+		retries = in.view.WaitingRetries(l.State.Read().TagRequests(), in.now)
+	}
+	for _, q := range retries {
+		beat.Retry = max(beat.Retry, q.CreateIndex)
+	}
 	for key, image := range l.prefetches.wanted {
-		if _, still := wanted[key]; !still {
+		startOver := image.unknown && (beat.Claim > image.claim || beat.Retry > image.retry)
+		if _, still := wanted[key]; !still || startOver {
 			image.cancel()
 			delete(l.prefetches.wanted, key)
 		}
@@ -123,17 +152,13 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 	for key := range wanted {
 		if l.prefetches.wanted[key] == nil {
 			waiting, end := context.WithCancel(ctx)
-			image := &prefetch{cancel: end}
+			image := &prefetch{cancel: end, claim: beat.Claim, retry: beat.Retry}
 			l.prefetches.wanted[key] = image
 			l.exec.wg.Go(func() { l.exec.prefetchImage(waiting, ctx, key, image) })
 		}
 	}
-	beat := &liveness.PrefetchStatus{Claim: in.view.Claim, Accepted: max(in.view.ClaimIndex, liveness.AcceptedNone)}
 	l.prefetches.checks = l.prefetches.checks.update(ctx, l.exec, in)
 	beat.Unmet = l.prefetches.checks.unmet()
-	for _, q := range in.retries {
-		beat.Retry = max(beat.Retry, q.CreateIndex)
-	}
 	for key, image := range l.prefetches.wanted {
 		if image.present && wanted[key] {
 			beat.Here = append(beat.Here, key.reference)
@@ -160,7 +185,7 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 // Cancelling ctx does not abort a pull in progress, because the new replica may be waiting for the
 // image. Only the loop's context, the parameter run, aborts the pull.
 func (x *executor) prefetchImage(ctx, run context.Context, key imageKey, image *prefetch) {
-	for {
+	for began := time.Now(); ; {
 		_, err := x.prep.image(ctx, run, key)
 		if ctx.Err() != nil {
 			return
@@ -174,6 +199,8 @@ func (x *executor) prefetchImage(ctx, run context.Context, key imageKey, image *
 			delay = time.Until(later.at)
 		} else if errors.Is(err, engine.ErrUnavailable) {
 			delay = x.cfg.BackoffMin
+		} else if _, unknown := errors.AsType[*unknownImageError](err); unknown {
+			delay = max(delay, min(time.Since(began)/unknownImageDivisor, maxUnknownImageBackoff))
 		}
 		if !wait.Sleep(ctx, delay) {
 			return

@@ -90,6 +90,9 @@ func (as *actions) retryRequested() {
 		if as.in.frozen[name] || as.out.writesStatus(name) || a.RolledBack(st) && (!a.CanRetry(st) || !as.readyForRetry(name, q.CreateIndex)) {
 			continue
 		}
+		if as.awaitsNewPull(name, q.CreateIndex) {
+			continue
+		}
 		if a.RolledBack(st) {
 			st = verified.Retried(st)
 		}

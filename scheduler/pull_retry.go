@@ -78,6 +78,22 @@ func (as *actions) readyForRetry(deployment string, requested uint64) bool {
 	return ready
 }
 
+// awaitsNewPull reports whether a paused rollout's image is unknown according to a pull from before the retry tag at
+// the raft index "requested". That result would pause the rollout again at once.
+func (as *actions) awaitsNewPull(deployment string, requested uint64) bool {
+	for _, s := range as.services.of(deployment) {
+		if s.spec == nil || s.rec.Rollout.State != cluster.RolloutPaused {
+			continue
+		}
+		for node, beat := range as.images.reports() {
+			if beat != nil && beat.Retry < requested && as.nodes.isReady(node) && slices.Contains(beat.Unknown, s.spec.Container.Image) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // retryAdvice describes how to retry a revision that was rolled back.
 func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) []status.Step {
 	folder := "deployments/" + d.Name
