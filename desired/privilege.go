@@ -67,6 +67,9 @@ const (
 	// host-gateway in extra_hosts is accepted even without this privilege, because many compose
 	// files define that host name but never connect to it.
 	PrivilegeHostGateway = "host-gateway"
+	// PrivilegeCloudMetadata allows containers to reach a cloud's metadata service, if the trust policy
+	// restricts it. No compose field needs this privilege: the firewall enforces it.
+	PrivilegeCloudMetadata = "cloud-metadata"
 
 	privilegeCapability = "cap:"     // + capability name without CAP_
 	privilegeBind       = "bind:"    // + host path, which may end in /**

@@ -153,6 +153,9 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 	plan.Firewall.Down = sortedPrefixes(plan.Firewall.Down)
 	plan.Firewall.Released = released
 	plan.Firewall.RoutePorts = local.RoutePorts
+	if state.Metadata != nil {
+		plan.Firewall.RestrictMetadata, plan.Firewall.MetadataNetworks = true, state.Metadata.Networks
+	}
 	addMetrics(&plan, state.Metrics)
 	return plan, nil
 }

@@ -50,6 +50,9 @@ func printFirewall(b *strings.Builder, f firewall.Config) {
 	if len(f.HostGateway) > 0 {
 		fmt.Fprintf(b, "\thost-gateway %s\n", join(f.HostGateway))
 	}
+	if f.RestrictMetadata {
+		fmt.Fprintf(b, "\tcloud-metadata %s\n", strings.Join(orNone(f.MetadataNetworks), " "))
+	}
 	if f.MetricsPort != 0 {
 		fmt.Fprintf(b, "\tmetrics port %d scrapers %s\n", f.MetricsPort, join(f.Scrapers))
 	}

@@ -103,6 +103,9 @@ type Trust struct {
 	RollbackApprovals int
 	// ImagesPinned is set if every image reference must have a digest.
 	ImagesPinned bool
+	// RestrictsMetadata is set if containers need the privilege cloud-metadata to reach a cloud's
+	// metadata service.
+	RestrictsMetadata bool
 	// MaxAge is the time without a new commit after which an alert is raised. Zero disables the
 	// alert.
 	MaxAge time.Duration

@@ -28,6 +28,7 @@ func PrivilegeTable() []Privilege {
 		{"bind:", "mount this host path, or any path under it if the value ends in /**", isBindPath, "a clean absolute path, as in bind:/srv/backup or bind:/srv/**"},
 		{"cap:", "add this capability beyond Docker's default set", isCapability, "a name without CAP_, as in cap:NET_ADMIN"},
 		{"clear-secrets", "use unencrypted files from the repository as secrets", nil, ""},
+		{cloudMetadataPrivilege, "reach the cloud's metadata service, which has the node's credentials and user data", nil, ""},
 		{commandSecretsPrivilege, "use encrypted variables in commands, healthchecks and labels, where approvers cannot read them but Docker shows them", nil, ""},
 		{"devices", "use devices of the node", nil, ""},
 		{"domain:", "share this domain with another deployment, or get a public certificate for this wildcard", isDomain,
@@ -65,8 +66,11 @@ const (
 // portPrivilege is the only privilege that needs RulesChanges.
 const portPrivilege = "port:"
 
-// commandSecretsPrivilege is the only privilege that needs RulesRelease5.
-const commandSecretsPrivilege = "command-secrets"
+// The privileges that need RulesRelease5.
+const (
+	cloudMetadataPrivilege  = "cloud-metadata"
+	commandSecretsPrivilege = "command-secrets"
+)
 
 func isPortNumber(value string) bool {
 	number, err := strconv.ParseUint(value, 10, 16)

@@ -33,12 +33,15 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		name, other string // other is the value that is not the default
 		to          *bool
 	}{
+		{"cloud_metadata", "restricted", &r.trust.RestrictsMetadata},
 		{"history", "first-parent", &r.trust.FirstParent},
 		{"images", "pinned", &r.trust.ImagesPinned},
 		{"unsigned_commits", "wait", &r.trust.UnsignedWait},
 	}
-	if top["combine_approvals"] != nil {
-		r.trust.release5Field = "combine_approvals"
+	for _, name := range []string{"cloud_metadata", "combine_approvals"} {
+		if top[name] != nil {
+			r.trust.release5Field = name
+		}
 	}
 	if top["unsigned_commits"] != nil {
 		r.trust.newField = "unsigned_commits"
@@ -238,7 +241,7 @@ func (r *trustReader) allowEntry(n *yaml.Node) error {
 		if strings.HasPrefix(privilege, portPrivilege) {
 			r.trust.newField = "allow with the privilege " + privilege
 		}
-		if privilege == commandSecretsPrivilege {
+		if privilege == cloudMetadataPrivilege || privilege == commandSecretsPrivilege {
 			r.trust.release5Field = "allow with the privilege " + privilege
 		}
 	}

@@ -40,6 +40,8 @@ type State struct {
 	AuthPools []AuthPool `json:"auth_pools,omitempty"`
 	// Metrics is nil if the metrics listener is disabled.
 	Metrics *Metrics `json:"metrics,omitempty"`
+	// Metadata is nil if all containers may reach a cloud's metadata service.
+	Metadata *MetadataAccess `json:"metadata,omitempty"`
 	// EventsSeen is the number of the newest edge event that is in the audit log. The edge need not
 	// resend events up to this number.
 	EventsSeen uint64 `json:"events_seen"`

@@ -83,6 +83,7 @@ var policyDangers = map[string]string{
 	"cluster_sections":   "the signers of guarded sections of cluster.yaml change",
 	"rollback_approvals": "the number of approvals for a rollback changes",
 	"combine_approvals":  "combine_approvals changes, which lets separately reviewed changes run together without a new approval",
+	"cloud_metadata":     "the access of containers to the cloud's metadata service changes",
 	"history":            "the commits that need a signature change",
 	"merges_approve":     "the effect of a signed merge changes",
 }

@@ -35,6 +35,10 @@ type View struct {
 	// TokenOwners holds the current and former signers by name. It is nil while the node has
 	// not loaded its accepted trust.yaml.
 	TokenOwners map[string]TokenOwner
+	// RestrictsMetadata is signing.Trust.RestrictsMetadata of the current policy.
+	RestrictsMetadata bool
+	// TrustUnreadable is set if that policy could not be loaded. RestrictsMetadata and Accepted.Allowed are then unknown.
+	TrustUnreadable bool
 	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
 	ImageTagRules []signing.ImageTagRule
 	// TrustNearLimits lists the limits that trust.yaml has almost reached.
@@ -202,7 +206,8 @@ type Accepted struct {
 	// change the list.
 	Privileges []string
 	// Allowed lists the privileges that the current trust policy grants to the deployment. It is
-	// set only on the newest revision, and is used for advice and for the privilege "metrics".
+	// set only on the newest revision, and is used for advice and for the privileges "metrics" and
+	// "cloud-metadata".
 	Allowed []string
 	// HostRoots maps the sources of bind mounts to the directories that must confine them.
 	HostRoots map[string]string

@@ -102,7 +102,9 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 	options := v.options(record.Rules, v.config.Now(), nil)
 	trust, err := record.Position.Trust(v.config.Objects)
 	var list []signing.Reapproval
+	view.TrustUnreadable = err != nil
 	if err == nil {
+		view.RestrictsMetadata = trust.RestrictsMetadata
 		for name, a := range view.Deployments {
 			a.Allowed = trust.UnitPrivileges(record.Position, name)
 		}

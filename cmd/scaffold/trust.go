@@ -54,6 +54,8 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	fmt.Fprintf(&b, "# One approver can return a deployment to its previous revision (docs/operate/on-call.md).\nrollback_approvals: 1\n")
 	fmt.Fprintf(&b, "# Two changes that were reviewed separately run together if they merge cleanly (docs/approve/approvals.md#combine-approved-changes).\n"+
 		"combine_approvals: true\n")
+	fmt.Fprintf(&b, "# Containers need a privilege to reach the cloud's metadata service (docs/approve/privileges.md#cloud-metadata).\n"+
+		"cloud_metadata: restricted\n")
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}

@@ -49,6 +49,10 @@ type Config struct {
 	// Released lists subnets that a network on this node no longer has. Packets from containers to
 	// these subnets are rejected where they would otherwise be dropped.
 	Released []netip.Prefix
+	// RestrictMetadata rejects connections to a cloud's metadata service, except from the networks
+	// named in MetadataNetworks.
+	RestrictMetadata bool
+	MetadataNetworks []string
 }
 
 // Ports lists port numbers by protocol.

@@ -75,6 +75,7 @@ func Render(c Config) Table {
 	t.chains = append(t.chains, renderPrerouting(&c)...)
 	t.chains = append(t.chains, renderForward(&c)...)
 	t.chains = append(t.chains, renderForwardVacant(&c))
+	t.chains = append(t.chains, renderMetadata()...)
 	t.chains = append(t.chains, renderInput(&c)...)
 	t.chains = append(t.chains, renderOutput(&c)...)
 	t.chains = append(t.chains, renderPostrouting(&c)...)
@@ -127,6 +128,7 @@ func renderSets(c *Config) []set {
 		newSet(setRoutesTCP, []field{portNumber()}, portElements(c.RoutePorts.TCP)),
 		newSet(setRoutesUDP, []field{portNumber()}, portElements(c.RoutePorts.UDP)),
 		newSet(setReleased, address, released).ofPieces(),
+		newSet(setNoMetadata, name, noMetadataElements(c)),
 	}
 }
 
@@ -385,8 +387,8 @@ func renderPostrouting(c *Config) []chain {
 	}
 }
 
-// renderRefuse returns the chain that rejects traffic on behalf of an unreachable node or a removed
-// container. A TCP reset ends a connection immediately, whether it is connecting, waiting for an
+// renderRefuse returns the chain that rejects traffic on behalf of an unreachable node, a removed
+// container or a metadata service. A TCP reset ends a connection immediately, whether it is connecting, waiting for an
 // acknowledgement or sending keepalives. The kernel silently drops packets that must not be
 // answered, namely resets and ICMP errors.
 func renderRefuse() chain { return plainChain(chainRefuse, when().reset(), when().reject()) }

@@ -14,3 +14,5 @@ unsigned_commits: wait
 rollback_approvals: 1
 # Two changes that were reviewed separately run together if they merge cleanly (docs/approve/approvals.md#combine-approved-changes).
 combine_approvals: true
+# Containers need a privilege to reach the cloud's metadata service (docs/approve/privileges.md#cloud-metadata).
+cloud_metadata: restricted

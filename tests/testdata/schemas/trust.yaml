@@ -28,6 +28,7 @@ unsigned_commits: wait
 rollback_approvals: 1
 history: every-commit
 combine_approvals: true
+cloud_metadata: restricted
 merges_approve: false
 require_target: false
 images: any
