@@ -15,7 +15,7 @@ import (
 var foreignTexts = []string{
 	"agent/archive/target.go", "agent/docker/data.go", "agent/docker/docker.go", "cluster/consensus/consensus.go", "cluster/consensus/errors.go",
 	"cluster/rpc/connection.go", "cluster/rpc/join_client.go", "cmd/jaco/stackimport/host.go", "cmd/jaco/stackimport/load.go",
-	"gitsync/transport_ssh.go", "mesh/wireguard/peers.go", "mesh/wireguard/userspace.go",
+	"gitsync/transport_ssh.go", "mesh/bridge/engine_chains.go", "mesh/wireguard/peers.go", "mesh/wireguard/userspace.go",
 }
 
 var (

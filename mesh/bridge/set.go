@@ -260,7 +260,7 @@ func (p *pass) create(ctx context.Context, n *Network) (reason string, err error
 		return "", fmt.Errorf("create network %s: %w", n.Name, err)
 	}
 	if err != nil {
-		return "cannot create the Docker network: " + engineMessage(err), nil
+		return explainCreateError(err), nil
 	}
 	p.result.Changed = true
 	if p.last.ids[n.Name] != "" && p.last.hasNetwork(n) {
