@@ -121,7 +121,15 @@ func (k ownKeys) renewIfDue(ctx context.Context) time.Duration {
 	if !m.identity.NeedsRenewal(m.clock()) {
 		return renewInterval
 	}
-	if err := k.certify(ctx, m.identity.PublicKey()); err != nil {
+	err := k.certify(ctx, m.identity.PublicKey())
+	// If the certificates of most voters have expired, no leader can be elected. A restarted voter then lacks the
+	// state with the CA's key, until it loads that state from its own log.
+	if expired := m.clock().After(m.identity.NotAfter()); err != nil && expired && !m.isCurrent() {
+		if err = m.consensus.Replay(); err == nil {
+			err = k.certify(ctx, m.identity.PublicKey())
+		}
+	}
+	if err != nil {
 		m.logger.Warn("cannot renew this node's certificate", "ends", m.identity.NotAfter(), "error", err)
 		return wait.Backoff{Min: renewRetryDelay, Max: renewRetryDelay, Random: m.machine.Random}.Delay(0)
 	}
