@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -56,6 +57,10 @@ func TestUnrequestedRunsAreRejected(t *testing.T) {
 			s.assign(r)
 			l := &loop{Agent: agent, memory: s.memory}
 			s.refused = l.refusedRuns(snapshot, &s.input, nil)
+			created := map[string]*engine.Container{r.ID: {Status: engine.StatusCreated}}
+			if got := l.refusedRuns(snapshot, &s.input, created); got[r.ID] != s.refused[r.ID] {
+				t.Errorf("with a container that has not started, the refusal is %+v, want %+v", got[r.ID], s.refused[r.ID])
+			}
 			got := diff(&s.input).String()
 			if tt.want == later {
 				if strings.Contains(got, "start a") || strings.Contains(got, "outcome a") || !strings.Contains(got, "it is from tomorrow") {

@@ -30,7 +30,7 @@ const earlyRetryDelay = 10 * time.Second
 func (l *loop) refusedRuns(snapshot Snapshot, in *input, own map[string]*engine.Container) map[string]refusedRun {
 	refused := map[string]refusedRun{}
 	for _, r := range in.assigned {
-		if r.Phase.Final() || r.Stop || own[r.ID] != nil || l.memory[r.ID].busy != "" || l.memory[r.ID].outcome != nil {
+		if r.Phase.Final() || r.Stop || l.hasStarted(r, own[r.ID]) {
 			continue
 		}
 		s, _ := specOf(in.view, r)
@@ -50,6 +50,11 @@ func (l *loop) refusedRuns(snapshot Snapshot, in *input, own map[string]*engine.
 		}
 	}
 	return refused
+}
+
+// hasStarted reports whether it is too late to refuse an assignment. The parameter c is its container, or nil.
+func (l *loop) hasStarted(r cluster.Replica, c *engine.Container) bool {
+	return c != nil && c.Status != engine.StatusCreated || l.memory[r.ID].busy != "" || l.memory[r.ID].outcome != nil
 }
 
 // command is a one-off command that this node has verified.
@@ -75,8 +80,7 @@ func (l *loop) verifyActions(snapshot Snapshot, in *input, own map[string]*engin
 		if exec && !r.Phase.Final() {
 			in.commandTimeouts[r.ID] = l.commands.timeoutOf(r.ID)
 		}
-		started := c != nil && c.Status != engine.StatusCreated || l.memory[r.ID].busy != "" || l.memory[r.ID].outcome != nil
-		if r.Phase.Final() || r.Stop || started || !exec && r.Request == (cluster.RunID{}) {
+		if r.Phase.Final() || r.Stop || l.hasStarted(r, c) || !exec && r.Request == (cluster.RunID{}) {
 			continue
 		}
 		var refusal refusedRun

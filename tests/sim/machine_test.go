@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -41,6 +43,7 @@ type machine struct {
 	isCopy  bool         // the machine was cloned from another one
 	follow  bool         // follow_address
 	skew    atomic.Int64 // clock offset in nanoseconds
+	proc    fs.FS        // nil for a kernel without load statistics and uptime
 
 	shuttingDown atomic.Bool // the machine is shutting down in an orderly way
 
@@ -119,7 +122,7 @@ func (m *machine) jacod(process context.Context) *node.Node {
 		Memory:       func(string) agent.LineFiles { return m.memory },
 		Routes:       func(netip.Prefix) ([]string, error) { return nil, nil },
 		Addresses:    func() ([]host.Address, error) { return []host.Address{{Interface: "eth0", Address: m.address}}, nil },
-		Proc:         fstest.MapFS{}, // a kernel without load statistics
+		Proc:         cmp.Or[fs.FS](m.proc, fstest.MapFS{}),
 		Check:        func(context.Context, preflight.Node) []preflight.Finding { return nil },
 		Disk:         atomicfile.Disk{Sync: m.disk.sync},
 		LogDisk:      func() error { return m.disk.write(process) },

@@ -104,13 +104,22 @@ func (r reporter) Copy(ctx context.Context, report *cluster.ReportCopy) error {
 
 // checkRequest implements agent.Deps.VerifyTag.
 func (m *member) checkRequest(q *cluster.TagRequest) error {
-	return markTooEarly(explainLag(m.info.Node, m.diskFault(), m.verifier.VerifyRequest(q)))
+	if err := m.verifier.VerifyRequest(q); err != nil {
+		return markTooEarly(explainLag(m.info.Node, m.diskFault(), err))
+	}
+	if q.Job != "" {
+		return m.replay.check(q.SignedAt)
+	}
+	return nil
 }
 
 // verifyCommand implements agent.Deps.VerifyCommand.
 func (m *member) verifyCommand(q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error) {
 	command, tags, err := m.verifier.VerifyCommand(q, approvals)
-	return command, tags, markTooEarly(err)
+	if err != nil {
+		return command, tags, markTooEarly(err)
+	}
+	return command, tags, m.replay.check(approvedAt(q, approvals, tags))
 }
 
 // markTooEarly makes the agent check a tag again later if the tag is dated in the future.

@@ -112,6 +112,7 @@ type member struct {
 	shutdown  atomic.Bool // jacod is stopping because the machine is shutting down
 	catchUp   catchUp
 	contact   *fence.Contact
+	replay    *replayGuard
 	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
@@ -149,6 +150,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		State:     func() *cluster.Snapshot { return m.state.Read() },
 		ReadIndex: func(ctx context.Context, leader string) (uint64, error) { return m.raftLog.ReadIndexFrom(ctx, leader) },
 	})
+	m.replay = newReplayGuard(m.info.Node, m.machine.Proc, m.clock)
 	m.reserve = newReserveKeeper(m)
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
@@ -212,7 +214,7 @@ func (m *member) openServices() {
 	m.repo = reposync.New(reposync.Deps{
 		Node: m.info.Node, DataDir: m.config.DataDir, PollOnly: m.machine.PollOnly, State: m.state, Objects: m.objects, Verifier: m.verifier,
 		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, LeaderStatus: m.leaderStatus,
-		Clock: m.clock, Logger: m.logger,
+		CheckReplay: m.replay.check, Clock: m.clock, Logger: m.logger,
 	})
 }
 
@@ -311,6 +313,7 @@ func (m *member) Run(ctx context.Context) error {
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead, (&heartbeatSender{member: m}).run,
 		m.watchMembers, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.feed.Run, m.certificates.Serve, m.certificates.MaintainRecipients,
 		m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress, m.auditExecs, m.serveMetrics, m.reserve.Run,
+		m.replay.run,
 		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
 		after(m.original, m.awaitCurrent),
 		after(m.original, func(ctx context.Context) error { return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger) }),

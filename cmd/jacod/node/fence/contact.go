@@ -90,14 +90,21 @@ func NewContact(deps Deps) *Contact {
 // uptime returns the time since boot, which includes suspend and is unaffected by clock changes.
 // Without /proc/uptime it falls back to the wall clock.
 func (c *Contact) uptime() time.Duration {
-	text, err := fs.ReadFile(c.Proc, "uptime")
-	if err == nil {
-		first, _, _ := strings.Cut(string(text), " ")
-		if seconds, err := strconv.ParseFloat(first, 64); err == nil {
-			return time.Duration(seconds * float64(time.Second))
-		}
+	if uptime, known := Uptime(c.Proc); known {
+		return uptime
 	}
 	return time.Duration(time.Now().UnixNano())
+}
+
+// Uptime reads the time since boot from the /proc file system.
+func Uptime(proc fs.FS) (uptime time.Duration, known bool) {
+	text, err := fs.ReadFile(proc, "uptime")
+	if err != nil {
+		return 0, false
+	}
+	first, _, _ := strings.Cut(string(text), " ")
+	seconds, err := strconv.ParseFloat(first, 64)
+	return time.Duration(seconds * float64(time.Second)), err == nil
 }
 
 // SetFencedVolumes implements agent.Contact.

@@ -41,8 +41,11 @@ type Deps struct {
 	RaftLog   *raftlog.Client
 	// LeaderStatus returns the named leader's soft state, or nil if the leader does not respond.
 	LeaderStatus func(leader string) *liveness.LeaderStatus
-	Clock        func() time.Time
-	Logger       *slog.Logger
+	// CheckReplay returns an error if a tag that was signed at the given time may have taken effect before this
+	// machine was restored from a snapshot.
+	CheckReplay func(signed time.Time) error
+	Clock       func() time.Time
+	Logger      *slog.Logger
 }
 
 // Service runs the repository sync when it is this node's turn, and otherwise forwards requests to the

@@ -103,6 +103,12 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {
 		return q, err
 	}
+	// The other tags are safe to repeat. A rollback even must be, because a restored machine deploys the bad commit again.
+	if tag.Action == signing.ActionExec || tag.Action == signing.ActionRun {
+		if err := s.CheckReplay(tag.Time); err != nil {
+			return q, err
+		}
+	}
 	switch view := s.Verifier.View(); {
 	case tag.Action == signing.ActionRun:
 		err = view.InForce(snapshot.DeploymentStatuses()).CheckOnDemand(q.Deployment, q.Job)
