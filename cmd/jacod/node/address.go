@@ -14,7 +14,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
@@ -28,7 +27,7 @@ const addressCheckInterval = 10 * time.Second
 func (m *member) watchAddress(ctx context.Context) error {
 	original := sync.OnceFunc(func() { close(m.original) })
 	for {
-		change, err := m.checkAddress()
+		change, err := m.checkAddress(m.addresses.request.Load())
 		if err != nil {
 			m.logger.Debug("cannot check this node's address", "error", err)
 		} else {
@@ -38,8 +37,11 @@ func (m *member) watchAddress(ctx context.Context) error {
 		if change == nil || !change.Cloned {
 			original()
 		}
-		if !wait.Sleep(ctx, addressCheckInterval) {
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-m.addresses.recheck:
+		case <-time.After(addressCheckInterval):
 		}
 	}
 }
@@ -57,11 +59,16 @@ func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange
 		return
 	}
 	m.consensus.SetPassive(true)
-	before := m.addressChange.Load()
-	change.Cloned = (before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil) && !m.leadsAtOwnAddress(ctx)
-	// Without an answer, the original may only be down, so stay passive unless follow_address is set.
+	change.Cloned = m.isCloned(ctx, change)
+	// Without an answer, the original may only be down, so stay passive unless the new address is accepted.
 	// A cluster of two members is the exception: it may need this node as its leader.
 	m.consensus.SetPassive(change.Cloned || !change.Follow && len(m.knownMembers()) > 2)
+}
+
+// isCloned reports whether another machine with this node's keys has answered at the address that this machine has left.
+func (m *member) isCloned(ctx context.Context, change *liveness.AddressChange) bool {
+	before := m.addressChange.Load()
+	return change.Left && (before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil) && !m.leadsAtOwnAddress(ctx)
 }
 
 // leadsAtOwnAddress reports whether this very process answers as the leader at the address that the cluster knows.
@@ -73,8 +80,8 @@ func (m *member) leadsAtOwnAddress(ctx context.Context) bool {
 }
 
 // checkAddress returns how this node's address has changed, or nil if it has not. It keeps the
-// address in member.json up to date.
-func (m *member) checkAddress() (*liveness.AddressChange, error) {
+// address in member.json up to date. The request may be nil.
+func (m *member) checkAddress(request *rejoinRequest) (*liveness.AddressChange, error) {
 	saved := m.saved.Load()
 	address := saved.Address
 	// After a recovery, member.json is newer than the state until recordAddress has run.
@@ -95,7 +102,18 @@ func (m *member) checkAddress() (*liveness.AddressChange, error) {
 			return nil, err
 		}
 	}
-	return findAddressChange(m.config, known, local, here), nil
+	if request == nil {
+		return findAddressChange(m.config, known, local, here), nil
+	}
+	settings := m.config
+	if request.advertise.IsValid() {
+		settings.AdvertiseAddress = request.advertise.String()
+	}
+	change := findAddressChange(settings, known, local, here)
+	if change != nil && change.CanAccept && change.New == request.accepted {
+		change.Follow = true
+	}
+	return change, nil
 }
 
 // hasLocalAddress reports whether an interface had this node's address in the cluster state at the last check.
@@ -114,18 +132,19 @@ func hasAddress(here []host.Address, address netip.Addr) bool {
 // Otherwise a known address that no interface has is taken to be the address of a NAT router.
 func findAddressChange(settings config.Config, known netip.AddrPort, wasLocal bool, here []host.Address) *liveness.AddressChange {
 	address, _ := netip.ParseAddr(settings.AdvertiseAddress) // invalid if it is not set
-	follow, present := settings.FollowAddress, hasAddress(here, known.Addr())
+	canAccept, present := true, hasAddress(here, known.Addr())
 	switch {
 	case !address.IsValid() && (present || !wasLocal):
 		address = known.Addr()
 	case !address.IsValid(), address == known.Addr() && wasLocal && !present:
-		follow = follow && !address.IsValid() // advertise_address must be corrected first
+		canAccept = !address.IsValid() // advertise_address must be corrected first
 		settings.AdvertiseAddress = ""
 		address, _ = host.Advertised(settings, here) // invalid if there is no private address
 	}
 	change := &liveness.AddressChange{Old: known, Left: wasLocal && !present}
 	if address.IsValid() {
-		change.New, change.Follow = netip.AddrPortFrom(address, listenAddress(settings.Listen).Port()), follow
+		change.New = netip.AddrPortFrom(address, listenAddress(settings.Listen).Port())
+		change.CanAccept, change.Follow = canAccept, canAccept && settings.FollowAddress
 	}
 	if change.New == known {
 		return nil

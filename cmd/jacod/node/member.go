@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -129,6 +130,7 @@ type member struct {
 	continuity    continuity
 	leaderBack    chan struct{}                          // signals that this node has a leader again after an outage
 	addressChange atomic.Pointer[liveness.AddressChange] // nil if the cluster knows this node's address
+	addresses     addressExchange
 	refusedCutOff atomic.Pointer[refusedPeer]
 	refusedRaft   atomic.Pointer[refusedPeer]
 }
@@ -155,6 +157,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
+	m.addresses = addressExchange{member: m, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
 	if err := m.open(port); err != nil {
 		_ = port.Close() // the member may not own it yet
 		return nil, errors.Join(err, m.Close())
@@ -224,9 +227,13 @@ func (m *member) openConsensus(directory string) (err error) {
 	settings.Clock, settings.Logger, settings.Disk = m.clock, m.logger, m.machine.LogDisk
 	setTimers(&settings, m.config.Raft)
 	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.onRaftHeartbeat
-	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{
-		Listener: m.control.Raft(), Dial: rpc.Dialer(m.raftConfig, m.machine.Dial), Authorize: m.authorizeRaft,
-	})
+	dialer := raftDialer{
+		servers: func() []consensus.Server { return m.consensus.Servers() }, members: m.knownMembers, dial: m.machine.Dial,
+		config: func(node string) *tls.Config {
+			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.memberName)
+		},
+	}
+	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{Listener: m.control.Raft(), Dial: dialer.Dial, Authorize: m.authorizeRaft})
 	if err != nil {
 		return err
 	}
@@ -319,6 +326,7 @@ func (m *member) Run(ctx context.Context) error {
 		after(m.original, func(ctx context.Context) error { return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger) }),
 		after(m.current, m.repo.SyncOwn), after(m.current, m.reportMisbehaviour), after(m.current, m.tokens.Run),
 		after(m.reopen, func(context.Context) error { return errReopen }),
+		m.addresses.run,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

@@ -30,13 +30,15 @@ func (m *member) memberName(keyHash [32]byte) (string, bool) {
 }
 
 // knownMembers returns the members in the cluster state. Until the state has caught up, the result
-// also includes the members saved in member.json. The caller must not modify the result.
+// also includes the members saved in member.json. Members that have moved have their new addresses;
+// see addressBook. The caller must not modify the result.
 func (m *member) knownMembers() []rpc.MemberKey { return m.memberList().members }
 
 // memberList is a result of knownMembers, with the inputs that it was built from.
 type memberList struct {
 	nodes   cluster.Version
 	saved   *datadir.Membership // nil once the state has caught up
+	moved   *movedAddresses
 	members []rpc.MemberKey
 }
 
@@ -48,13 +50,16 @@ func (m *member) memberList() *memberList {
 		saved = m.saved.Load()
 	}
 	snapshot := m.state.Read()
-	nodes := snapshot.NodesVersion()
-	if last := m.members.Load(); last != nil && last.nodes == nodes && last.saved == saved {
+	nodes, moved := snapshot.NodesVersion(), m.addresses.book.moved.Load()
+	if last := m.members.Load(); last != nil && last.nodes == nodes && last.saved == saved && last.moved == moved {
 		return last
 	}
-	list := &memberList{nodes: nodes, saved: saved, members: memberKeys(snapshot.Nodes())}
+	list := &memberList{nodes: nodes, saved: saved, moved: moved, members: memberKeys(snapshot.Nodes())}
 	if saved != nil {
 		list.members = mergeMembers(saved.Peers, list.members)
+	}
+	if moved != nil {
+		list.members = moved.apply(list.members)
 	}
 	m.members.Store(list)
 	return list

@@ -40,7 +40,7 @@ func (m *member) serveMembers(ctx context.Context) error {
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
 		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: n,
-		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Dial: m.machine.Dial,
+		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Addresses: &m.addresses, Dial: m.machine.Dial,
 	})
 }
 
@@ -130,16 +130,6 @@ func (n peerService) Probe(ctx context.Context, node string) (bool, error) {
 // Logs implements rpc.PeerData.
 func (n peerService) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	return n.member.nodeLogs(request).Read(ctx, request, each)
-}
-
-// raftConfig returns the TLS configuration for a raft connection to the member at address.
-func (m *member) raftConfig(address string) (*tls.Config, error) {
-	for _, peer := range m.knownMembers() {
-		if peer.Address == address {
-			return m.identity.ClientConfig(peer.Name, identity.ProtocolRaft, m.memberName), nil
-		}
-	}
-	return nil, fmt.Errorf("dial %s: no member has this address", address)
 }
 
 // peerConfig returns the address and TLS configuration for a gRPC connection to a member.
