@@ -41,8 +41,9 @@ func (m *Mesh) setDownNodes(down []wireguard.Target) {
 	}
 }
 
-// probeDownNodes probes the Down nodes, and triggers a firewall update if the result changed.
-func (m *Mesh) probeDownNodes(ctx context.Context) {
+// probeDownNodes probes the Down nodes, and triggers a firewall update if the result changed. A node that
+// ignores pings is not silent while its other packets arrive.
+func (m *Mesh) probeDownNodes(ctx context.Context, tunnels *wireguard.Tunnels) {
 	old, mtu := m.downNodes.Load(), m.currentMTU()
 	if len(old.down) == 0 || mtu == 0 {
 		return
@@ -56,7 +57,7 @@ func (m *Mesh) probeDownNodes(ctx context.Context) {
 	}
 	next := &downNodes{down: old.down}
 	for i, p := range probes {
-		if !p.Answered {
+		if !p.Answered && tunnels.State(old.down[i].Name) != wireguard.TunnelIgnoresPings {
 			next.silent = append(next.silent, old.down[i])
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -39,6 +38,7 @@ type fakeHost struct {
 	probeErr                              error
 	probing                               chan struct{} // if not nil, Prober.Probe blocks until it is closed
 	handshakes                            map[string]time.Time
+	sending                               []string // the peers from which packets keep arriving
 	// Results of probes from inside containers. They fail with an error unless inside is true.
 	inside, nameless bool
 	unreached        map[string]bool
@@ -130,10 +130,16 @@ func (f fakeWireGuard) Set(_ context.Context, c wireguard.Config) (wireguard.Res
 	return r, nil
 }
 
-func (f fakeWireGuard) Handshakes(context.Context) (map[string]time.Time, error) {
+func (f fakeWireGuard) Read(context.Context) (status wireguard.Status, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return maps.Clone(f.handshakes), nil
+	for name, at := range f.handshakes {
+		status.Peers = append(status.Peers, wireguard.PeerStatus{Name: name, Handshake: at})
+	}
+	for _, name := range f.sending {
+		status.Peers = append(status.Peers, wireguard.PeerStatus{Name: name, Handshake: time.Now(), ReceivedBytes: time.Now().Unix()})
+	}
+	return status, nil
 }
 
 func (f fakeWireGuard) Watch(ctx context.Context, changed func()) error {
@@ -281,7 +287,6 @@ func short(name string) string { return strings.TrimPrefix(name, "jaco_shop_") }
 
 // trial is a Mesh that runs on a fake host, inside a synctest bubble.
 type trial struct {
-	pingsOff      atomic.Bool
 	forwardingOff atomic.Bool
 	addressLost   atomic.Bool // no interface has the node's address
 	*fakeHost
@@ -303,10 +308,9 @@ func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 				host.set(func(h *fakeHost) { h.memories = append(h.memories, m) })
 				return nil
 			},
-			HasAddress:   func(netip.Addr) bool { return !tr.addressLost.Load() },
-			IgnoresPings: tr.pingsOff.Load,
-			Forwards:     func(string) bool { return !tr.forwardingOff.Load() },
-			Clock:        time.Now, Logger: slog.New(slog.DiscardHandler),
+			HasAddress: func(netip.Addr) bool { return !tr.addressLost.Load() },
+			Forwards:   func(string) bool { return !tr.forwardingOff.Load() },
+			Clock:      time.Now, Logger: slog.New(slog.DiscardHandler),
 		}, Config{Local: local, PublicKey: wireguard.Key{1}, Mode: wireguard.Userspace, Version: "1", PID: 9, Memory: memory})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

@@ -26,9 +26,8 @@ type WireGuard interface {
 	// Set makes the interface match config. It is idempotent and compares against the actual state.
 	// It returns a partial result even with an error.
 	Set(ctx context.Context, config wireguard.Config) (wireguard.Result, error)
-	// Handshakes returns the time of the last handshake with each peer, by peer name. The time is
-	// zero if there was none.
-	Handshakes(ctx context.Context) (map[string]time.Time, error)
+	// Read returns the current state of the interface, including each peer's handshake and traffic counters.
+	Read(ctx context.Context) (wireguard.Status, error)
 	// Watch calls the callback after an external change to the interface, its addresses or its
 	// routes, until ctx is done. It does not see changes to WireGuard's key, port or peers. Only
 	// Set finds such changes.

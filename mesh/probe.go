@@ -16,8 +16,8 @@ const (
 	probeInterval = 30 * time.Second
 	// earlyProbeDelay is the delay before the next round of probes in two cases:
 	//   - The peers have changed. The delay gives new peers a moment to come up.
-	//   - A probe has failed. The next round confirms the failure, because a container may just have
-	//     exited, or a peer may just be starting.
+	//   - A large packet or a probe from a container was lost. The next round confirms the failure,
+	//     because a container may just have exited.
 	earlyProbeDelay = 2 * time.Second
 	// brokenProbeInterval replaces probeInterval while a peer is unreachable, because deployments stay
 	// Degraded until a probe succeeds.
@@ -26,6 +26,8 @@ const (
 	probeTimeout = 10 * time.Second
 	// noHandshake is the handshake age of a peer that never completed a handshake.
 	noHandshake = -1
+	// blockedPortAdvice follows edgestate.NoPackets. Status removes it unless the peer is known to be running.
+	blockedPortAdvice = "; a firewall may block WireGuard's UDP port, so check that the port is open in both directions"
 )
 
 // Prober measures the connectivity to peers.
@@ -55,12 +57,19 @@ func (m *Mesh) setProbeTargets(plan Plan) {
 	}
 }
 
+// probeHistory holds the results of earlier rounds. Only probeLoop uses it.
+type probeHistory struct {
+	rotation probeRotation
+	tunnels  wireguard.Tunnels
+	previous failures           // of the last round
+	down     []wireguard.Target // the nodes that were Down in the last round
+}
+
 // probeLoop probes the peers periodically until ctx is done.
 func (m *Mesh) probeLoop(ctx context.Context) {
 	timer := time.NewTimer(probeInterval)
 	defer timer.Stop()
-	var rotation probeRotation
-	var previous failures
+	var history probeHistory
 	for {
 		select {
 		case <-ctx.Done():
@@ -69,31 +78,31 @@ func (m *Mesh) probeLoop(ctx context.Context) {
 			timer.Reset(earlyProbeDelay)
 			continue
 		case <-m.newDown:
-			m.probeDownNodes(ctx)
+			m.probeDownNodes(ctx, &history.tunnels)
 			continue
 		case <-timer.C:
 		}
 		pause := probeInterval
 		if targets, mtu := m.targets.Load(), m.currentMTU(); targets != nil && mtu > 0 {
-			found := m.probePeers(ctx, &rotation, *targets, mtu, previous)
-			pause = found.pauseAfter(previous)
-			previous = found
+			found := m.probePeers(ctx, &history, *targets, mtu)
+			pause = found.pauseAfter(history.previous)
+			history.previous = found
 		}
-		m.probeDownNodes(ctx)
+		m.probeDownNodes(ctx, &history.tunnels)
 		timer.Reset(pause)
 	}
 }
 
 // failures holds what failed in one round of probes.
 type failures struct {
-	blocked blocked         // as seen from inside containers
-	silent  map[string]bool // the peers that did not reply, although they are not Down
-	small   map[string]bool // the peers that replied only to small packets
+	blocked   blocked         // as seen from inside containers
+	small     map[string]bool // the peers that replied only to small packets
+	silent    bool            // no packets arrive from a peer that is not Down
+	keepalive bool            // only a later packet can show whether a peer's tunnel works
 }
 
 // pauseAfter returns the time until the next round, given the failures of the round before.
 func (f failures) pauseAfter(previous failures) time.Duration {
-	pause := probeInterval
 	for what := range f.blocked {
 		if !previous.blocked[what] {
 			return earlyProbeDelay
@@ -104,55 +113,77 @@ func (f failures) pauseAfter(previous failures) time.Duration {
 			return earlyProbeDelay
 		}
 	}
-	for peer := range f.silent {
-		if pause = brokenProbeInterval; !previous.silent[peer] {
-			return earlyProbeDelay
-		}
+	switch {
+	case f.silent:
+		return brokenProbeInterval
+	case f.keepalive:
+		return wireguard.KeepaliveTimeout
 	}
-	return pause
+	return probeInterval
 }
 
-// probePeers runs one round of probes and publishes the results. The caller passes the result to the next
-// round, because some failures are published only if they occur in two consecutive rounds.
-func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets []wireguard.Target, mtu int, previous failures) failures {
+// readPeers returns WireGuard's status of each peer, by name.
+func (m *Mesh) readPeers(ctx context.Context) map[string]wireguard.PeerStatus {
+	status, err := m.deps.WireGuard.Read(ctx)
+	if err != nil {
+		m.deps.Logger.Warn("cannot read the status of WireGuard's peers", "error", err)
+	}
+	peers := make(map[string]wireguard.PeerStatus, len(status.Peers))
+	for _, p := range status.Peers {
+		peers[p.Name] = p
+	}
+	return peers
+}
+
+// forgetAbsences discards the lost pings of the peers that have left, or that are no longer Down.
+func (h *probeHistory) forgetAbsences(targets, down []wireguard.Target) {
+	for _, t := range h.down {
+		if !slices.Contains(down, t) {
+			h.tunnels.Forget(t.Name)
+		}
+	}
+	h.down = down
+	for t, last := range h.rotation.results {
+		if !last.Answered && !slices.Contains(targets, t) {
+			h.tunnels.Forget(t.Name)
+		}
+	}
+}
+
+// probePeers runs one round of probes, publishes the results and returns the failures. A failure is published only
+// once a later round confirms it.
+func (m *Mesh) probePeers(ctx context.Context, history *probeHistory, targets []wireguard.Target, mtu int) failures {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	due := rotation.due(targets)
+	history.forgetAbsences(targets, m.downNodes.Load().down)
+	due, start, before := history.rotation.due(targets), m.deps.Clock(), m.readPeers(ctx)
 	probes, err := m.deps.Prober.Probe(ctx, due, mtu)
 	if err != nil {
 		m.deps.Logger.Warn("cannot probe the other nodes", "error", err)
 	}
-	// Read the handshakes after probing, because a probe triggers a missing handshake.
-	handshakes, err := m.deps.WireGuard.Handshakes(ctx)
-	if err != nil {
-		m.deps.Logger.Warn("cannot read WireGuard's handshakes", "error", err)
-	}
+	after := m.readPeers(ctx) // a probe triggers a missing handshake
 	if ctx.Err() != nil && len(probes) < len(due) {
-		return previous // discard an incomplete round
+		return history.previous // discard an incomplete round
 	}
-	results := rotation.record(targets, due, probes)
-	found := failures{blocked: m.probeFromContainers(ctx, mtu), silent: map[string]bool{}, small: map[string]bool{}}
+	for i, p := range probes {
+		if name := due[i].Name; p.Answered {
+			history.tunnels.Forget(name)
+		} else {
+			history.tunnels.RecordLostPing(name, before[name], start)
+		}
+	}
+	results := history.rotation.record(targets, due, probes)
+	found := failures{blocked: m.probeFromContainers(ctx, mtu), small: map[string]bool{}}
 	now := m.deps.Clock()
 	peers := make([]edgestate.PeerStatus, 0, len(targets))
 	for _, t := range targets {
-		peer := edgestate.PeerStatus{Node: t.Name, HandshakeAge: noHandshake, Reason: "the node could not be probed"}
-		if at := handshakes[t.Name]; !at.IsZero() {
-			peer.HandshakeAge = math.Max(0, math.Round(now.Sub(at).Seconds()))
-		}
+		peer := edgestate.PeerStatus{Reason: "the node could not be probed"}
 		if p, probed := results[t]; probed {
-			peer.RTT, peer.MTU, peer.Reason = float64(p.RTT.Microseconds())/1000, p.MTU, p.Reason
-			if !p.Answered && peer.Reason == "" {
-				peer.Reason = "the node does not reply to probes"
-			}
-			if !p.Answered && !slices.Contains(m.downNodes.Load().down, t) {
-				found.silent[t.Name], peer.Unreachable = true, previous.silent[t.Name]
-			}
-			if p.Answered && p.MTU < mtu {
-				found.small[t.Name], peer.LosesLarge = true, previous.small[t.Name]
-			}
-			if peer.Reason == "" && found.blocked[t.Name] && previous.blocked[t.Name] {
-				peer.Reason, peer.Unreachable = blockedForwardingMessage, true
-			}
+			peer = history.assess(t, p, mtu, &found)
+		}
+		peer.Node, peer.HandshakeAge = t.Name, noHandshake
+		if at := after[t.Name].Handshake; !at.IsZero() {
+			peer.HandshakeAge = math.Max(0, math.Round(now.Sub(at).Seconds()))
 		}
 		peers = append(peers, peer)
 	}
@@ -161,15 +192,39 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 			peers[i].Mode = string(s.mode)
 		}
 		s.peers, s.peersAt, s.blocked = peers, now.Unix(), ""
-		if found.blocked[""] && previous.blocked[""] {
+		if found.blocked[""] && history.previous.blocked[""] {
 			s.blocked = blockedDNSMessage
-		}
-		if m.deps.IgnoresPings != nil && m.deps.IgnoresPings() && len(peers) > 0 {
-			s.blocked = noPingsMessage
 		}
 		if m.deps.Forwards != nil && slices.ContainsFunc(s.slices, func(own slice) bool { return !m.deps.Forwards(own.bridge) }) {
 			s.blocked = noForwardingMessage
 		}
 	})
 	return found
+}
+
+// assess returns a peer's status after a probe, and adds the peer's failures to found.
+func (h *probeHistory) assess(t wireguard.Target, p Probe, mtu int, found *failures) edgestate.PeerStatus {
+	var peer edgestate.PeerStatus
+	switch h.tunnels.State(t.Name) {
+	case wireguard.TunnelAnswers:
+		peer.RTT, peer.MTU, peer.Reason = float64(p.RTT.Microseconds())/1000, p.MTU, p.Reason
+		if p.MTU < mtu {
+			found.small[t.Name], peer.LosesLarge = true, h.previous.small[t.Name]
+		}
+	case wireguard.TunnelIgnoresPings:
+		found.keepalive, peer.IgnoresPings = true, true
+	case wireguard.TunnelUnknown:
+		found.keepalive = true
+		delete(found.blocked, t.Name) // containers cannot reply without a tunnel
+	case wireguard.TunnelSilent:
+		delete(found.blocked, t.Name)
+		if peer.Reason = edgestate.NoPackets; !slices.Contains(h.down, t) {
+			found.silent, peer.Unreachable = true, true
+			peer.Reason += blockedPortAdvice
+		}
+	}
+	if peer.Reason == "" && found.blocked[t.Name] && h.previous.blocked[t.Name] {
+		peer.Reason, peer.Unreachable = blockedForwardingMessage, true
+	}
+	return peer
 }

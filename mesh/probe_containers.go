@@ -16,7 +16,7 @@ import (
 // Containers probes the network from inside this node's containers.
 type Containers interface {
 	// Look probes the network from inside a container's network namespace. It sends a DNS query to
-	// the node, and pings the containers in Lookout.Others. An error means that no result is
+	// the node, and a TCP connection attempt to the containers in Lookout.Others. An error means that no result is
 	// available, usually because the container has exited.
 	Look(ctx context.Context, from Lookout, mtu int) (Outlook, error)
 }
@@ -26,7 +26,7 @@ type Lookout struct {
 	Network string // the network's name in the engine
 	Address netip.Addr
 	Gateway netip.Addr
-	Others  []wireguard.Target // containers to ping, one per other node; Name is the node's name
+	Others  []wireguard.Target // containers to probe, one per other node; Name is the node's name
 }
 
 // Outlook is the result of probing from a Lookout.
@@ -40,14 +40,13 @@ const maxLookouts = 4
 
 // Messages for traffic that the kernel or another firewall drops.
 const (
-	noPingsMessage           = "the kernel ignores pings, so the other nodes report their connections to this node as broken: run `sysctl -w net.ipv4.icmp_echo_ignore_all=0`"
 	noForwardingMessage      = "IP forwarding is off, so containers on this machine cannot be reached from other machines: run `sysctl -w net.ipv4.ip_forward=1`"
-	blockedDNSMessage        = "another firewall on this machine drops DNS queries from containers: allow UDP and TCP port 53 from the interfaces jb*"
-	blockedForwardingMessage = "the nodes can reach each other but their containers cannot: another firewall on one of the two machines drops the traffic; allow forwarding between jb* and the mesh interface"
+	blockedDNSMessage        = "DNS queries from containers get no reply; another firewall on this machine may drop them, so check that it allows UDP and TCP port 53 from the interfaces jb*"
+	blockedForwardingMessage = "the nodes can reach each other but their containers cannot; another firewall on one of the two machines may drop the traffic, so check that it allows forwarding from and to jb*"
 )
 
 // lookouts chooses up to maxLookouts local containers to probe from, and the remote containers that
-// each should ping. A ping needs a shared network, so lookouts picks the containers to cover as
+// each should probe. A probe needs a shared network, so lookouts picks the containers to cover as
 // many other nodes as it can.
 func lookouts(state *edgestate.State, here []slice) (out []Lookout) {
 	skip := map[string]bool{state.Node: true} // nodes that need no probe: this node, Down nodes, and nodes that are already covered
@@ -122,13 +121,13 @@ func (m *Mesh) probeFromContainers(ctx context.Context, mtu int) blocked {
 		group.Go(func() { seen[i], failed[i] = m.deps.Containers.Look(ctx, from[i], mtu) })
 	}
 	group.Wait()
-	found := blocked{}
+	found, listeners := blocked{}, listenerProblems(m.deps.DNS.Status())
 	for i := range from {
 		if failed[i] != nil {
 			m.deps.Logger.Debug("cannot probe from inside a container", "network", from[i].Network, "address", from[i].Address, "error", failed[i])
 			continue
 		}
-		if !seen[i].Named {
+		if _, notServing := listeners[from[i].Gateway]; !seen[i].Named && !notServing {
 			found[""] = true
 		}
 		for j, p := range seen[i].Others {

@@ -119,12 +119,21 @@ type PeerStatus struct {
 	// Reason describes what is broken and how to fix it. It is "" if the connection works.
 	Reason string             `json:"reason"`
 	Code   cluster.ReasonCode `json:"code,omitempty"` // set only in the output of jaco status
-	// Unreachable is true if no traffic reached the peer or its containers in two consecutive rounds of
+	// Unreachable is true if no traffic reached the peer or its containers in consecutive rounds of
 	// probes, although the peer is not Down.
 	Unreachable bool `json:"unreachable,omitempty"`
 	// LosesLarge is true if only small packets reached the peer in two consecutive rounds of probes.
 	LosesLarge bool `json:"loses_large_packets,omitempty"`
+	// IgnoresPings is true if the peer does not reply to pings, although its other packets arrive. RTT and MTU are
+	// then unknown.
+	IgnoresPings bool `json:"ignores_pings,omitempty"`
 }
+
+// NoPackets describes a broken tunnel without naming a cause.
+const NoPackets = "no packets arrive over the mesh"
+
+// TunnelWorks reports whether packets arrive from the peer itself. Its containers may still be unreachable.
+func (p *PeerStatus) TunnelWorks() bool { return p.MTU > 0 || p.IgnoresPings }
 
 // MaxExpiringCertificates limits how many expiring certificates a node reports. The certificates
 // that expire first take priority.

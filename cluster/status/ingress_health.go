@@ -128,8 +128,8 @@ func unreachedReplicas(n *Node, r *edgestate.Route, notForwarding map[string]str
 		case b.Node != n.Name && notForwarding[b.Node] != "":
 			reason = fmt.Sprintf("ingress node %s reaches no replica: node %s: %s", n.Name, b.Node, notForwarding[b.Node])
 		case n.Ingress != nil && slices.Contains(n.Ingress.Unreached, b.Address):
-			reason = fmt.Sprintf("ingress node %s cannot connect to any replica, such as %s on node %s: check that the firewall of that node "+
-				"forwards to the interfaces jb*, and that the container is attached to its bridge", n.Name, b.Address, b.Node)
+			reason = fmt.Sprintf("ingress node %s cannot connect to any replica, such as %s on node %s; the container may not listen on "+
+				"that port or may have lost its bridge, or a firewall on that node may not forward to the interfaces jb*", n.Name, b.Address, b.Node)
 		default:
 			return ""
 		}

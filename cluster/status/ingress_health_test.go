@@ -59,17 +59,18 @@ func TestIngressThatCannotReachReplicas(t *testing.T) {
 	}{
 		"one probe failed": {beat: liveness.Heartbeat{Index: 1000, Mesh: probed(false)}},
 		"two probes failed": {
-			beat: liveness.Heartbeat{Index: 1000, Mesh: probed(true)}, reason: "ingress node node-2 reaches no replica: node-2 \u2194 node-1: UDP is blocked",
+			beat: liveness.Heartbeat{Index: 1000, Mesh: probed(true)}, after: maxProbeAge,
+			reason: "ingress node node-2 reaches no replica: node-2 \u2194 node-1: UDP is blocked",
 		},
 		"a stale node probes old containers": {beat: liveness.Heartbeat{Index: 1000, Fault: "read-only", Mesh: &edgestate.MeshStatus{
 			PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", MTU: 1420, Reason: "another firewall", Unreachable: true}},
-		}}},
+		}}, after: maxProbeAge},
 		"the port is taken": {beat: liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{
 			Ingress: &edgestate.IngressStatus{Reason: "address already in use"},
 		}}, reason: "node node-2 does not listen on port"},
 		"large packets are lost": {beat: liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{
 			PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", MTU: 1200, Reason: "packets of 1420 bytes are lost", LosesLarge: true}},
-		}}, reason: "node-2 \u2194 node-1: packets of 1420 bytes are lost"},
+		}}, after: maxProbeAge, reason: "node-2 \u2194 node-1: packets of 1420 bytes are lost"},
 		"the edge restarts": {beat: withoutEdge("the edge process does not answer")},
 		"the edge hangs":    {beat: withoutEdge("the edge process does not answer"), notReady: true, reason: "node node-2 does not serve this route: the edge process"},
 		"jacod restarts":    {beat: withoutEdge(edgestate.NotConnectedYet), notReady: true},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
@@ -32,20 +33,86 @@ func (s *Node) addMesh(m *edgestate.MeshStatus) {
 	sort.Slice(s.Peers, func(i, j int) bool { return s.Peers[i].Node < s.Peers[j].Node })
 }
 
-// dropUnfoundedProbes clears the failed probes between containers if either node cannot know which containers run.
-// They would blame a firewall.
-func (s *Node) dropUnfoundedProbes(in Input) {
-	stale := func(name string) bool {
-		n, _ := in.Snapshot.Node(name)
-		return n.Cause == cluster.NodeNoEngine || name == in.Soft.Node && in.Soft.Fault != "" ||
-			in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[name].Fault != ""
-	}
+// meshSettleDelay is how long a node's tunnels and bridges may take to work after the node becomes Ready. WireGuard
+// repeats a lost handshake after 5 s.
+const meshSettleDelay = 10 * time.Second
+
+// reviewProbes corrects the node's failed probes with facts that its edge does not have.
+func (s *Node) reviewProbes(in Input) {
 	for i := range s.Peers {
-		if p := &s.Peers[i]; p.Unreachable && p.MTU > 0 && (stale(s.Name) || stale(p.Node)) { // packets reach the node itself
-			p.Unreachable, p.Reason = false, ""
+		p := &s.Peers[i]
+		if p.IgnoresPings { // packets may arrive in one direction only
+			if back := probeOf(in, p.Node, s.Name); back.Unreachable && !back.TunnelWorks() {
+				p.IgnoresPings, p.Unreachable, p.Reason = false, true, back.Reason
+			}
+		}
+		if p.Reason == "" {
+			continue
+		}
+		containersFail := p.Unreachable && p.TunnelWorks()
+		switch {
+		case probesPredateReturn(in, s.Name, p.Node), containersFail && (mayLackContainers(in, s.Name) || mayLackContainers(in, p.Node)):
+			p.Unreachable, p.LosesLarge, p.Reason = false, false, ""
+		case p.Unreachable && !p.TunnelWorks() && !isKnownToRun(in, p.Node):
+			p.Reason = fmt.Sprintf("%s; node %s may be switched off or disconnected", edgestate.NoPackets, p.Node)
 		}
 	}
 }
+
+// meshOf returns the newest mesh status of a node, or nil.
+func meshOf(in Input, node string) *edgestate.MeshStatus {
+	if node == in.Soft.Node && in.Soft.Mesh != nil {
+		return in.Soft.Mesh
+	}
+	last, _ := lastHeartbeat(in, node)
+	return last.Mesh
+}
+
+// probeOf returns the result of one node's last probe of another node, or the zero value.
+func probeOf(in Input, from, to string) edgestate.PeerStatus {
+	if mesh := meshOf(in, from); mesh != nil && !probesPredateReturn(in, from, to) {
+		if i := slices.IndexFunc(mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == to }); i >= 0 {
+			return mesh.Peers[i]
+		}
+	}
+	return edgestate.PeerStatus{}
+}
+
+// probesPredateReturn reports whether two nodes are Ready, but the first probed the second before both had settled.
+func probesPredateReturn(in Input, from, to string) bool {
+	a, _ := in.Snapshot.Node(from)
+	b, _ := in.Snapshot.Node(to)
+	mesh := meshOf(in, from)
+	if mesh == nil || a.State != cluster.NodeReady || b.State != cluster.NodeReady {
+		return false
+	}
+	last, _ := lastHeartbeat(in, from)
+	probed := time.Unix(mesh.PeersAt, 0).Add(-last.ClockOffset)
+	predates := func(returned time.Time) bool {
+		return probed.Before(returned.Add(meshSettleDelay)) && in.Now.Sub(returned).Abs() < maxProbeAge
+	}
+	return predates(a.Since) || predates(b.Since)
+}
+
+// maxProbeAge is longer than the time between two rounds of probes. It limits the effect of a wrong clock.
+const maxProbeAge = time.Minute
+
+// mayLackContainers reports whether a node may not run the containers that the cluster state lists, or may not know
+// which containers run.
+func mayLackContainers(in Input, name string) bool {
+	n, _ := in.Snapshot.Node(name)
+	last, _ := lastHeartbeat(in, name)
+	return n.State == cluster.NodeNotReady || n.Cause == cluster.NodeNoEngine || last.Fault != "" || name == in.Soft.Node && in.Soft.Fault != ""
+}
+
+// isKnownToRun reports whether a node is the answering node, or sends heartbeats.
+func isKnownToRun(in Input, name string) bool {
+	last, heard := lastHeartbeat(in, name)
+	return name == in.Soft.Node || heard && !last.Stopping && last.Age < maxHeartbeatAge
+}
+
+// maxHeartbeatAge allows for a few lost heartbeats.
+const maxHeartbeatAge = 5 * time.Second
 
 // wireGuardMode returns a node's WireGuard implementation as recorded in the log.
 func wireGuardMode(in Input, node string) string {

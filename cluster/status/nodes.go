@@ -55,7 +55,7 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 		}
 	}
 	soft, refusal := s.addSoft(in)
-	s.dropUnfoundedProbes(in)
+	s.reviewProbes(in)
 	s.addReportCodes()
 	removed := s.Availability == string(desired.NodeRemoved) && in.View.Removes(n.Name, in.Snapshot.Nodes())
 	impact := "" // what removing the node would mean for the services that use its data

@@ -42,7 +42,7 @@ type Finding struct {
 func (f *Finding) Problem(mtu int) string {
 	switch {
 	case f.Lost:
-		return "no reply over the mesh; check that WireGuard's UDP port is open in both directions"
+		return "no reply over the mesh"
 	case f.MTU < mtu:
 		return fmt.Sprintf("packets of %d bytes are lost, but packets of %d bytes arrive; set wireguard.mtu to %d on all nodes", mtu, f.MTU, f.MTU)
 	}

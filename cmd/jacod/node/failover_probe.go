@@ -90,7 +90,7 @@ func (t *term) probeLostNodes(ctx context.Context) error {
 // Down. A hung jacod looks like a dead machine once its queue of unaccepted connections is full, but the mesh still replies.
 func answersOverMesh(own *edgestate.MeshStatus, down cluster.Node) bool {
 	return own != nil && own.PeersAt > down.Since.Unix() &&
-		slices.ContainsFunc(own.Peers, func(p edgestate.PeerStatus) bool { return p.Node == down.Name && p.MTU > 0 })
+		slices.ContainsFunc(own.Peers, func(p edgestate.PeerStatus) bool { return p.Node == down.Name && p.TunnelWorks() })
 }
 
 // machineUnreachable reports whether the machine at a node's address does not respond at all. A

@@ -22,6 +22,7 @@ func TestAnswersOverMesh(t *testing.T) {
 		want bool
 	}{
 		"a reply after the node went Down": {at: 101, peer: edgestate.PeerStatus{Node: "n2", MTU: 1420}, want: true},
+		"packets, but no reply to pings":   {at: 101, peer: edgestate.PeerStatus{Node: "n2", IgnoresPings: true}, want: true},
 		"an earlier reply":                 {at: 99, peer: edgestate.PeerStatus{Node: "n2", MTU: 1420}},
 		"no reply":                         {at: 101, peer: edgestate.PeerStatus{Node: "n2"}},
 		"another node's reply":             {at: 101, peer: edgestate.PeerStatus{Node: "n3", MTU: 1420}},
