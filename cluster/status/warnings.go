@@ -173,8 +173,17 @@ func noLeaderWarning(in Input) string {
 	if at := in.Snapshot.Time(); !at.IsZero() {
 		asOf = " as of " + at.UTC().Format(time.RFC3339)
 	}
-	text := fmt.Sprintf("no leader: the cluster cannot make changes until %s\nContainers keep running. This status is from node %s%s (log index %d).",
-		until, in.Soft.Node, asOf, in.Snapshot.Index())
+	containers := "Containers keep running."
+	if in.Soft.AddressChange != nil {
+		containers = "Until then, this node restarts no container, because its address has changed."
+	} else if in.Soft.Unchecked {
+		containers = "This node has not checked or restarted its containers since jacod started."
+	}
+	text := fmt.Sprintf("no leader: the cluster cannot make changes until %s\n%s This status is from node %s%s (log index %d).",
+		until, containers, in.Soft.Node, asOf, in.Snapshot.Index())
+	if in.Soft.AddressChange != nil { // the voters have probably moved too, and a recovery would cut them off
+		return text
+	}
 	if len(all) > 1 {
 		text += "\nIf the voters are permanently lost, run `jaco bootstrap recover` to continue without them."
 	} else if len(others) == 1 {
