@@ -87,8 +87,6 @@ type Deps struct {
 	HasAddress func(netip.Addr) bool
 	// Forwards reports whether the kernel forwards the packets that arrive on an interface. It is optional.
 	Forwards func(name string) bool
-	// IgnoresPings reports whether the kernel ignores ICMP echo requests. It is optional.
-	IgnoresPings func() bool
 	// PauseIngress receives bridge.Result.IngressPaused. It is optional.
 	PauseIngress func(paused bool)
 	// Keep persists the state that must survive a restart. It is never called concurrently.

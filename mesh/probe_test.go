@@ -57,7 +57,7 @@ func TestDisabledForwardingIsReported(t *testing.T) {
 	})
 }
 
-func TestPeerThatIgnoresPings(t *testing.T) {
+func TestIgnoredPingsAreReported(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) { h.inside, h.sending = true, []string{"n2", "n3"} })
 		tr.mesh.Update(shop())

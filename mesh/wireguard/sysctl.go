@@ -25,12 +25,6 @@ func Forwards(name string) bool {
 	return on || err != nil
 }
 
-// IgnoresPings reports whether the kernel ignores ICMP echo requests, and thus the probes of other nodes.
-func IgnoresPings() bool {
-	data, err := os.ReadFile("/proc/sys/net/ipv4/icmp_echo_ignore_all")
-	return err == nil && strings.TrimSpace(string(data)) != "0"
-}
-
 // noIPv6File returns the path of the sysctl that disables IPv6. It stops the kernel from adding a
 // link-local address and sending router solicitations. The mesh is IPv4 only, and peers would not
 // accept packets from such an address.

@@ -61,6 +61,7 @@ func TestMesh(t *testing.T) {
 		f.reached()
 	})
 	f.step("nothing in the clear on the LAN", inTheClear)
+	f.step("a firewall that drops pings is harmless", droppedPings)
 	f.step("the end of jacod is not felt", jacodsEnd)
 	for _, d := range stage.Disturbances() {
 		f.step(d.Name, func(f *trial) {
