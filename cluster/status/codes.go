@@ -108,6 +108,7 @@ const (
 	CodeUpgrading        Code = "upgrading"
 	CodeUpgradeFailed    Code = "upgrade-failed"
 	CodeDiskFault        Code = "disk-fault"
+	CodeMemoryPressure   Code = "memory-pressure"
 	CodeAddressChanged   Code = "address-changed"
 	CodeCutOff           Code = "cut-off"
 	CodeLeaderRefused    Code = "leader-refused"

@@ -64,6 +64,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	out.add(CodeOldVersion, logFormatWarning(in))
 	out.add(CodeOverQuota, quotaWarnings(in.Soft.FromLeader)...)
 	out = append(out, diskWarnings(in)...)
+	out.add(CodeMemoryPressure, memoryPressureWarnings(in)...)
 	out.add(CodeStateDiverged, divergenceWarnings(in)...)
 	for i := range nodes {
 		if f := nodes[i].Firewall; f != nil && f.Blocked != "" && !isUnresponsive(in, nodes[i].Name) {

@@ -153,6 +153,9 @@ func (t *term) status() *liveness.LeaderStatus {
 		MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
 	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
 	status.Diverged = t.lastDiverged()
+	t.mu.Lock()
+	status.MemoryStalls = t.pressures.MemoryStalls(m.clock())
+	t.mu.Unlock()
 	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
 	t.addSyncStatus(status)
 	status.IgnoredTags = m.repo.IgnoredTags()
