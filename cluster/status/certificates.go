@@ -204,6 +204,6 @@ func (s *Certificate) setManagedState(now time.Time, issued, order cluster.Certi
 		return
 	}
 	if s.Reason == "" {
-		s.Code, s.Reason = CodeCertificateExpiring, "the certificate was not renewed in time; check that an ingress node is running and can reach the issuer"
+		s.Code, s.Reason = CodeCertificateExpiring, "the certificate was not renewed in time; the ingress nodes may be down, or unable to reach the issuer"
 	}
 }

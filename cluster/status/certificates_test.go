@@ -58,7 +58,7 @@ func TestCertificateStatuses(t *testing.T) {
 			"to ingress.acme.dns in cluster.yaml, or set the route's tls to internal or to the name of a secret that holds a certificate"},
 		{Domain: "*.zone.example", State: CertificatePending},
 		{Domain: "bad.example", State: CertificateFailing, Code: CodeOrderFailed, Reason: "no such host"},
-		{Domain: "gone.example", Issuer: "CA", NotAfter: at(-day), State: CertificateExpired, Code: CodeCertificateExpiring, Reason: "the certificate was not renewed in time; check that an ingress node is running and can reach the issuer"},
+		{Domain: "gone.example", Issuer: "CA", NotAfter: at(-day), State: CertificateExpired, Code: CodeCertificateExpiring, Reason: "the certificate was not renewed in time; the ingress nodes may be down, or unable to reach the issuer"},
 		{Domain: "good.example", Issuer: "CA", NotAfter: at(80 * day), State: CertificateValid},
 		{Domain: "hook.example", State: CertificatePending},
 		{Domain: "late.example", Issuer: "CA", NotAfter: at(10 * day), State: CertificateExpiring, Code: CodeOrderFailed, Reason: "it leads elsewhere; the order will be retried by " + next},

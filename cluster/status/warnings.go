@@ -301,7 +301,7 @@ func divergenceWarnings(in Input) (out []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(leader.Diverged)) {
 		out = append(out, fmt.Sprintf("the cluster state of node %s differs from that of the other voters\n"+
-			"The node fetches the state again by itself. Check its memory and disk.", name))
+			"The node fetches the state again automatically. Its memory or disk may be faulty, so check both.", name))
 	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(leader.Nodes)), func(name string) bool {
 		return name == in.Soft.Node || in.Snapshot.CompareAudit(leader.Nodes[name].Audit.Head()) != cluster.ChainDiffers
