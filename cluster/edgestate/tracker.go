@@ -11,6 +11,9 @@ const (
 	// EdgeGrace is how long the edge may be disconnected, or its firewall not ready, before the
 	// node is considered unable to run replicas. It is longer than a restart of the edge.
 	EdgeGrace = 5 * time.Second
+	// RecoveryDelay is how long the edge must work for an outage to be over. An edge that refuses
+	// every configuration, or keeps crashing, works for a moment after each reconnection.
+	RecoveryDelay = 3 * time.Second
 	// RestoredAfter is how long the tracker withholds a configuration that is older than the edge's
 	// current configuration. A raft log never shrinks, so if the log has not caught up by then, the
 	// tracker assumes that it was restored from a backup.
@@ -47,8 +50,13 @@ type Tracker struct {
 	disconnectReason string
 	// problem is why containers cannot be isolated now, or "" if they can.
 	problem string
-	// problemSince is when the current problem began.
+	// problemSince is when the latest outage began.
 	problemSince time.Time
+	// lastProblem is the problem that ended last, at workingSince.
+	lastProblem  string
+	workingSince time.Time
+	// relapsed is set if the edge has failed again during the latest outage, within RecoveryDelay.
+	relapsed bool
 	// lastLoggedEvent is the number of the newest edge event from the current connection that is in
 	// the audit log.
 	lastLoggedEvent uint64
@@ -154,8 +162,13 @@ func (t *Tracker) recompute(now time.Time) {
 	if t.report != nil {
 		problem = t.report.isolationProblem()
 	}
-	if problem != "" && t.problem == "" {
-		t.problemSince = now
+	switch {
+	case problem == "" && t.problem != "":
+		t.lastProblem, t.workingSince = t.problem, now
+	case problem != "" && t.problem == "":
+		if t.relapsed = now.Sub(t.workingSince) < RecoveryDelay; !t.relapsed {
+			t.problemSince = now
+		}
 	}
 	t.problem = problem
 }
@@ -174,10 +187,14 @@ func (r *Report) isolationProblem() string {
 }
 
 // Problem returns why the edge prevents the node from running replicas, or "" if it does not. A
-// problem is ignored until it has lasted for EdgeGrace.
+// problem is ignored until the outage has lasted for EdgeGrace. After a relapse, the problem remains
+// until the edge has worked for RecoveryDelay.
 func (t *Tracker) Problem(now time.Time) string {
-	if t.problem == "" || now.Sub(t.problemSince) < EdgeGrace {
+	if now.Sub(t.problemSince) < EdgeGrace {
 		return ""
+	}
+	if t.problem == "" && t.relapsed && now.Sub(t.workingSince) < RecoveryDelay {
+		return t.lastProblem
 	}
 	return t.problem
 }

@@ -226,15 +226,18 @@ func (f *Feed) build() (held bool) {
 // connect keeps a connection to the edge open until ctx ends.
 func (f *Feed) connect(ctx context.Context) error {
 	backoff := wait.Backoff{Min: minRedialDelay, Max: maxRedialDelay}
+	log := new(outageLog)
 	for ctx.Err() == nil {
-		received, err := f.session(ctx)
+		began := time.Now()
+		received, err := f.session(ctx, log)
 		if ctx.Err() != nil {
 			break
 		}
-		if received {
+		if received && time.Since(began) >= edgestate.RecoveryDelay {
 			backoff.Reset()
+			log.reset()
 		}
-		f.handleDisconnect(err)
+		f.handleDisconnect(log, err)
 		if l := f.deps.Launcher; l != nil && errors.Is(err, rpc.ErrUnreachable) {
 			l.Ensure(ctx)
 		}
@@ -246,20 +249,22 @@ func (f *Feed) connect(ctx context.Context) error {
 }
 
 // handleDisconnect records that the edge is unreachable, and why.
-func (f *Feed) handleDisconnect(err error) {
+func (f *Feed) handleDisconnect(log *outageLog, err error) {
 	changed := false
 	f.update(func(t *edgestate.Tracker, now time.Time) {
 		changed = t.RecordDisconnect(fmt.Sprintf("the edge process does not answer: %v", err), now)
 	})
-	if changed {
+	if log.isNew(fmt.Sprint(err)) {
 		f.deps.Logger.Warn("the edge process (jacod-edge) does not answer; no containers start on this node until it does", "error", err)
+	}
+	if changed {
 		f.deps.Beat()
 	}
 }
 
 // session runs one connection to the edge until the connection closes. The first result reports
 // whether the edge sent any report.
-func (f *Feed) session(ctx context.Context) (received bool, err error) {
+func (f *Feed) session(ctx context.Context, log *outageLog) (received bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := f.deps.Dial(ctx, f.deps.Socket)
@@ -280,7 +285,7 @@ func (f *Feed) session(ctx context.Context) (received bool, err error) {
 			}
 		}
 		received = true
-		f.handleReport(report)
+		f.handleReport(log, report)
 	}
 	cancel()
 	closeErr := stream.Close()
@@ -293,7 +298,7 @@ func (f *Feed) session(ctx context.Context) (received bool, err error) {
 func (f *Feed) onTrial() bool { return f.deps.OnTrial != nil && f.deps.OnTrial() }
 
 // handleReport processes a report from the edge.
-func (f *Feed) handleReport(report *edgestate.Report) {
+func (f *Feed) handleReport(log *outageLog, report *edgestate.Report) {
 	var connected, changed bool
 	f.update(func(t *edgestate.Tracker, now time.Time) {
 		connected = t.Report() == nil
@@ -302,10 +307,11 @@ func (f *Feed) handleReport(report *edgestate.Report) {
 			close(f.firstReport)
 		}
 	})
-	if connected {
+	isNew := connected && log.isNew(fmt.Sprint("process ", report.PID, " ", report.Version))
+	if isNew {
 		f.deps.Logger.Info("connected to the edge process", "version", report.Version, "pid", report.PID, "wireguard", report.Mode)
 	}
-	if connected && report.Version != f.deps.Version && f.deps.Launcher == nil && !f.onTrial() {
+	if isNew && report.Version != f.deps.Version && f.deps.Launcher == nil && !f.onTrial() {
 		f.deps.Logger.Warn("the edge process runs a different version; restart jacod-edge", "version", report.Version, "own", f.deps.Version)
 	}
 	if changed {

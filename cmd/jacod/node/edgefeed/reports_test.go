@@ -24,7 +24,7 @@ func TestRefusedEventsBackOff(t *testing.T) {
 			return errors.New("no leader")
 		}
 		f := New(deps)
-		f.handleReport(&edgestate.Report{Events: []edgestate.Event{{Number: 1, Event: cluster.Event{Type: cluster.EventMeshRepaired}}}})
+		f.handleReport(new(outageLog), &edgestate.Report{Events: []edgestate.Event{{Number: 1, Event: cluster.Event{Type: cluster.EventMeshRepaired}}}})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		check(t, f.recordEvents(ctx))
