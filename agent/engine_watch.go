@@ -78,8 +78,8 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 	}
 	w.in.put(engineListed{at: at, info: info, containers: containers, volumes: volumes})
 	w.foreign.onListed(containers)
-	created := make(chan struct{}, 1)
-	relisting.Go(func() { w.relist(ctx, created) })
+	relist := make(chan struct{}, 1)
+	relisting.Go(func() { w.relist(ctx, relist) })
 	for {
 		select {
 		case e := <-events:
@@ -87,9 +87,13 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 				wait.Wake(w.foreign.wake)
 				continue
 			}
+			if e.Action == engine.ActionPrune {
+				wait.Wake(relist)
+				continue
+			}
 			w.in.put(engineEvent{e})
 			if e.Volume != "" && (e.Action == engine.ActionCreate || e.Action == engine.ActionUnmount) {
-				wait.Wake(created)
+				wait.Wake(relist)
 			}
 		case <-w.check: // a hung engine keeps its event stream open
 			if _, err := call(ctx, w.cfg.CallTimeout, w.engine.Info); errors.Is(err, context.DeadlineExceeded) {
@@ -103,16 +107,16 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 	}
 }
 
-// relist lists the volumes again after a volume was created or unmounted. An unmounted volume may
+// relist lists the volumes again after a volume was created, unmounted or pruned. An unmounted volume may
 // no longer be empty, and the engine's event contains only the volume's name. relist runs in its
 // own goroutine, because a volume plugin may hang. A failed listing is not retried until the next
 // event or reconnection.
-func (w *watcher) relist(ctx context.Context, created <-chan struct{}) {
+func (w *watcher) relist(ctx context.Context, due <-chan struct{}) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-created:
+		case <-due:
 		}
 		at := time.Now()
 		if volumes, err := call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes); err == nil {

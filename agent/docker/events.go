@@ -28,7 +28,8 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 			string(events.ActionStop), string(events.ActionDie), string(events.ActionOOM),
 			string(events.ActionPause), string(events.ActionUnPause), string(events.ActionRename),
 			string(events.ActionUpdate), string(events.ActionHealthStatus), string(events.ActionDestroy),
-			string(events.ActionConnect), string(events.ActionDisconnect), string(events.ActionUnmount))
+			string(events.ActionConnect), string(events.ActionDisconnect), string(events.ActionUnmount),
+			string(events.ActionPrune))
 	ctx, cancel := context.WithCancelCause(ctx)
 	res := e.api().Events(ctx, client.EventsListOptions{Filters: filters})
 	out := make(chan engine.Event)
@@ -75,6 +76,9 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 func (e *Engine) convertEvent(m events.Message) (engine.Event, bool) {
 	attr := m.Actor.Attributes
 	out := engine.Event{Action: engine.EventAction(m.Action), Time: time.Unix(0, m.TimeNano)}
+	if m.Action == events.ActionPrune { // Docker 20.10 sends no destroy events for pruned volumes
+		return out, m.Type == events.VolumeEventType
+	}
 	if m.Type == events.NetworkEventType {
 		out.Network, out.Container = attr["name"], attr["container"]
 		return out, m.Action == events.ActionConnect || m.Action == events.ActionDisconnect

@@ -27,7 +27,8 @@ var (
 	// ErrUnavailable is returned when the engine is not running, the connection broke, or the call
 	// timed out. The operation may or may not have taken effect.
 	ErrUnavailable = errors.New("no connection to the engine")
-	// ErrNoSpace is returned when the engine's disk is full.
+	// ErrNoSpace is returned when a request fails for lack of disk space, inodes or quota. Smaller
+	// requests may still succeed, so only Images.Disk determines that the disk is full.
 	ErrNoSpace = errors.New("the engine's disk is full")
 )
 
@@ -325,6 +326,7 @@ const (
 	ActionHealth     EventAction = "health_status"
 	ActionUnmount    EventAction = "unmount" // a container that used the volume exited
 	ActionDestroy    EventAction = "destroy"
+	ActionPrune      EventAction = "prune"      // unused volumes were removed; the event does not name them
 	ActionConnect    EventAction = "connect"    // a container was connected to a network
 	ActionDisconnect EventAction = "disconnect" // a container was disconnected from a network
 
