@@ -149,18 +149,19 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 	case c == nil && m.busy == "" && m.uninspected != "":
 		return // a cancelled start may have left a container
 	case c == nil && m.busy == "":
-		d.setOutcome(r, c, outcome{phase: cluster.Stopped, reason: reason, code: code, exitCode: m.events.exitCode})
+		d.setOutcome(r, c, m.stopOutcome(r, c, outcome{phase: cluster.Stopped, reason: reason, code: code, exitCode: m.events.exitCode}))
 		return
 	case c != nil:
 		d.planRemoval(r, c, "stop requested")
 		if m.failed == actRemove && (c.Status == engine.StatusCreated || c.Status == engine.StatusExited) {
 			// The container is not running. The engine's failure to remove it must not block the
 			// deployment.
-			d.setOutcome(r, c, outcome{phase: cluster.Stopped, reason: "the container stopped, but could not be removed: " + m.lastError, exitCode: c.ExitCode})
+			stopped := outcome{phase: cluster.Stopped, reason: "the container stopped, but could not be removed: " + m.lastError, exitCode: c.ExitCode}
+			d.setOutcome(r, c, m.stopOutcome(r, c, stopped))
 			return
 		}
 	}
-	if d.view != nil {
+	if d.view != nil && r.ReasonCode != cluster.ReplicaDiskFull { // stopOutcome needs the reason in the record
 		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Stopping, Reason: reason, ReasonCode: code})
 	}
 }

@@ -31,11 +31,13 @@ type PulledImages interface {
 
 // Disk usage is polled every diskPollInterval, because the engine sends no event for it. The node
 // reports a full disk when the used fraction reaches diskFull, and keeps doing so until the
-// fraction falls below diskRecovered.
+// fraction falls below diskRecovered. A disk that accepts no writes is polled every
+// failedDiskPollInterval, because the node takes no new replicas meanwhile.
 const (
-	diskPollInterval = time.Minute
-	diskFull         = 0.90
-	diskRecovered    = 0.85
+	diskPollInterval       = time.Minute
+	failedDiskPollInterval = 10 * time.Second
+	diskFull               = 0.90
+	diskRecovered          = 0.85
 )
 
 // imageKeeper garbage-collects the images that this agent pulled and that no accepted revision
@@ -155,6 +157,9 @@ func (k *imageKeeper) run(ctx context.Context) error {
 			}
 		}
 		timer := time.NewTimer(diskPollInterval)
+		if k.pressure.exhausted {
+			timer.Reset(failedDiskPollInterval)
+		}
 		select {
 		case <-ctx.Done():
 		case <-views:
@@ -188,11 +193,11 @@ func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 	switch {
 	case err != nil:
 		now = k.pressure
+	case disk.Fault == engine.DiskFull:
+		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), exhausted: true}
 	case disk.Fault != "":
 		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault),
 			exhausted: true}
-	case disk.Exhausted:
-		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), exhausted: true}
 	case disk.Used >= limit:
 		now.reason = fmt.Sprintf("the disk that holds %s is more than %.0f%% full: %s", disk.Path, 100*diskFull, advice)
 	}
@@ -200,7 +205,7 @@ func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 		k.pressure = now
 		k.put(now)
 	}
-	return now.reason != "" && disk.Fault == ""
+	return disk.Fault == engine.DiskFull || now.reason != "" && disk.Fault == ""
 }
 
 // collect removes the expired images, and returns when it should run next.

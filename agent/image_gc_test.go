@@ -59,7 +59,10 @@ func (f *fakeImages) RemoveImage(_ context.Context, name string) error {
 
 func (f *fakeImages) Disk(ctx context.Context) (engine.Disk, error) {
 	f.engine.mu.Lock()
-	disk, hangs := engine.Disk{Path: "/var/lib/docker", Used: f.disk, Exhausted: f.disk == 1, Fault: f.fault}, f.engine.stuck["info "]
+	disk, hangs := engine.Disk{Path: "/var/lib/docker", Used: f.disk, Fault: f.fault}, f.engine.stuck["info "]
+	if f.disk == 1 {
+		disk.Fault = engine.DiskFull
+	}
 	f.engine.mu.Unlock()
 	if hangs {
 		<-ctx.Done()

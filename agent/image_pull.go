@@ -58,6 +58,9 @@ func (e *pullError) Unwrap() error { return e.err }
 
 // reasonCodeOf classifies the error of a start. It returns "" if no code applies.
 func reasonCodeOf(err error) cluster.ReplicaReason {
+	if errors.Is(err, engine.ErrNoSpace) {
+		return cluster.ReplicaDiskFull
+	}
 	if _, pull := errors.AsType[*pullError](err); pull {
 		return cluster.ReplicaPullFailed
 	}

@@ -372,6 +372,9 @@ func (l *loop) receive(m message) {
 		l.portStates = m.states
 	case prefetchResult:
 		m.image.recordResult(m.err)
+		if errors.Is(m.err, engine.ErrNoSpace) {
+			wait.Wake(l.checkDisk)
+		}
 	case diskPressure:
 		if l.pressure = m; l.observed {
 			l.reports.nodeState(l.nodeStatus())

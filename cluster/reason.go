@@ -71,6 +71,9 @@ const (
 	// ReplicaStaysUnhealthy means that the replica was healthy, and has used up its time to recover. The replica
 	// keeps the reason if it is stopped. It is written from FormatRelease5 on.
 	ReplicaStaysUnhealthy ReplicaReason = "stays-unhealthy"
+	// ReplicaDiskFull means that the replica cannot start, because the engine has no disk space for it. The replica
+	// keeps the reason if it is stopped before it has started. It is written from FormatRelease5 on.
+	ReplicaDiskFull ReplicaReason = "disk-full"
 	// ReplicaOther is any reason without a more specific code.
 	ReplicaOther ReplicaReason = "other"
 )
@@ -89,7 +92,7 @@ const (
 
 // WithoutDetail returns the code that formats before FormatRelease5 store for c.
 func (c ReplicaReason) WithoutDetail() ReplicaReason {
-	if c == ReplicaCutover || c == ReplicaSharedNetwork || c == ReplicaTimeLimit {
+	if c == ReplicaCutover || c == ReplicaSharedNetwork || c == ReplicaTimeLimit || c == ReplicaDiskFull {
 		return ReplicaOther
 	}
 	return c

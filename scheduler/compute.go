@@ -206,6 +206,7 @@ func (p *pass) reconcile(s *service) bool {
 	p.lose(s)
 	if s.triggered() {
 		p.jobs.runJob(s)
+		p.space.stopBlocked(s)
 		return true
 	}
 	s.recordCompletion(p.in)
@@ -223,6 +224,7 @@ func (p *pass) reconcile(s *service) bool {
 	p.rollOut(s)
 	p.pruneRecords(s)
 	p.finishRollout(s)
+	p.space.stopBlocked(s)
 	if sl, r := p.healer.next(s); r != nil {
 		p.stopReplica(s, sl, r, "the replica stays unhealthy")
 	}

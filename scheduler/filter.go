@@ -74,6 +74,9 @@ func (pl *placer) filterNode(q *request, i int) refusal {
 	if n.status != nodeActive && !q.staysOn(n) {
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
+	if slices.Contains(q.full, n.name) {
+		return refusal{kind: refusedState, at: orderDiskFull}
+	}
 	if q.spec == q.service.spec && pl.images.refusedRevision(q.service, n.name) {
 		return refusal{kind: refusedRevision}
 	}

@@ -200,11 +200,14 @@ func (j *jobRunner) repeatRun(s *service, sl *slot) {
 			return
 		}
 		v.due, v.request = last.Due, last.Request
+		if last.Stop && last.Phase == cluster.Rejected { // decideRestart counts no attempt for a stopped replica
+			v.attempt = last.Attempt + 1
+		}
 		j.startRun(s, sl, v)
 		return
 	}
 	why := causeSuffix(last)
-	if last.Stop {
+	if last.Stop && last.ReasonCode != cluster.ReplicaDiskFull {
 		why = fmt.Sprintf(": it did not start within %s", progressDeadline)
 	}
 	s.addReason(reasonRun, reasonf(cluster.ServiceRunFailed, "%s failed on node %s%s", runText(last), last.Node, why))
@@ -240,7 +243,7 @@ func (j *jobRunner) pruneRuns(s *service, sl *slot) {
 	for _, r := range slices.Backward(sl.replicas) {
 		repeated := r.Due.Equal(later.Due) && r.Request == later.Request
 		later = r
-		if kept++; kept <= keptRuns && !repeated || !r.Phase.Final() || j.lost[r] || r == sl.dataRecord || r == opener {
+		if kept++; kept <= keptRuns && !repeated || !r.Phase.Final() || j.lost[r] || r == sl.dataRecord || r == opener || sl.showsFullNode(r, j.out) {
 			continue
 		}
 		j.out.remove(s, r, "the record of an old run is no longer needed")

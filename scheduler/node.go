@@ -103,6 +103,9 @@ func refusalStates() []string {
 	}
 }
 
+// orderDiskFull is the index of "out of disk space" in refusalStates.
+const orderDiskFull = 6
+
 // stateOrder returns the index of n's state in refusalStates.
 func (n *node) stateOrder() int {
 	switch {
@@ -113,7 +116,7 @@ func (n *node) stateOrder() int {
 	case n.state == cluster.NodeSuspect:
 		return 2
 	case n.status == nodePaused && n.availability != desired.NodePause:
-		return 6
+		return orderDiskFull
 	case n.status == nodePaused:
 		return 4
 	case n.status == nodeDraining:

@@ -42,6 +42,7 @@ type pass struct {
 	deadlocks    *deadlockResolver
 	rebalancer   *rebalancer
 	healer       *healer
+	space        *spaceFinder
 }
 
 // connectParts returns a pass whose parts are connected, but have not indexed the input yet.
@@ -65,6 +66,7 @@ func connectParts(in *Input) *pass {
 	p.jobs = &jobRunner{in: in, nodes: nodes, lost: p.lost, mesh: p.mesh, migrations: p.migrations, dependencies: p.dependencies, out: out, slots: p}
 	p.deadlocks = &deadlockResolver{nodes: nodes, services: services, placer: p.placer, images: p.images, dependencies: p.dependencies, rollouts: p}
 	p.healer = &healer{in: in, accepted: in.View, nodes: nodes, placer: p.placer, dependencies: p.dependencies, out: out}
+	p.space = &spaceFinder{nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out, slots: p}
 	p.rebalancer = &rebalancer{in: in, nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out}
 	return p
 }

@@ -43,6 +43,7 @@ type request struct {
 	leaving     *cluster.Replica // the replica that is being replaced
 	stopsFirst  bool             // the replica being replaced stops before the new replica starts
 	afterEnding bool             // assume that the replicas in node.ending have ended
+	full        []string         // nodes without disk space for the replica; see avoiding
 	stays       bool             // the slot is already on the node being checked
 }
 

@@ -95,7 +95,7 @@ func (rs *rollbacks) rollbackCause(s *service) *cluster.Replica {
 //   - the newest record of a slot, until the replica is replaced, because it holds the back-off,
 //     the node and the failure;
 //   - the record of a lost replica, until the slot serves again;
-//   - the records that dataRecordOf, dependencyProof and rollbackCause return;
+//   - the records that dataRecordOf, dependencyProof and rollbackCause return, or that showsFullNode selects;
 //   - runs of a job that may become valid again, or that a rollback has not undone.
 func (p *pass) pruneRecords(s *service) {
 	opener, witness := s.dependencyProof(), p.rollbacks.rollbackCause(s)
@@ -110,7 +110,7 @@ func (p *pass) pruneRecords(s *service) {
 			if !r.Phase.Final() || p.lost[r] || r == sl.dataRecord || r == opener || r == witness || r == sl.last && !replaced {
 				continue
 			}
-			if !s.gate.replaced && !s.neededForRollback(r, p.in) && !p.rollbacks.retainsRun(s, r) {
+			if !s.gate.replaced && !s.neededForRollback(r, p.in) && !p.rollbacks.retainsRun(s, r) && !sl.showsFullNode(r, p.out) {
 				p.out.remove(s, r, "replaced")
 			}
 		}

@@ -194,7 +194,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		return false
 	}
 	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, false
-	i := p.placeSlot(q)
+	i := q.avoiding(sl.fullNodes(spec.SpecHash, p.out), func() int { return p.placeSlot(q) })
 	if i < 0 {
 		p.handleUnplaced(s, q)
 		return false

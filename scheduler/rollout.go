@@ -329,7 +329,7 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 	if s.isMoving(sl) {
 		next = s.move.To
 	}
-	if i := p.placer.pick(q, next); i >= 0 {
+	if i := q.avoiding(p.images.fullNodes(s, sl.old), func() int { return p.placer.pick(q, next) }); i >= 0 {
 		var why string
 		switch {
 		case s.isMoving(sl):

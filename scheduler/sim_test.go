@@ -63,6 +63,7 @@ type sim struct {
 	silences   map[string]liveness.Silence
 	backups    []cluster.Backup
 	results    []cluster.BackupResult
+	noSpace    func(*cluster.Replica) bool // whether the replica's node has no disk space for it; may be nil
 	gap        Gap
 	created    []string // the specs of all created replicas
 	requests   []cluster.TagRequest
@@ -206,6 +207,9 @@ func (m *sim) report(r *cluster.Replica, phase cluster.Phase, reason string, exi
 func (m *sim) advance(r *cluster.Replica) bool {
 	if r.Phase.Final() || m.nodes[r.Node] == nil || m.nodes[r.Node].State != cluster.NodeReady {
 		return false
+	}
+	if m.noSpace != nil && r.StartedAt.IsZero() && m.noSpace(r) {
+		return m.reportNoSpace(r)
 	}
 	if r.Stop {
 		switch {

@@ -22,6 +22,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -254,10 +255,17 @@ func translate(err error) error {
 	case client.IsErrConnectionFailed(err), errors.Is(err, context.DeadlineExceeded), errors.Is(err, io.EOF),
 		errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &neterr):
 		return engineError{engine.ErrUnavailable, err}
-	case strings.Contains(err.Error(), "no space left on device"): // the API has no error code for this
+	case mentionsNoSpace(err):
 		return engineError{engine.ErrNoSpace, err}
 	}
 	return engineError{nil, err}
+}
+
+// mentionsNoSpace reports whether the engine's message has the text of ENOSPC or EDQUOT. The API has
+// no error code for them. The message may quote a compose file, an image or a registry.
+func mentionsNoSpace(err error) bool {
+	text := strings.ToLower(err.Error())
+	return strings.Contains(text, syscall.ENOSPC.Error()) || strings.Contains(text, syscall.EDQUOT.Error())
 }
 
 // engineError is a client error that also matches one of the agent's sentinel errors. Its message

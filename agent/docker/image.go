@@ -85,7 +85,7 @@ func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
 		if fault := e.disks.fault(ctx, root, createUnnamedFile); fault != "" {
 			return engine.Disk{Path: root, Fault: fault}, nil
 		}
-		if disk, err := diskOf(root); err == nil && (fullest.Path == "" || disk.Exhausted || !fullest.Exhausted && disk.Used > fullest.Used) {
+		if disk, err := diskOf(root); err == nil && (fullest.Path == "" || disk.Used > fullest.Used) {
 			fullest = disk
 		}
 	}
@@ -95,21 +95,16 @@ func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
 	return fullest, nil
 }
 
-// minFreeBytes is the free space below which a disk counts as exhausted.
-const minFreeBytes = 4 << 20
-
 // diskOf returns the usage of the file system at path. Like df, it excludes the space that is reserved
-// for root from the used fraction. The engine runs as root, so the disk is not exhausted while that
-// space is left.
+// for root from the used fraction.
 func diskOf(path string) (engine.Disk, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(path, &stat); err != nil {
 		return engine.Disk{}, fmt.Errorf("check the disk of %s: %w", path, err)
 	}
-	disk := engine.Disk{Path: path, Exhausted: stat.Files > 0 && stat.Ffree == 0}
+	disk := engine.Disk{Path: path}
 	if used := float64(stat.Blocks - stat.Bfree); used > 0 {
 		disk.Used = used / (used + float64(stat.Bavail))
-		disk.Exhausted = disk.Exhausted || float64(stat.Bfree)*float64(stat.Bsize) < minFreeBytes
 	}
 	return disk, nil
 }

@@ -1,12 +1,14 @@
 package docker
 
 import (
+	"errors"
 	"os"
 	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
@@ -44,4 +46,16 @@ func TestWriteCheckOnHungDisk(t *testing.T) {
 			t.Errorf("the disk still %s", fault)
 		}
 	})
+}
+
+func TestQuotaCountsAsFull(t *testing.T) {
+	for _, errno := range []error{unix.ENOSPC, unix.EDQUOT} {
+		var c writeChecker
+		if fault := c.fault(t.Context(), "/disk", func(string) error { return errno }); fault != engine.DiskFull {
+			t.Errorf("the fault after %q is %q", errno, fault)
+		}
+		if err := translate(errors.New("mkdir /var/lib/docker/volumes/data: " + errno.Error())); !errors.Is(err, engine.ErrNoSpace) {
+			t.Errorf("%q is not ErrNoSpace", err)
+		}
+	}
 }

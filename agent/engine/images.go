@@ -38,8 +38,9 @@ type StoredImage struct {
 type Disk struct {
 	Path string  // a directory on the file system
 	Used float64 // the used fraction, from 0 to 1
-	// Exhausted is set if too little space is left to create a container.
-	Exhausted bool
-	// Fault says why the disk accepts no writes, such as "is read-only". It is "" if the disk works or is only full.
+	// Fault says why a small write to the disk failed, such as DiskFull or "is read-only". It is "" if the disk works.
 	Fault string
 }
+
+// DiskFull is the Disk.Fault of a disk that has run out of space, inodes or quota.
+const DiskFull = "is full"

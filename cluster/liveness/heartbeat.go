@@ -181,6 +181,8 @@ type PrefetchStatus struct {
 	Missing map[string]string `json:"missing,omitempty"`
 	// Unknown lists the missing images that do not exist according to their registry, sorted.
 	Unknown []string `json:"unknown,omitempty"`
+	// NoSpace lists the missing images that do not fit on the node's disk, sorted.
+	NoSpace []string `json:"no_space,omitempty"`
 	// Here lists the images that are ready for replicas that are moving to this node, sorted.
 	Here []string `json:"here,omitempty"`
 	// Unmet maps each DEPLOYMENT/SERVICE that is moving to this node to the host path, device or network that
@@ -201,7 +203,8 @@ func (b *PrefetchStatus) Same(other *PrefetchStatus) bool {
 		return b == other
 	}
 	return b.Claim == other.Claim && b.Retry == other.Retry && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) &&
-		slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here) && maps.Equal(b.Unmet, other.Unmet)
+		slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.NoSpace, other.NoSpace) &&
+		slices.Equal(b.Here, other.Here) && maps.Equal(b.Unmet, other.Unmet)
 }
 
 // UpgradeStatus is a node's progress in upgrading to the version of jacod that cluster.yaml names.
