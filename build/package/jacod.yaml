@@ -4,7 +4,7 @@
 # systemctl restart jacod-edge jacod
 
 # name: node-1                    # default: the host name up to the first dot
-# advertise_address: 10.0.0.5     # default: the first private address
+# advertise_address: 10.0.0.5     # default: chosen by init or join
 # follow_address: false           # let the cluster switch to a changed address
 # data_dir: /var/lib/jaco         # keys, raft log, trust store and git repository
 # socket: /run/jaco/jaco.sock     # socket for the jaco command

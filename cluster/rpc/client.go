@@ -49,7 +49,7 @@ func (c *Client) Init(ctx context.Context, request *InitRequest) (*InitResult, e
 	in := &jacov1.InitRequest{
 		ClusterName: request.ClusterName, Repo: request.Repo, Branch: request.Branch, Anchor: request.Anchor,
 		SshKey: request.SSHKey, Token: request.Token, KnownHosts: request.KnownHosts, Pool: poolText(request.Pool),
-		Merges: string(request.Merges), ForgeKey: request.ForgeKey, Environments: request.Environments,
+		Merges: string(request.Merges), ForgeKey: request.ForgeKey, Environments: request.Environments, Address: request.Address.message(),
 	}
 	for _, s := range request.Signers {
 		in.Signers = append(in.Signers, &jacov1.Signer{Name: s.Name, Key: s.Key})
@@ -63,7 +63,7 @@ func (c *Client) Init(ctx context.Context, request *InitRequest) (*InitResult, e
 
 // JoinCluster joins the local node to an existing cluster.
 func (c *Client) JoinCluster(ctx context.Context, request *JoinClusterRequest) (*JoinClusterResult, error) {
-	out, err := c.api.JoinCluster(ctx, &jacov1.JoinClusterRequest{Server: request.Server, Token: request.Token.Text()})
+	out, err := c.api.JoinCluster(ctx, &jacov1.JoinClusterRequest{Server: request.Server, Token: request.Token.Text(), Address: request.Address.message()})
 	if err != nil {
 		return nil, c.explain(err)
 	}

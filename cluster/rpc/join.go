@@ -34,6 +34,11 @@ type HelloResult struct {
 	// connectivity check, and is set only on the client.
 	Now time.Time
 	Way Way
+	// TokenHash, Members and Leader are set only on the server, for CheckAddress. Members omits the
+	// nodes that are down.
+	TokenHash [32]byte
+	Members   []MemberKey
+	Leader    string
 }
 
 // JoinRequest is a node's request to become a member.

@@ -167,6 +167,9 @@ func (s *Server) Init(ctx context.Context, in *jacov1.InitRequest) (*jacov1.Init
 	if request.Pool, err = parsePool(in.GetPool()); err != nil {
 		return nil, toStatus(err)
 	}
+	if request.Address, err = addressChoice(in.GetAddress()); err != nil {
+		return nil, toStatus(err)
+	}
 	for _, signer := range in.GetSigners() {
 		request.Signers = append(request.Signers, Signer{signer.GetName(), signer.GetKey()})
 	}
@@ -214,7 +217,11 @@ func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest)
 	if err := CheckServer(in.GetServer()); err != nil {
 		return nil, toStatus(err)
 	}
-	result, err := s.joiner.JoinCluster(ctx, &JoinClusterRequest{Server: in.GetServer(), Token: token})
+	address, err := addressChoice(in.GetAddress())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	result, err := s.joiner.JoinCluster(ctx, &JoinClusterRequest{Server: in.GetServer(), Token: token, Address: address})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -393,6 +400,7 @@ type InitRequest struct {
 	ForgeKey []byte
 	// Environments lists the environments to pin, in order.
 	Environments []string
+	Address      AddressChoice
 }
 
 // Signer is a signer's name and public key material.
@@ -412,8 +420,9 @@ type InitResult struct {
 
 // JoinClusterRequest holds the arguments of `jaco bootstrap join`.
 type JoinClusterRequest struct {
-	Server string // host:port of any member's control port
-	Token  Token  // a join token
+	Server  string // host:port of any member's control port
+	Token   Token  // a join token
+	Address AddressChoice
 }
 
 // JoinClusterResult describes the cluster that the node joined.

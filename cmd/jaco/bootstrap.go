@@ -29,6 +29,7 @@ type initFlags struct {
 	merges  mergesFlags
 	pool    string
 	domain  string
+	address string
 
 	environments []string
 }
@@ -83,6 +84,9 @@ cluster refuses.`,
 			if err != nil {
 				return err
 			}
+			if request.Address, err = addressChoice(cmd, flags.address); err != nil {
+				return err
+			}
 			if flags.repo == "" {
 				err = flags.merges.complete(cmd, request)
 			} else {
@@ -111,6 +115,7 @@ cluster refuses.`,
 	cmd.Flags().StringVar(&flags.domain, "domain", "", "`domain` on which to serve the example of an empty --repo over HTTPS")
 	cmd.Flags().StringArrayVar(&flags.environments, "environment", nil,
 		"`name` of an environment that this cluster runs; the first is its main environment (repeatable)")
+	cmd.Flags().StringVar(&flags.address, addressFlag, "", "`IP` that other nodes connect to (default: private, or else public)")
 	flags.access.addTo(cmd)
 	flags.merges.addTo(cmd)
 	cmd.Flags().StringVar(&flags.pool, "pool", "", "private IPv4 `CIDR` for containers (default 10.64.0.0/10, unless it overlaps a host route)")

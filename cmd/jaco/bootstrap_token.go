@@ -157,7 +157,7 @@ func exampleServer(ctx context.Context, client *rpc.Client) string {
 }
 
 func newJoin(global *globalFlags) *cobra.Command {
-	var server, text, file string
+	var server, text, file, address string
 	cmd := &cobra.Command{
 		Use:   "join --server HOST:PORT (--token-file FILE | --token TOKEN)",
 		Short: "Join this node to an existing cluster",
@@ -167,6 +167,8 @@ bootstrap token" on a voter.
 The node sends the token's secret only after the server has proved that it
 belongs to the token's cluster. Before it runs anything, the node verifies every
 commit that the cluster has accepted since the token was issued.
+
+join tests the connections to and from the members before it uses up the token.
 
 Prefer --token-file: other users of this machine can see command lines.`,
 		Example: "  jaco bootstrap join --server 10.0.0.1:7000 --token-file -",
@@ -181,12 +183,16 @@ Prefer --token-file: other users of this machine can see command lines.`,
 			if err := rpc.CheckServer(server); err != nil {
 				return usagef("--server: %v", err)
 			}
+			choice, err := addressChoice(cmd, address)
+			if err != nil {
+				return err
+			}
 			token, err := joinToken(text, file, cmd.InOrStdin())
 			if err != nil {
 				return err
 			}
 			return withLocalClient(global, func(client *rpc.Client) error {
-				result, err := client.JoinCluster(cmd.Context(), &rpc.JoinClusterRequest{Server: server, Token: token})
+				result, err := client.JoinCluster(cmd.Context(), &rpc.JoinClusterRequest{Server: server, Token: token, Address: choice})
 				if err != nil {
 					return err
 				}
@@ -200,6 +206,7 @@ Prefer --token-file: other users of this machine can see command lines.`,
 	cmd.Flags().StringVar(&server, "server", "", "control address `HOST:PORT` of any node in the cluster")
 	cmd.Flags().StringVar(&file, "token-file", "", "join token `file`, or - for stdin")
 	cmd.Flags().StringVar(&text, "token", "", "join `token` (visible to other local users)")
+	cmd.Flags().StringVar(&address, addressFlag, "", "`IP` that other nodes connect to (default: as seen by --server)")
 	return cmd
 }
 

@@ -33,6 +33,7 @@ func newCheckCommand() *cobra.Command {
 			}
 			config.Version = version
 			about := node.PreflightInput(config, host.Addresses)
+			about.Unloaded = config.DaemonDiffers(cmd.Context())
 			if about.Server, err = node.ProbeServer(cmd.Context(), config, flags.server, flags.tokenFile, cmd.InOrStdin()); err != nil {
 				return err
 			}

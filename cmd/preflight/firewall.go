@@ -1,34 +1,57 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// checkFirewall checks that ufw and firewalld allow the ports that remote clients connect to.
-func checkFirewall(ctx context.Context, host *Host, node *Node) []Finding {
-	all := append(checkUFW(host, node), checkFirewalld(ctx, host, node)...)
-	if len(all) == 0 {
-		return newFindings("firewall", OK, "", "neither ufw nor firewalld is active")
-	}
-	return all
+// access is how far a firewall opens a port.
+type access int
+
+const (
+	closed     access = iota
+	openToSome        // only to certain sources or interfaces
+	openToAll
+)
+
+// firewall is an active host firewall.
+type firewall struct {
+	name   string
+	access func(Port) access
+	// allow returns the command that opens ports to sources, or to all clients if there are no sources.
+	allow func(ports []Port, sources []string) string
 }
 
-// portAllowed reports whether a firewall allows incoming connections to port.
-type portAllowed func(port Port) bool
+// checkFirewall checks that ufw and firewalld allow the ports that remote clients connect to, and
+// that the control port is not public.
+func checkFirewall(ctx context.Context, host *Host, node *Node) []Finding {
+	ufw, all := readUFW(host)
+	firewalld, problems := readFirewalld(ctx, host)
+	all = append(all, problems...)
+	active := slices.Concat(ufw, firewalld)
+	for _, f := range active {
+		all = append(all, blockedPortFindings(f, node)...)
+	}
+	if len(all) == 0 {
+		all = newFindings("firewall", OK, "", "neither ufw nor firewalld is active")
+	}
+	return append(all, exposureFindings(node, active)...)
+}
 
 // blockedPortFindings returns the findings for the ports that a firewall blocks. It groups the
 // ports by their remote clients (Port.From), with one finding per group, in the order of
 // node.Ports. If no port is blocked, it returns one OK finding.
-func blockedPortFindings(name string, node *Node, open portAllowed, command func(ports []Port) string) []Finding {
+func blockedPortFindings(f firewall, node *Node) []Finding {
 	callers, ports := []string{}, map[string][]Port{}
 	for _, port := range node.Ports {
-		if port.From == "" || open(port) {
+		if port.From == "" || f.access(port) != closed {
 			continue
 		}
 		if ports[port.From] == nil {
@@ -38,18 +61,49 @@ func blockedPortFindings(name string, node *Node, open portAllowed, command func
 	}
 	var all []Finding
 	for _, from := range callers {
-		var texts []string
+		var texts, sources []string
 		for _, port := range ports[from] {
 			texts = append(texts, portSpec(port))
 		}
-		finding := newFindings("firewall", Warning, command(ports[from]), "%s blocks connections from %s to %s; run", name, from, strings.Join(texts, ", "))
+		text := fmt.Sprintf("%s blocks connections from %s to %s", f.name, from, strings.Join(texts, ", "))
+		if from == OtherNodes {
+			if sources = nodeSources(node); len(sources) == 0 {
+				all = append(all, newFindings("firewall", OK, "", "%s; before you add a node, open them to its address (docs/reference/ports.md)", text)...)
+				continue
+			}
+		}
+		finding := newFindings("firewall", Warning, f.allow(ports[from], sources), "%s; run", text)
 		finding[0].Others = from == OtherNodes
 		all = append(all, finding...)
 	}
 	if len(all) == 0 {
-		return newFindings("firewall", OK, "", "%s is active and allows the node's ports", name)
+		return newFindings("firewall", OK, "", "%s is active and allows the node's ports", f.name)
 	}
 	return all
+}
+
+// nodeSources returns the sources from which other nodes connect: the private subnet of this node's
+// address, and the known members outside that subnet.
+func nodeSources(node *Node) []string {
+	own, peers := cmp.Or(node.Known, node.Address), slices.Clone(node.Peers)
+	if node.Server != nil {
+		own = cmp.Or(node.Server.Advertised, own)
+		if server, err := netip.ParseAddrPort(node.Server.Address); err == nil {
+			peers = append(peers, server.Addr())
+		}
+	}
+	var sources []string
+	var subnet netip.Prefix
+	if at := slices.IndexFunc(node.Networks, func(p netip.Prefix) bool { return p.Contains(own) }); at >= 0 {
+		subnet = node.Networks[at]
+		sources = append(sources, subnet.String())
+	}
+	for _, peer := range peers {
+		if !subnet.Contains(peer) && !slices.Contains(sources, peer.String()) {
+			sources = append(sources, peer.String())
+		}
+	}
+	return sources
 }
 
 // portSpec formats a port as both firewalls do, such as "80/tcp".
@@ -58,41 +112,56 @@ func portSpec(port Port) string { return fmt.Sprintf("%d/%s", port.Address.Port(
 var (
 	ufwEnabled = regexp.MustCompile(`(?m)^\s*ENABLED\s*=\s*"?yes`)
 	ufwAccepts = regexp.MustCompile(`(?m)^\s*DEFAULT_INPUT_POLICY\s*=\s*"?ACCEPT`)
-	// ufwTuple matches an inbound allow or limit rule in ufw's user.rules. It captures the action,
-	// protocol and port.
-	ufwTuple = regexp.MustCompile(`(?m)^### tuple ### (allow|limit)(?:_log(?:-all)?)? (\S+) (\S+) \S+ \S+ \S+(?: \S+ \S+)? in(?:_\S+)?(?: .*)?$`)
+	// ufwTuple matches an inbound allow or limit rule in ufw's user.rules. It captures the protocol,
+	// port, source and interface.
+	ufwTuple = regexp.MustCompile(`(?m)^### tuple ### (?:allow|limit)(?:_log(?:-all)?)? (\S+) (\S+) \S+ \S+ (\S+)(?: \S+ \S+)? in(_\S+)?(?: .*)?$`)
+	// richRule matches a rule of firewalld that opens ports to a source. It captures the ports and
+	// the protocol.
+	richRule = regexp.MustCompile(`(?m)^\s*rule .*source .* port port="([^"]+)" protocol="([^"]+)".* accept`)
 )
 
-// checkUFW reads ufw's files directly, because the ufw command takes a lock and needs most of a
-// second.
-func checkUFW(host *Host, node *Node) []Finding {
+// readUFW returns ufw's rules if it is active, or a finding if they cannot be read. It reads ufw's
+// files directly, because the ufw command takes a lock and needs most of a second.
+func readUFW(host *Host) ([]firewall, []Finding) {
 	enabled, err := fs.ReadFile(host.Files, "etc/ufw/ufw.conf")
 	if err != nil || !ufwEnabled.Match(enabled) {
-		return nil
+		return nil, nil
 	}
 	if defaults, err := fs.ReadFile(host.Files, "etc/default/ufw"); err == nil && ufwAccepts.Match(defaults) {
-		return newFindings("firewall", OK, "", "ufw is active and allows incoming connections by default")
+		return nil, newFindings("firewall", OK, "", "ufw is active and allows incoming connections by default")
 	}
 	rules, err := fs.ReadFile(host.Files, "etc/ufw/user.rules")
 	if err != nil {
-		return newFindings("firewall", Warning, "ufw status", "ufw is active, but its rules cannot be read (%v); to check them, run", err)
+		return nil, newFindings("firewall", Warning, "ufw status", "ufw is active, but its rules cannot be read (%v); to check them, run", err)
 	}
 	tuples := ufwTuple.FindAllStringSubmatch(string(rules), -1)
-	open := func(port Port) bool {
-		for _, t := range tuples {
-			if (t[2] == "any" || t[2] == port.Protocol) && portListContains(t[3], port.Address.Port()) {
-				return true
+	return []firewall{{name: "ufw", allow: allowInUFW, access: func(port Port) access {
+		result := closed
+		for _, tuple := range tuples {
+			protocol, ports, source, device := tuple[1], tuple[2], tuple[3], tuple[4]
+			if protocol != "any" && protocol != port.Protocol || !portListContains(ports, port.Address.Port()) {
+				continue
 			}
+			if source == "0.0.0.0/0" && device == "" {
+				return openToAll
+			}
+			result = openToSome
 		}
-		return false
-	}
-	return blockedPortFindings("ufw", node, open, func(ports []Port) string {
-		var commands []string
-		for _, port := range ports {
+		return result
+	}}}, nil
+}
+
+func allowInUFW(ports []Port, sources []string) string {
+	var commands []string
+	for _, port := range ports {
+		if len(sources) == 0 {
 			commands = append(commands, "ufw allow "+portSpec(port))
 		}
-		return strings.Join(commands, " && ")
-	})
+		for _, source := range sources {
+			commands = append(commands, fmt.Sprintf("ufw allow from %s to any port %d proto %s", source, port.Address.Port(), port.Protocol))
+		}
+	}
+	return strings.Join(commands, " && ")
 }
 
 // processRunning reports whether a process with the given name exists.
@@ -124,14 +193,15 @@ func portListContains(text string, port uint16) bool {
 	return false
 }
 
-// checkFirewalld checks the rules of firewalld's default zone.
-func checkFirewalld(ctx context.Context, host *Host, node *Node) []Finding {
+// readFirewalld returns the rules of firewalld's default zone if it is active, or a finding if they
+// cannot be read.
+func readFirewalld(ctx context.Context, host *Host) ([]firewall, []Finding) {
 	if !processRunning(host.Files, "firewalld") { // firewall-cmd would need most of a second to report that firewalld is not running
-		return nil
+		return nil, nil
 	}
 	zone, err := host.Command(ctx, "firewall-cmd", "--list-all")
 	if err != nil {
-		return newFindings("firewall", Warning, "firewall-cmd --list-all", "firewalld is active, but its rules cannot be listed (%v); to check them, run", err)
+		return nil, newFindings("firewall", Warning, "firewall-cmd --list-all", "firewalld is active, but its rules cannot be listed (%v); to check them, run", err)
 	}
 	fields := map[string]string{}
 	for line := range strings.Lines(zone) {
@@ -156,11 +226,34 @@ func checkFirewalld(ctx context.Context, host *Host, node *Node) []Finding {
 		}
 		return false
 	}
-	return blockedPortFindings("firewalld", node, open, func(ports []Port) string {
-		command := "firewall-cmd --permanent"
-		for _, port := range ports {
+	rules := richRule.FindAllStringSubmatch(zone, -1)
+	return []firewall{{name: "firewalld", allow: allowInFirewalld, access: func(port Port) access {
+		if open(port) {
+			return openToAll
+		}
+		for _, rule := range rules {
+			if rule[2] == port.Protocol && portListContains(rule[1], port.Address.Port()) {
+				return openToSome
+			}
+		}
+		return closed
+	}}}, nil
+}
+
+func allowInFirewalld(ports []Port, sources []string) string {
+	command := "firewall-cmd --permanent"
+	for _, port := range ports {
+		if len(sources) == 0 {
 			command += " --add-port=" + portSpec(port)
 		}
-		return command + " && firewall-cmd --reload"
-	})
+		for _, source := range sources {
+			family := "ipv4"
+			if strings.Contains(source, ":") {
+				family = "ipv6"
+			}
+			command += fmt.Sprintf(" --add-rich-rule='rule family=%s source address=%s port port=%d protocol=%s accept'",
+				family, source, port.Address.Port(), port.Protocol)
+		}
+	}
+	return command + " && firewall-cmd --reload"
 }

@@ -52,6 +52,23 @@ func checkRights(_ context.Context, host *Host, _ *Node) []Finding {
 	return newFindings(check, OK, "", "running as root with the required capabilities")
 }
 
+// RestartBoth is the command that makes jacod and the edge load their configuration.
+const RestartBoth = "systemctl restart jacod-edge jacod"
+
+// checkConfig reports a configuration that jacod has not loaded.
+func checkConfig(_ context.Context, _ *Host, node *Node) []Finding {
+	if !node.Unloaded {
+		return nil
+	}
+	command, edge := RestartBoth, ""
+	if node.Known.IsValid() { // a restart of the edge would interrupt the member's clients
+		command, edge = "systemctl restart jacod", " (changes to wireguard, edge and ingress settings also need a restart of jacod-edge)"
+	}
+	findings := newFindings("config", Warning, command, "jacod has not loaded the changes in %s%s; run", node.ConfigFile, edge)
+	findings[0].Others = true
+	return findings
+}
+
 // checkData checks that this version can read the data directory.
 func checkData(_ context.Context, _ *Host, node *Node) []Finding {
 	if node.Data != nil {
@@ -70,10 +87,19 @@ func checkAddress(_ context.Context, _ *Host, node *Node) []Finding {
 		}
 		return newFindings(check, OK, "", "other nodes reach this node at %s", node.Known)
 	}
-	if node.AddressProblem != nil {
+	switch {
+	case node.Server != nil && node.Server.Advertised.IsValid():
+		return newFindings(check, OK, "", "join will advertise %s; to use another address, pass --advertise-address", node.Server.Advertised)
+	case node.AddressProblem != nil:
 		return newFindings(check, Fault, "", "%v", node.AddressProblem)
+	case len(node.Alternatives) > 0:
+		addresses := node.Address.String()
+		for _, address := range node.Alternatives {
+			addresses += ", " + address.String()
+		}
+		return newFindings(check, Warning, "", "this machine has several addresses (%s), so init needs --advertise-address", addresses)
 	}
-	return newFindings(check, OK, "", "this node will advertise %s; to use another address, set advertise_address in %s", node.Address, node.ConfigFile)
+	return newFindings(check, OK, "", "init will advertise %s; to use another address, pass --advertise-address", node.Address)
 }
 
 // pools are the candidates that FreePool tries, in order.

@@ -30,7 +30,7 @@ const (
 
 // Finding is one result of a check.
 type Finding struct {
-	Check string `json:"check"` // rights, engine, port, firewall, address, pool, clock, data, server
+	Check string `json:"check"` // rights, config, engine, port, firewall, address, pool, clock, data, server
 	Level Level  `json:"level"`
 	Text  string `json:"text"`
 	// Command is a shell command that fixes the problem or helps to diagnose it, or "" if there is
@@ -84,18 +84,29 @@ type Port struct {
 	From     string // remote clients of the port; "" if there are none
 	// Shared is set if another process may keep the port until a cutover.
 	Shared bool
+	// Control is set for the control port.
+	Control bool
 }
 
 // Node describes the node's configuration and state, against which the machine is checked.
 type Node struct {
 	ConfigFile string
-	Engine     string // Docker Engine address
-	Interface  string // WireGuard interface name
-	Ports      []Port
+	// Unloaded is true if jacod is running with other settings than those in ConfigFile.
+	Unloaded  bool
+	Engine    string // Docker Engine address
+	Interface string // WireGuard interface name
+	Ports     []Port
 	// Address is the address to advertise. If no address can be chosen, AddressProblem holds the
 	// reason.
 	Address        netip.Addr
 	AddressProblem error
+	// Alternatives are the other addresses that are as suitable as Address.
+	Alternatives []netip.Addr
+	// Public lists the public addresses at which the control port answers.
+	Public []netip.Addr
+	// Networks are the machine's private subnets. Peers are the addresses of the other members.
+	Networks []netip.Prefix
+	Peers    []netip.Addr
 	// Known is the address that the cluster has recorded for the node, or the zero Addr if the node
 	// is not a member yet. Here is true if a local interface has that address.
 	Known netip.Addr
@@ -119,16 +130,18 @@ type Server struct {
 	// Asked is true if the fields below were queried, which requires a join token.
 	Asked  bool
 	Behind time.Duration // how far this machine's clock is behind the member's
-	Seen   string        // this machine's address as the member sees it; "" if the member is too old to report it
-	// Unreached is why the member could not connect back to this machine's control port, or "".
-	Unreached string
+	// Advertised is the address that a join would advertise, or zero if the connections were not tested.
+	Advertised netip.Addr
+	// PathProblem is the connection between this machine and a member that prevents a join, or nil.
+	PathProblem error
+	Warnings    []string
 }
 
 // Run runs all checks. A check runs early if its failure can explain the failures of other checks.
 func Run(ctx context.Context, host Host, node Node) []Finding {
 	var all []Finding
 	for _, check := range []func(context.Context, *Host, *Node) []Finding{
-		checkRights, checkData, checkEngine, checkPorts, checkAddress, checkPool, checkFirewall, checkClock, checkServer,
+		checkRights, checkConfig, checkData, checkEngine, checkPorts, checkAddress, checkPool, checkFirewall, checkClock, checkServer,
 	} {
 		all = append(all, check(ctx, &host, &node)...)
 	}

@@ -45,8 +45,9 @@ func goodHost() (Host, Node) {
 	node := Node{
 		ConfigFile: "/etc/jaco/jacod.yaml", DataDir: "/var/lib/jaco", Engine: "unix:///var/run/docker.sock", Interface: "jaco0",
 		Address: netip.MustParseAddr("10.0.0.5"), Pool: netip.MustParsePrefix("10.64.0.0/10"),
+		Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
 		Ports: []Port{
-			{Protocol: "tcp", Address: netip.MustParseAddrPort("0.0.0.0:7000"), Setting: "listen", Need: Fault, For: "the cluster", From: "other nodes"},
+			{Protocol: "tcp", Address: netip.MustParseAddrPort("0.0.0.0:7000"), Setting: "listen", Need: Fault, For: "the cluster", Control: true, From: "other nodes"},
 			{Protocol: "udp", Address: netip.MustParseAddrPort("0.0.0.0:51820"), Setting: "wireguard.port", Need: Fault, For: "WireGuard", From: "other nodes"},
 			{Protocol: "tcp", Address: netip.MustParseAddrPort("127.0.0.1:7080"), Setting: "http_listen", Need: Warning, For: "metrics"},
 			{Protocol: "tcp", Address: netip.MustParseAddrPort("0.0.0.0:80"), Need: Warning, For: "the ingress", From: "clients"},
@@ -131,25 +132,38 @@ func TestFindings(t *testing.T) {
 
 		{"no member there", toServer(Server{Problem: errors.New("10.0.0.1:7000: does not answer")}), "error server: 10.0.0.1:7000: does not answer"},
 		{"a member, without a token", toServer(Server{}), ""},
-		{"both ways", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: time.Second}), ""},
-		{"no way back", toServer(Server{Asked: true, Seen: "10.0.0.5", Unreached: "i/o timeout"}), "error server: 10.0.0.1:7000 cannot reach this machine's control port at 10.0.0.5 (i/o timeout)…"},
-		{"seen by another address", toServer(Server{Asked: true, Seen: "10.9.0.1"}), "warning server: …as 10.9.0.1, but the node will advertise 10.0.0.5…"},
-		{"an older member", toServer(Server{Asked: true}), "warning server: …too old…"},
-		{"clocks apart", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: -20 * time.Second}), "warning clock: this machine's clock is 20s ahead of the clock of…: timedatectl set-ntp true"},
-		{"clocks far apart", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: time.Hour}), "error clock: this machine's clock is 1h0m0s behind the clock of…"},
+		{"both ways", toServer(Server{Asked: true, Behind: time.Second}), ""},
+		{"no way back", toServer(Server{Asked: true, PathProblem: errors.New("node n1 cannot connect.\nOpen the port.")}), "error server: node n1 cannot connect. Open the port."},
+		{"an older member", toServer(Server{Asked: true, Warnings: []string{"too old"}}), "warning server: too old"},
+		{"clocks apart", toServer(Server{Asked: true, Behind: -20 * time.Second}), "warning clock: this machine's clock is 20s ahead of the clock of…: timedatectl set-ntp true"},
+		{"clocks far apart", toServer(Server{Asked: true, Behind: time.Hour}), "error clock: this machine's clock is 1h0m0s behind the clock of…"},
 
 		{"ufw is off", put("etc/ufw/ufw.conf", "ENABLED=no\n", "etc/ufw/user.rules", ""), ""},
 		{"ufw", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"tcp 22 0.0.0.0/0 any 0.0.0.0/0 OpenSSH - in\n"),
-			"warning firewall: ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow 7000/tcp && ufw allow 51820/udp\n" +
+			"warning firewall: ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow from 10.0.0.0/24 to any port 7000 proto tcp && ufw allow from 10.0.0.0/24 to any port 51820 proto udp\n" +
 				"warning firewall: ufw blocks connections from clients to 80/tcp; run: ufw allow 80/tcp"},
 		{"ufw lets them in", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules",
 			tuple+"any 7000 0.0.0.0/0 any 10.0.0.0/8 in\n"+tuple+"udp 51000:52000 0.0.0.0/0 any 0.0.0.0/0 in_eth0 comment=6d657368\n### tuple ### limit tcp 80,443 0.0.0.0/0 any 0.0.0.0/0 in\n"), ""},
 		{"ufw forwards, and denies", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules",
 			tuple+"tcp 7000,80 0.0.0.0/0 any 0.0.0.0/0 in\n### tuple ### route:allow udp 51820 0.0.0.0/0 any 0.0.0.0/0 in\n### tuple ### deny udp 51820 0.0.0.0/0 any 0.0.0.0/0 in\n"),
-			"warning firewall: ufw …51820/udp; run: ufw allow 51820/udp"},
+			"warning firewall: ufw …51820/udp; run: ufw allow from 10.0.0.0/24 to any port 51820 proto udp"},
 		{"ufw accepts by default", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/default/ufw", "DEFAULT_INPUT_POLICY=\"ACCEPT\"\n"), ""},
 		{"firewalld", withFirewalld("  services: ssh http\n  ports: 7000/tcp\n"),
-			"warning firewall: firewalld blocks connections from other nodes to 51820/udp; run: firewall-cmd --permanent --add-port=51820/udp && firewall-cmd --reload"},
+			"warning firewall: firewalld blocks connections from other nodes to 51820/udp; run: firewall-cmd --permanent --add-rich-rule='rule family=ipv4 source address=10.0.0.0/24 port port=51820 protocol=udp accept' && firewall-cmd --reload"},
+		{"firewalld lets the other nodes in", public(withFirewalld("  services: http\n  rich rules:\n" +
+			"\trule family=\"ipv4\" source address=\"203.0.113.2\" port port=\"7000\" protocol=\"tcp\" accept\n" +
+			"\trule family=\"ipv4\" source address=\"203.0.113.2\" port port=\"51820\" protocol=\"udp\" accept\n")), ""},
+		{"a public control port", public(put()), "warning firewall: the control port is public at 203.0.113.1:7000, …"},
+		{"ufw lets everyone in", public(put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"any 80,7000,51820 0.0.0.0/0 any 0.0.0.0/0 in\n")),
+			"warning firewall: the control port is public at 203.0.113.1:7000, …"},
+		{"ufw on a single public node", public(put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"tcp 80 0.0.0.0/0 any 0.0.0.0/0 in\n")), ""},
+		{"ufw blocks a public peer", func(h *Host, n *Node) {
+			public(put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"any 80,51820 0.0.0.0/0 any 0.0.0.0/0 in\n"))(h, n)
+			n.Peers = []netip.Addr{netip.MustParseAddr("203.0.113.2")}
+		}, "warning firewall: …; run: ufw allow from 203.0.113.2 to any port 7000 proto tcp"},
+		{"several addresses", func(_ *Host, n *Node) { n.Alternatives = []netip.Addr{netip.MustParseAddr("10.1.0.5")} },
+			"warning address: …(10.0.0.5, 10.1.0.5), so init needs --advertise-address"},
+		{"an unloaded configuration", func(_ *Host, n *Node) { n.Unloaded = true }, "warning config: …/etc/jaco/jacod.yaml; run: systemctl restart jacod-edge jacod"},
 		{"firewalld lets them in", withFirewalld("  target: default\n  ports: 7000/tcp 50000-60000/udp 80/tcp\n"), ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -195,6 +209,15 @@ func routesTo(routes ...string) func(netip.Prefix) ([]string, error) {
 	}
 }
 
+// public applies a change to a machine that has only a public address.
+func public(change func(*Host, *Node)) func(*Host, *Node) {
+	return func(host *Host, node *Node) {
+		node.Address = netip.MustParseAddr("203.0.113.1")
+		node.Public, node.Networks = []netip.Addr{node.Address}, nil
+		change(host, node)
+	}
+}
+
 func toServer(s Server) func(*Host, *Node) {
 	return func(_ *Host, node *Node) {
 		s.Address = "10.0.0.1:7000"
@@ -218,7 +241,7 @@ func TestForOthers(t *testing.T) {
 	host.Engine = func(context.Context, string) (Engine, error) { return Engine{}, fs.ErrPermission }
 	host.ClockSynced = func() (bool, error) { return false, nil }
 	node.Data = errors.New("written by jacod v9")
-	const want = "written by jacod v9; ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow 7000/tcp && ufw allow 51820/udp"
+	const want = "written by jacod v9; ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow from 10.0.0.0/24 to any port 7000 proto tcp && ufw allow from 10.0.0.0/24 to any port 51820 proto udp"
 	if text := ForOthers(Run(t.Context(), host, node)); text != want {
 		t.Errorf("have %s\nwant %s", text, want)
 	}

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"context"
+	"strings"
 	"time"
 )
 
@@ -39,16 +40,16 @@ func checkServer(_ context.Context, _ *Host, node *Node) []Finding {
 	case off >= clockWarning:
 		all = append(all, newFindings("clock", Warning, "timedatectl set-ntp true", "this machine's clock is %s %s the clock of %s; run", off, how, s.Address)...)
 	}
-	switch {
-	case s.Seen == "":
-		return append(all, newFindings(check, Warning, "", "the jacod at %s is too old to test the connection back to this machine", s.Address)...)
-	case s.Unreached != "":
-		return append(all, newFindings(check, Fault, "", "%s cannot reach this machine's control port at %s (%s): open the port in all firewalls between them",
-			s.Address, s.Seen, s.Unreached)...)
-	case s.Seen != node.Address.String():
-		return append(all, newFindings(check, Warning, "",
-			"%s sees this machine as %s, but the node will advertise %s: check that other nodes can reach that address, or set advertise_address in %s",
-			s.Address, s.Seen, node.Address, node.ConfigFile)...)
+	for _, warning := range s.Warnings {
+		all = append(all, newFindings(check, Warning, "", "%s", oneLine(warning))...)
 	}
-	return append(all, newFindings(check, OK, "", "%s can reach this machine at %s", s.Address, s.Seen)...)
+	switch {
+	case s.PathProblem != nil:
+		all = append(all, newFindings(check, Fault, "", "%s", oneLine(s.PathProblem.Error()))...)
+	case len(s.Warnings) == 0:
+		all = append(all, newFindings(check, OK, "", "the members can reach this machine at %s", s.Advertised)...)
+	}
+	return all
 }
+
+func oneLine(text string) string { return strings.ReplaceAll(text, "\n", " ") }

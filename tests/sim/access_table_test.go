@@ -150,6 +150,7 @@ var rpcAccess = []access{
 
 	{"Join/Hello", `token_id: "$token" downloads_checkpoint: true`, anyone, "With the public id of an unused join token, reads the CA certificate."},
 	{"Join/Checkpoint", `token_id: "$token"`, anyone, "With the public id of an unused join token, reads the token's checkpoint."},
+	{"Join/CheckAddress", `token_id: "$token"`, joinTokenHolder, "Lists the members' addresses, and learns whether a member can open a TCP connection to an address. Members can do this too, with the stored hash of an unused join token."},
 	{"Join/Join", ``, joinTokenHolder, "Adds one machine, or replaces a node that is down and takes over its name. The machine can become a voter."},
 	{"Join/Renew", ``, members, "Nothing: it gets a certificate for a key that the member table has under its name."},
 }

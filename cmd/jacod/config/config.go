@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,6 +23,8 @@ import (
 type Config struct {
 	// Path is the file given with --config, or "" if none was given.
 	Path string `yaml:"-"`
+	// Source detects later changes of the file.
+	Source Source `yaml:"-"`
 	// Name is the node's name: lower-case letters, digits and dashes. Default: the first label of
 	// the host name.
 	Name string `yaml:"name"`
@@ -34,8 +37,8 @@ type Config struct {
 	Group string `yaml:"group"`
 	// Listen is the address of the control port. Default ":7000".
 	Listen string `yaml:"listen"`
-	// AdvertiseAddress is the IP address at which other nodes reach this node. Default: the first
-	// private address. A public address is never chosen automatically.
+	// AdvertiseAddress is the IP address at which other nodes reach this node. Default: the address
+	// that init or join chose.
 	AdvertiseAddress string `yaml:"advertise_address"`
 	// FollowAddress lets the cluster switch to this node's new address when the address changes.
 	FollowAddress bool `yaml:"follow_address"`
@@ -78,6 +81,13 @@ type WireGuard struct {
 	// MTU is the MTU of the interface and of containers, in bytes. Default 0, which means the MTU
 	// of the path to the peers minus WireGuard's overhead.
 	MTU int `yaml:"mtu"`
+}
+
+// ControlPort returns the port number in Listen, or 0 if it has none.
+func (c Config) ControlPort() uint16 {
+	_, text, _ := net.SplitHostPort(c.Listen)
+	port, _ := strconv.ParseUint(text, 10, 16)
+	return uint16(port)
 }
 
 // DashboardSocket returns the path of the root-only Unix socket through which the edge reaches the
@@ -196,7 +206,9 @@ func LoadHost(path string, named bool) (Config, error) {
 		return Config{}, fmt.Errorf("read the host name: %w", err)
 	}
 	host, _, _ = strings.Cut(host, ".")
+	source := readSource(path) // before Load, so that a concurrent edit counts as a change
 	config, err := Load(path, strings.ToLower(host), named)
+	config.Source = source
 	if named {
 		config.Path = path
 	}

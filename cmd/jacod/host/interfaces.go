@@ -1,12 +1,12 @@
 package host
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -14,15 +14,15 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 )
 
-// ErrNoPrivateAddress is returned when advertise_address is not set and the host has no private
-// address to advertise.
-var ErrNoPrivateAddress = errors.New("no private address found; set advertise_address in the configuration " +
-	"(a public address is never chosen automatically, because it would expose the control port and the mesh to the internet)")
+// ErrNoAddress is returned when advertise_address is not set and no interface has a suitable address.
+var ErrNoAddress = errors.New("no network interface has an address that other nodes could reach")
 
 // Address is an IP address of a network interface.
 type Address struct {
 	Interface string
 	Address   netip.Addr
+	// Network is the subnet of the address. It may be zero.
+	Network netip.Prefix
 }
 
 // Addresses lists the addresses of the interfaces that are up.
@@ -51,7 +51,8 @@ func Addresses() ([]Address, error) {
 	for i := range addresses {
 		name := up[addresses[i].LinkIndex]
 		if address, ok := netip.AddrFromSlice(addresses[i].IP); ok && name != "" {
-			found = append(found, Address{name, address.Unmap()})
+			bits, _ := addresses[i].Mask.Size()
+			found = append(found, Address{name, address.Unmap(), netip.PrefixFrom(address.Unmap(), bits).Masked()})
 		}
 	}
 	return found, nil
@@ -62,44 +63,86 @@ func Addresses() ([]Address, error) {
 // usually cannot reach them.
 var containerInterfaces = []string{"docker", "br-", "veth", "jaco", bridgePrefix, "virbr", "cni", "podman", "wg", "tailscale"}
 
-// Advertised returns the address at which other nodes should reach this node. It is
-// advertise_address if that is set, and otherwise the result of chooseAddress.
-func Advertised(config config.Config, addresses []Address) (netip.Addr, error) {
-	if config.AdvertiseAddress == "" {
-		return chooseAddress(addresses, config.WireGuard.Interface)
-	}
-	address, err := netip.ParseAddr(config.AdvertiseAddress)
-	if err != nil {
-		return address, fmt.Errorf("advertise_address: %w", err)
-	}
-	return address, nil
+// sharedSpace is the range of carrier-grade NAT (RFC 6598), which some clouds and VPNs use.
+var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+// IsPublic reports whether an address can be reached from the internet, unless a firewall blocks it.
+func IsPublic(address netip.Addr) bool {
+	return address.IsGlobalUnicast() && !address.IsPrivate() && !sharedSpace.Contains(address)
 }
 
-// chooseAddress picks a private address (RFC 1918, RFC 4193) to advertise. It prefers IPv4, and
-// then sorts by interface name. It skips container interfaces, and any interface that the caller
-// names in the trailing arguments.
-func chooseAddress(addresses []Address, not ...string) (netip.Addr, error) {
-	candidates := make([]Address, 0, len(addresses))
-	for _, a := range addresses {
-		if !a.Address.IsPrivate() || isContainerInterface(a.Interface) || slices.Contains(not, a.Interface) {
-			continue
+// Advertised returns advertise_address if that is set, and otherwise the best private address. A
+// member that has lost its address may move there. It never moves to a public address automatically,
+// because its private network may only be late.
+func Advertised(config config.Config, addresses []Address) (netip.Addr, error) {
+	if config.AdvertiseAddress != "" {
+		address, err := netip.ParseAddr(config.AdvertiseAddress)
+		if err != nil {
+			return address, fmt.Errorf("advertise_address: %w", err)
 		}
-		candidates = append(candidates, a)
+		return address, nil
 	}
-	if len(candidates) == 0 {
-		return netip.Addr{}, ErrNoPrivateAddress
+	for _, a := range Usable(config, addresses) {
+		if a.Address.IsPrivate() {
+			return a.Address, nil
+		}
 	}
-	sort.SliceStable(candidates, func(i, j int) bool {
-		a, b := candidates[i], candidates[j]
-		if a.Address.Is4() != b.Address.Is4() {
-			return a.Address.Is4()
-		}
-		if a.Interface != b.Interface {
-			return a.Interface < b.Interface
-		}
-		return a.Address.Less(b.Address)
+	return netip.Addr{}, ErrNoAddress
+}
+
+// Usable returns the addresses that other nodes might reach, best first. It omits the interfaces of
+// containers and of the mesh.
+func Usable(config config.Config, addresses []Address) []Address {
+	usable := slices.DeleteFunc(slices.Clone(addresses), func(a Address) bool {
+		return !a.Address.IsGlobalUnicast() || isContainerInterface(a.Interface) || a.Interface == config.WireGuard.Interface
 	})
-	return candidates[0].Address, nil
+	slices.SortFunc(usable, func(a, b Address) int {
+		return cmp.Or(cmp.Compare(rank(a, addresses), rank(b, addresses)), cmp.Compare(a.Interface, b.Interface), a.Address.Compare(b.Address))
+	})
+	return usable
+}
+
+// Candidates returns the usable addresses of the best rank. If the control port listens on only one
+// usable address, it returns that address.
+func Candidates(config config.Config, addresses []Address) []Address {
+	usable := Usable(config, addresses)
+	listen, _ := netip.ParseAddrPort(config.Listen) // zero for all addresses
+	if at := slices.IndexFunc(usable, func(a Address) bool { return a.Address == listen.Addr() }); at >= 0 {
+		return usable[at : at+1]
+	}
+	var best []Address
+	for _, a := range usable {
+		if rank(a, addresses) == rank(usable[0], addresses) {
+			best = append(best, a)
+		}
+	}
+	return best
+}
+
+// The ranks of addresses, best first.
+const (
+	rankPrivate4 = iota
+	rankPrivate6
+	rankOther4
+	rankOther6
+	// rankSecondary is a private IPv4 address on an interface that also has a public IPv4 address.
+	// Providers add such addresses for their own routing, as DigitalOcean does with its anchor IPs.
+	rankSecondary
+)
+
+func rank(a Address, all []Address) int {
+	publicSibling := func(b Address) bool { return b.Interface == a.Interface && b.Address.Is4() && IsPublic(b.Address) }
+	switch private, v4 := a.Address.IsPrivate(), a.Address.Is4(); {
+	case private && v4 && slices.ContainsFunc(all, publicSibling):
+		return rankSecondary
+	case private && v4:
+		return rankPrivate4
+	case private:
+		return rankPrivate6
+	case v4:
+		return rankOther4
+	}
+	return rankOther6
 }
 
 func isContainerInterface(name string) bool {

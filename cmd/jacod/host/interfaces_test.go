@@ -1,44 +1,49 @@
 package host
 
 import (
-	"errors"
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/cmd/jacod/config"
 )
 
-func TestChooseAddress(t *testing.T) {
-	address := func(name, ip string) Address { return Address{name, netip.MustParseAddr(ip)} }
+func TestCandidates(t *testing.T) {
 	for _, test := range []struct {
-		name string
-		have []Address
-		want string // "" means ErrNoPrivateAddress
+		name, listen, have string
+		want, follow       string // the results of Candidates and Advertised
 	}{
-		{"nothing", nil, ""},
-		{"only loopback", []Address{address("lo", "127.0.0.1")}, ""},
-		{"only public", []Address{address("eth0", "203.0.113.9"), address("eth0", "2001:db8::1")}, ""},
-		{"private beside public", []Address{address("eth0", "203.0.113.9"), address("eth1", "10.1.2.3")}, "10.1.2.3"},
-		{"IPv4 before IPv6", []Address{address("eth0", "fd00::5"), address("eth1", "192.168.1.4")}, "192.168.1.4"},
-		{"IPv6 alone", []Address{address("eth0", "fd00::5")}, "fd00::5"},
-		{"first interface by name", []Address{address("eth1", "10.0.0.2"), address("eth0", "10.0.0.3")}, "10.0.0.3"},
-		{"never a container bridge", []Address{address("docker0", "172.17.0.1"), address("br-12ab", "172.18.0.1"), address("jaco0", "10.64.0.1"), address("jb12ab34cd", "10.64.0.17")}, ""},
-		{"never the mesh, whatever its name", []Address{address("eth0", "203.0.113.9"), address("corp-mesh", "10.64.0.1")}, ""},
-		{"link-local does not count", []Address{address("eth0", "169.254.3.4"), address("eth0", "fe80::1")}, ""},
+		{name: "nothing"},
+		{name: "only loopback", have: "lo=127.0.0.1"},
+		{name: "only public", have: "eth0=2001:db8::1 eth0=203.0.113.9", want: "203.0.113.9"},
+		{name: "only public IPv6", have: "eth0=2001:db8::1", want: "2001:db8::1"},
+		{name: "a private network", have: "eth0=203.0.113.9 eth1=10.1.2.3", want: "10.1.2.3", follow: "10.1.2.3"},
+		{name: "an anchor address", have: "eth0=203.0.113.9 eth0=10.19.0.5 eth1=10.110.0.2", want: "10.110.0.2", follow: "10.110.0.2"},
+		{name: "an anchor address without a private network", have: "eth0=203.0.113.9 eth0=10.19.0.5", want: "203.0.113.9", follow: "10.19.0.5"},
+		{name: "a LAN with public IPv6", have: "eth0=2001:db8::1 eth0=192.168.1.4", want: "192.168.1.4", follow: "192.168.1.4"},
+		{name: "IPv4 before IPv6", have: "eth0=fd00::5 eth1=192.168.1.4", want: "192.168.1.4", follow: "192.168.1.4"},
+		{name: "two private networks", have: "eth1=10.0.0.2 eth0=10.0.1.3", want: "10.0.1.3 10.0.0.2", follow: "10.0.1.3"},
+		{name: "listen names one", listen: "10.0.0.2:7000", have: "eth1=10.0.0.2 eth0=10.0.1.3", want: "10.0.0.2", follow: "10.0.1.3"},
+		{name: "container bridges", have: "docker0=172.17.0.1 br-12ab=172.18.0.1 jaco0=10.64.0.1 jb12ab34cd=10.64.0.17"},
+		{name: "the mesh under another name", have: "corp-mesh=10.64.0.1"},
+		{name: "link-local", have: "eth0=169.254.3.4 eth0=fe80::1"},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			got, err := chooseAddress(test.have, "corp-mesh")
-			if test.want == "" {
-				if !errors.Is(err, ErrNoPrivateAddress) {
-					t.Fatalf("chose %v, %v; want ErrNoPrivateAddress", got, err)
-				}
-				if !strings.Contains(err.Error(), "set advertise_address") {
-					t.Errorf("%q does not say what to do", err)
-				}
-				return
-			}
-			if err != nil || got.String() != test.want {
-				t.Errorf("chose %v, %v; want %s", got, err, test.want)
-			}
-		})
+		settings := config.Config{Listen: test.listen, WireGuard: config.WireGuard{Interface: "corp-mesh"}}
+		var have []Address
+		for pair := range strings.FieldsSeq(test.have) {
+			name, address, _ := strings.Cut(pair, "=")
+			have = append(have, Address{Interface: name, Address: netip.MustParseAddr(address)})
+		}
+		var got []string
+		for _, a := range Candidates(settings, have) {
+			got = append(got, a.Address.String())
+		}
+		follow := ""
+		if address, err := Advertised(settings, have); err == nil {
+			follow = address.String()
+		}
+		if strings.Join(got, " ") != test.want || follow != test.follow {
+			t.Errorf("%s: candidates %q and %q to follow, want %q and %q", test.name, got, follow, test.want, test.follow)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
@@ -34,9 +35,12 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 	if meta == nil {
 		return nil, errors.New("the node has not loaded the cluster state yet: try again, or use another node as --server")
 	}
+	leader, _ := m.consensus.Leader()
+	up := slices.DeleteFunc(slices.Clone(m.state.Read().Nodes()), func(n cluster.Node) bool { return n.State == cluster.NodeDown })
 	return &rpc.HelloResult{
 		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint,
 		Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
+		TokenHash: token.Hash, Members: memberKeys(up), Leader: leader,
 	}, nil
 }
 

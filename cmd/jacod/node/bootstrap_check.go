@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
+	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
@@ -20,8 +21,8 @@ import (
 const maxTokenFileBytes = 4 << 10
 
 // ProbeServer checks that this machine can reach the cluster member at the address server. If
-// tokenFile names a file with a join token, ProbeServer also checks that the member can reach this
-// machine. It returns nil if no server is given.
+// tokenFile names a file with a join token, ProbeServer also runs the connection tests of
+// a join. It returns nil if no server is given.
 func ProbeServer(ctx context.Context, config config.Config, server, tokenFile string, stdin io.Reader) (*preflight.Server, error) {
 	switch {
 	case server == "" && tokenFile == "":
@@ -45,21 +46,39 @@ func ProbeServer(ctx context.Context, config config.Config, server, tokenFile st
 	if err != nil {
 		return nil, fmt.Errorf("--token-file: %w", err)
 	}
-	// Open the control port, so that the member can connect back. An error is ignored: if jacod is
-	// listening on the port, the member can connect anyway, and if another program is, the
-	// preflight checks report the conflict.
-	if port, err := rpc.OpenPort(ctx, config.Listen, nil); err == nil {
+	met.Problem = probeWithToken(ctx, config, token, met)
+	return met, nil
+}
+
+// probeWithToken fills in the fields of met that need a token.
+func probeWithToken(ctx context.Context, config config.Config, token rpc.Token, met *preflight.Server) error {
+	paths := pathCheck{server: met.Address, token: token, clock: time.Now, name: config.Name}
+	port, portErr := rpc.OpenPort(ctx, config.Listen, nil)
+	if portErr == nil {
 		defer port.Close()
+		paths.greeting = rpc.Greet(port)
 	}
-	client := rpc.NewJoinClient(server, time.Now)
-	client.Port = listenAddress(config.Listen).Port()
+	client := rpc.NewJoinClient(met.Address, time.Now)
+	client.Port = config.ControlPort()
 	hello, err := client.Hello(ctx, token)
 	if err != nil {
-		met.Problem = err
-		return met, nil
+		return err
 	}
-	met.Asked, met.Behind, met.Seen, met.Unreached = true, hello.Way.Behind, hello.Way.Seen, hello.Way.Unreached
-	return met, nil
+	met.Asked, met.Behind = true, hello.Way.Behind
+	if portErr != nil {
+		met.Warnings = []string{"the connection back to this machine was not tested: " + portErr.Error()}
+		return nil
+	}
+	chooser, err := newAddressChooser(config, host.Addresses, rpc.AddressChoice{Command: "jaco bootstrap join --server " + met.Address + " --token-file -"})
+	if err != nil {
+		return err
+	}
+	if met.Advertised, err = chooser.choose(hello.Way.Seen); err != nil {
+		return err
+	}
+	paths.address = controlAddress(config, met.Advertised)
+	met.Warnings, met.PathProblem = paths.run(ctx, hello.Way)
+	return nil
 }
 
 // serverDialTimeout bounds the attempt to connect to the member.

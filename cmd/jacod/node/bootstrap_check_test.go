@@ -29,7 +29,7 @@ func TestJoinNeedsReachableControlPort(t *testing.T) {
 	check(t, os.WriteFile(file, []byte(token.Token.Text()+"\n"), 0o600))
 	met, err := ProbeServer(t.Context(), two.config, one.config.Listen, file, nil)
 	check(t, err)
-	if want := (preflight.Server{Address: one.config.Listen, Asked: true, Behind: met.Behind, Seen: "127.0.0.1"}); *met != want || met.Behind.Abs() > time.Minute {
+	if !met.Asked || met.Advertised.String() != "127.0.0.1" || met.PathProblem != nil || len(met.Warnings) > 0 || met.Behind.Abs() > time.Minute {
 		t.Errorf("the way to the member: %+v", *met)
 	}
 
@@ -42,12 +42,12 @@ func TestJoinNeedsReachableControlPort(t *testing.T) {
 	}
 	two.stop(t)
 	two.config.Listen = reachable
-	two.findings = []preflight.Finding{{Check: "firewall", Level: preflight.Warning, Text: "ufw is active; run", Command: "ufw allow 7000/tcp", Others: true}}
+	two.findings = []preflight.Finding{{Check: "firewall", Level: preflight.Warning, Text: "ufw is active; run", Command: "ufw status", Others: true}}
 	two.start(t)
 	_, err = two.client.JoinCluster(t.Context(), join)
 	check(t, err)
 	two.eventually(t, "the finding", func() bool {
-		return strings.HasSuffix(two.reasonSeenBy(t, one), "ufw is active; run: ufw allow 7000/tcp")
+		return strings.HasSuffix(two.reasonSeenBy(t, one), "ufw is active; run: ufw status")
 	})
 	two.stop(t)
 	one.stop(t)

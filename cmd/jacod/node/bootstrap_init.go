@@ -44,7 +44,15 @@ func (d *Node) Init(ctx context.Context, request *rpc.InitRequest) (*rpc.InitRes
 // changes are undone.
 func (g *genesis) run(ctx context.Context) (awaitExit func() error, err error) {
 	d := g.daemon
-	port, notes, undo, err := d.beginBootstrap(ctx, nil)
+	chooser, err := newAddressChooser(d.config, d.machine.Addresses, g.request.Address)
+	if err != nil {
+		return nil, err
+	}
+	address, err := chooser.choose("")
+	if err != nil {
+		return nil, err
+	}
+	port, notes, undo, err := d.beginBootstrap(ctx, address, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +89,7 @@ func (g *genesis) run(ctx context.Context) (awaitExit func() error, err error) {
 		stop()
 		return nil, errors.Join(err, awaitExit())
 	}
-	g.result.Lines = append(g.result.Lines, notes...)
+	g.result.Lines = slices.Concat(g.result.Lines, chooser.describe(address), notes)
 	d.attach(m)
 	return awaitExit, nil
 }

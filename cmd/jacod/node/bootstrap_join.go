@@ -5,9 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/identity"
@@ -48,24 +47,19 @@ func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest)
 // changes are undone.
 func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, result *rpc.JoinClusterResult) (run func() error, err error) {
 	dataDir := d.config.DataDir
-	port, notes, undo, err := d.beginBootstrap(ctx, nil)
+	token := request.Token
+	client := rpc.NewJoinClient(request.Server, d.clock)
+	client.Dial, client.Port = d.machine.Dial, d.config.ControlPort()
+	hello, address, notes, err := d.checkJoin(ctx, client, request)
+	if err != nil {
+		return nil, err
+	}
+	port, warnings, undo, err := d.beginBootstrap(ctx, address, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = undo(err) }()
-	token := request.Token
-	client := rpc.NewJoinClient(request.Server, d.clock)
-	client.Dial = d.machine.Dial
-	client.Port = listenAddress(d.config.Listen).Port()
-	hello, err := client.Hello(ctx, token)
-	if err != nil {
-		return nil, err
-	}
-	if way := hello.Way; way.Unreached != "" && net.JoinHostPort(way.Seen, strconv.Itoa(int(client.Port))) == d.address {
-		return nil, fmt.Errorf("%s cannot connect to this node's control port at %s (%s): "+
-			"open that port in the firewalls between the two machines and join again; the token is still valid",
-			request.Server, d.address, way.Unreached)
-	}
+	notes = append(notes, warnings...)
 	if off := hello.Way.Behind; off.Abs() >= clockWarningOffset {
 		notes = append(notes, fmt.Sprintf("Warning (clock): this machine's clock is %s off from the clock of %s. To synchronize it: timedatectl set-ntp true",
 			off.Abs().Round(time.Second), request.Server))
@@ -110,6 +104,41 @@ func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, res
 	}
 	d.attach(m)
 	return func() error { return m.Run(ctx) }, nil
+}
+
+// checkJoin contacts the cluster, chooses this node's address, and tests the connections in both
+// directions. It returns notes for the operator, and does not use up the token.
+func (d *Node) checkJoin(ctx context.Context, client *rpc.JoinClient, request *rpc.JoinClusterRequest) (hello *rpc.HelloResult, address netip.Addr, notes []string, err error) {
+	chooser, err := newAddressChooser(d.config, d.machine.Addresses, request.Address)
+	if err != nil {
+		return nil, address, nil, err
+	}
+	port, err := rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)
+	if err != nil {
+		return nil, address, nil, err
+	}
+	defer port.Close()
+	greeting := rpc.Greet(port)
+	if hello, err = client.Hello(ctx, request.Token); err != nil {
+		return nil, address, nil, err
+	}
+	if address, err = chooser.choose(hello.Way.Seen); err != nil {
+		return nil, address, nil, err
+	}
+	warnings, err := pathCheck{
+		server: request.Server, token: request.Token, dial: d.machine.Dial, clock: d.clock,
+		name: d.config.Name, address: controlAddress(d.config, address), greeting: greeting,
+	}.run(ctx, hello.Way)
+	if isInbound(err) {
+		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.retryAdvice(address))
+	} else if _, outbound := errors.AsType[*outboundError](err); outbound {
+		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.repeatAdvice())
+	}
+	notes = chooser.describe(address)
+	for _, warning := range warnings {
+		notes = append(notes, "Warning (server): "+warning)
+	}
+	return hello, address, notes, err
 }
 
 // requestAdmission sends the join request. It retries the identical request if the response may

@@ -122,7 +122,11 @@ func (s *restoredState) describe() []string {
 // in a normal start. On failure, all changes are undone.
 func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	dataDir, info := d.config.DataDir, job.about.Member
-	port, notes, undo, err := d.beginBootstrap(ctx, func() error {
+	machine := PreflightInput(d.config, d.machine.Addresses)
+	if machine.AddressProblem != nil {
+		return machine.AddressProblem
+	}
+	port, notes, undo, err := d.beginBootstrap(ctx, machine.Address, func() error {
 		return d.checkRoutes(poolOrDefault(job.about.Pool), "remove or renumber those routes")
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -59,11 +60,6 @@ func New(config config.Config, logger *slog.Logger, clock func() time.Time, mach
 
 // Run runs the node until ctx ends or an essential component fails.
 func (d *Node) Run(ctx context.Context) error {
-	// A missing private address is not fatal, because the network may come up later. Any other
-	// error is permanent.
-	if err := d.findAddress(); err != nil && !errors.Is(err, host.ErrNoPrivateAddress) {
-		return err
-	}
 	unlock, err := datadir.Lock(d.config.DataDir)
 	if err != nil {
 		return err
@@ -79,6 +75,11 @@ func (d *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	unpublish, err := d.config.Publish()
+	if err != nil {
+		d.logger.Warn("jaco bootstrap check will not detect changes of the configuration", "error", err)
+	}
+	defer unpublish()
 	webhook, err := d.newWebhook()
 	if err != nil {
 		socket.Close()
@@ -205,16 +206,15 @@ func ignoreContextError(ctx context.Context, err error) error {
 	return err
 }
 
-// beginBootstrap prepares for an init, join or restore. It determines the node's address and runs
+// beginBootstrap prepares for an init, join or restore. It sets the node's address and runs
 // the preflight checks. Then it opens the control port, so that the new member is reachable, calls
 // check unless that is nil, and marks the data directory as unfinished.
 //
 // The returned notes are warnings for the operator. The caller must pass its result through undo,
 // which reverts all changes if that result is an error.
-func (d *Node) beginBootstrap(ctx context.Context, check func() error) (port net.Listener, notes []string, undo func(error) error, err error) {
-	if err = d.findAddress(); err == nil {
-		notes, err = d.requirePreflight(ctx)
-	}
+func (d *Node) beginBootstrap(ctx context.Context, address netip.Addr, check func() error) (port net.Listener, notes []string, undo func(error) error, err error) {
+	d.address = controlAddress(d.config, address).String()
+	notes, err = d.requirePreflight(ctx, address)
 	if err == nil {
 		port, err = rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)
 	}
@@ -320,24 +320,6 @@ func (d *Node) notReady() string {
 		return errStarting.Error()
 	}
 	return m.notReady()
-}
-
-// findAddress determines the address that this node advertises.
-func (d *Node) findAddress() error {
-	_, port, err := net.SplitHostPort(d.config.Listen)
-	if err != nil {
-		return fmt.Errorf("listen: %w", err)
-	}
-	all, err := d.machine.Addresses()
-	if err != nil {
-		return err
-	}
-	address, err := host.Advertised(d.config, all)
-	if err != nil {
-		return err
-	}
-	d.address = net.JoinHostPort(address.String(), port)
-	return nil
 }
 
 // serveHTTP serves HTTP on an address as soon as the port can be opened. The rest of the node does

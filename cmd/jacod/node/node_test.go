@@ -257,25 +257,6 @@ func (n *testNode) verify(t *testing.T, anchor string) {
 	}
 }
 
-func TestFindAddress(t *testing.T) {
-	for _, test := range []struct{ listen, advertise, want, wantErr string }{
-		{":7000", "10.0.0.5", "10.0.0.5:7000", ""},
-		{"0.0.0.0:7001", "fd00::1", "[fd00::1]:7001", ""},
-		{"nonsense", "10.0.0.5", "", "listen"},
-		{":7000", "example.com", "", "advertise_address"},
-	} {
-		d := New(config.Config{Listen: test.listen, AdvertiseAddress: test.advertise}, slog.New(slog.DiscardHandler), time.Now, ThisMachine())
-		err := d.findAddress()
-		if test.wantErr != "" {
-			if err == nil || !strings.Contains(err.Error(), test.wantErr) {
-				t.Errorf("%+v: %v", test, err)
-			}
-		} else if err != nil || d.address != test.want {
-			t.Errorf("%+v: %s, %v", test, d.address, err)
-		}
-	}
-}
-
 func TestWebhookPortServesNothingElse(t *testing.T) {
 	n := newTestNode(t)
 	n.config.Webhook.Listen = freePort(t)

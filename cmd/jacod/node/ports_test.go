@@ -131,7 +131,7 @@ func TestStartWithoutNetwork(t *testing.T) {
 	n := newTestNode(t)
 	n.config.AdvertiseAddress, n.noNetwork = "", true
 	n.start(t)
-	if _, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test"}); err == nil || !strings.Contains(err.Error(), "set advertise_address") {
+	if _, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test"}); err == nil || !strings.Contains(err.Error(), "pass --advertise-address") {
 		t.Errorf("init without an address: %v", err)
 	}
 	n.stop(t)

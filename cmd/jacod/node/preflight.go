@@ -29,32 +29,62 @@ import (
 // directory.
 func PreflightInput(settings config.Config, addresses func() ([]host.Address, error)) preflight.Node {
 	node := preflight.Node{
-		ConfigFile: cmp.Or(settings.Path, config.DefaultFile), Engine: settings.Engine, Interface: settings.WireGuard.Interface,
+		ConfigFile: configFile(settings), Unloaded: settings.Source.Changed(), Engine: settings.Engine, Interface: settings.WireGuard.Interface,
 		DataDir: settings.DataDir, Ports: portsToCheck(settings), Pool: poolOrDefault(netip.Prefix{}),
 	}
 	node.Data = datadir.CheckFormat(settings.DataDir, settings.Version)
 	here, err := addresses()
-	if err == nil {
-		node.Address, err = host.Advertised(settings, here)
-	}
 	node.AddressProblem = err
+	usable := host.Usable(settings, here)
+	for _, a := range usable {
+		if !host.IsPublic(a.Address) && a.Network.IsValid() && !a.Network.IsSingleIP() {
+			node.Networks = append(node.Networks, a.Network)
+		}
+		if listen := listenAddress(settings.Listen).Addr(); host.IsPublic(a.Address) && (listen.IsUnspecified() || listen == a.Address) {
+			node.Public = append(node.Public, a.Address)
+		}
+	}
+	if settings.AdvertiseAddress != "" {
+		node.Address, node.AddressProblem = host.Advertised(settings, here)
+	} else if candidates := host.Candidates(settings, here); len(candidates) > 0 {
+		node.Address = candidates[0].Address
+		for _, other := range candidates[1:] {
+			node.Alternatives = append(node.Alternatives, other.Address)
+		}
+	} else if err == nil {
+		node.AddressProblem = fmt.Errorf("%w: bring the network up, or set advertise_address in %s", host.ErrNoAddress, node.ConfigFile)
+	}
 	info, err := datadir.LoadMembership(settings.DataDir)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			node.Data = cmp.Or(node.Data, err)
 		}
-		return node
+		return withForwarded(node, node.Address, here)
+	}
+	for _, peer := range info.Peers {
+		if at, err := netip.ParseAddrPort(peer.Address); err == nil && peer.Name != info.Node {
+			node.Peers = append(node.Peers, at.Addr())
+		}
 	}
 	if known, err := netip.ParseAddrPort(info.Address); err == nil {
 		node.Known = known.Addr()
 		// An advertised address behind NAT is not on any local interface.
-		node.Here = node.Address == node.Known || hasAddress(here, node.Known)
+		behindNAT := node.Address == node.Known || settings.AdvertiseAddress == "" && !info.LocalAddress
+		node.Here = behindNAT || hasAddress(here, node.Known)
 	}
 	// The edge's saved state contains the cluster's address pool.
 	node.Pool, node.Fixed = netip.Prefix{}, true
 	var kept edgestate.State
 	if data, err := os.ReadFile(filepath.Join(settings.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
 		node.Pool = poolOrDefault(kept.Pool)
+	}
+	return withForwarded(node, node.Known, here)
+}
+
+// withForwarded adds the node's advertised address to node.Public, if NAT forwards it from the internet.
+func withForwarded(node preflight.Node, address netip.Addr, here []host.Address) preflight.Node {
+	if host.IsPublic(address) && !hasAddress(here, address) && !slices.Contains(node.Public, address) {
+		node.Public = append(node.Public, address)
 	}
 	return node
 }
@@ -63,7 +93,7 @@ func PreflightInput(settings config.Config, addresses func() ([]host.Address, er
 func portsToCheck(config config.Config) []preflight.Port {
 	const others, clients = preflight.OtherNodes, "clients"
 	ports := []preflight.Port{
-		{Setting: "listen", Need: preflight.Fault, For: "the control port", From: others, Protocol: "tcp", Address: listenAddress(config.Listen)},
+		{Setting: "listen", Need: preflight.Fault, For: "the control port", Control: true, From: others, Protocol: "tcp", Address: listenAddress(config.Listen)},
 		{Setting: "wireguard.port", Need: preflight.Fault, For: "WireGuard", From: others, Protocol: "udp", Address: anyAddress(uint16(config.WireGuard.Port))},
 		{Setting: "http_listen", Need: preflight.Warning, For: "health, metrics and the webhook", Protocol: "tcp", Address: listenAddress(config.HTTPListen)},
 	}
@@ -149,8 +179,10 @@ func (m *member) preflightFindings() string {
 
 // requirePreflight runs the preflight checks. It returns an error if a node cannot run on this
 // machine, and otherwise the warnings for the operator. The address pool is checked separately.
-func (d *Node) requirePreflight(ctx context.Context) (notes []string, err error) {
-	node := PreflightInput(d.config, d.machine.Addresses)
+func (d *Node) requirePreflight(ctx context.Context, address netip.Addr) (notes []string, err error) {
+	settings := d.config
+	settings.AdvertiseAddress = address.String()
+	node := PreflightInput(settings, d.machine.Addresses)
 	node.Pool = netip.Prefix{}
 	findings := slices.Clone(d.machine.Check(ctx, node))
 	for i := range findings {

@@ -42,7 +42,7 @@ func TestPreflightInput(t *testing.T) {
 		t.Errorf("before a cluster: %+v", node)
 	}
 
-	check(t, datadir.SaveMembership(config.DataDir, datadir.Membership{Cluster: "c1", Node: "n1", Address: "10.1.2.3:7000"}))
+	check(t, datadir.SaveMembership(config.DataDir, datadir.Membership{Cluster: "c1", Node: "n1", Address: "10.1.2.3:7000", LocalAddress: true}))
 	check(t, os.Mkdir(filepath.Join(config.DataDir, datadir.EdgeDirectory), 0o700))
 	state, err := json.Marshal(&edgestate.State{Node: "n1", Pool: netip.MustParsePrefix("10.128.0.0/12")})
 	check(t, err)

@@ -126,7 +126,8 @@ type InitRequest struct {
 	// The public key with which the forge signs the commits that its merge button creates.
 	ForgeKey []byte `protobuf:"bytes,11,opt,name=forge_key,json=forgeKey,proto3" json:"forge_key,omitempty"`
 	// The environments to pin, in order.
-	Environments  []string `protobuf:"bytes,12,rep,name=environments,proto3" json:"environments,omitempty"`
+	Environments  []string       `protobuf:"bytes,12,rep,name=environments,proto3" json:"environments,omitempty"`
+	Address       *AddressChoice `protobuf:"bytes,13,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +246,68 @@ func (x *InitRequest) GetEnvironments() []string {
 	return nil
 }
 
+func (x *InitRequest) GetAddress() *AddressChoice {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+// AddressChoice is the part of an init or join request that selects the node's address.
+type AddressChoice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The IP address to advertise. If it is empty, jacod chooses an address.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// The operator's command line without the address and without secrets, for error messages.
+	Command       string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddressChoice) Reset() {
+	*x = AddressChoice{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddressChoice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddressChoice) ProtoMessage() {}
+
+func (x *AddressChoice) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddressChoice.ProtoReflect.Descriptor instead.
+func (*AddressChoice) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AddressChoice) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *AddressChoice) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 type Signer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -255,7 +318,7 @@ type Signer struct {
 
 func (x *Signer) Reset() {
 	*x = Signer{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[3]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +330,7 @@ func (x *Signer) String() string {
 func (*Signer) ProtoMessage() {}
 
 func (x *Signer) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[3]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +343,7 @@ func (x *Signer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signer.ProtoReflect.Descriptor instead.
 func (*Signer) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{3}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Signer) GetName() string {
@@ -311,7 +374,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[4]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -323,7 +386,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[4]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -336,7 +399,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{4}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -385,7 +448,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[5]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +460,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[5]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +473,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{5}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StatusRequest) GetWatch() bool {
@@ -437,7 +500,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[6]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -449,7 +512,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[6]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -462,7 +525,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{6}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StatusResponse) GetStatusJson() []byte {
@@ -482,7 +545,7 @@ type RefreshRequest struct {
 
 func (x *RefreshRequest) Reset() {
 	*x = RefreshRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[7]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -494,7 +557,7 @@ func (x *RefreshRequest) String() string {
 func (*RefreshRequest) ProtoMessage() {}
 
 func (x *RefreshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[7]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -507,7 +570,7 @@ func (x *RefreshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshRequest.ProtoReflect.Descriptor instead.
 func (*RefreshRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{7}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RefreshRequest) GetRevision() string {
@@ -528,7 +591,7 @@ type RefreshResponse struct {
 
 func (x *RefreshResponse) Reset() {
 	*x = RefreshResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[8]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +603,7 @@ func (x *RefreshResponse) String() string {
 func (*RefreshResponse) ProtoMessage() {}
 
 func (x *RefreshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[8]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +616,7 @@ func (x *RefreshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshResponse.ProtoReflect.Descriptor instead.
 func (*RefreshResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{8}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RefreshResponse) GetHead() string {
@@ -582,7 +645,7 @@ type CommitsRequest struct {
 
 func (x *CommitsRequest) Reset() {
 	*x = CommitsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -594,7 +657,7 @@ func (x *CommitsRequest) String() string {
 func (*CommitsRequest) ProtoMessage() {}
 
 func (x *CommitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -607,7 +670,7 @@ func (x *CommitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitsRequest.ProtoReflect.Descriptor instead.
 func (*CommitsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{9}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommitsRequest) GetSince() string {
@@ -634,7 +697,7 @@ type CommitsResponse struct {
 
 func (x *CommitsResponse) Reset() {
 	*x = CommitsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +709,7 @@ func (x *CommitsResponse) String() string {
 func (*CommitsResponse) ProtoMessage() {}
 
 func (x *CommitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +722,7 @@ func (x *CommitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitsResponse.ProtoReflect.Descriptor instead.
 func (*CommitsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{10}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommitsResponse) GetCommits() []*BranchCommit {
@@ -681,7 +744,7 @@ type BranchCommit struct {
 
 func (x *BranchCommit) Reset() {
 	*x = BranchCommit{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +756,7 @@ func (x *BranchCommit) String() string {
 func (*BranchCommit) ProtoMessage() {}
 
 func (x *BranchCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +769,7 @@ func (x *BranchCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BranchCommit.ProtoReflect.Descriptor instead.
 func (*BranchCommit) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{11}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BranchCommit) GetId() string {
@@ -740,7 +803,7 @@ type ReviewRequest struct {
 
 func (x *ReviewRequest) Reset() {
 	*x = ReviewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +815,7 @@ func (x *ReviewRequest) String() string {
 func (*ReviewRequest) ProtoMessage() {}
 
 func (x *ReviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +828,7 @@ func (x *ReviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRequest.ProtoReflect.Descriptor instead.
 func (*ReviewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{12}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReviewRequest) GetUnit() string {
@@ -785,7 +848,7 @@ type ReviewResponse struct {
 
 func (x *ReviewResponse) Reset() {
 	*x = ReviewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +860,7 @@ func (x *ReviewResponse) String() string {
 func (*ReviewResponse) ProtoMessage() {}
 
 func (x *ReviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +873,7 @@ func (x *ReviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewResponse.ProtoReflect.Descriptor instead.
 func (*ReviewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{13}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReviewResponse) GetReviewJson() []byte {
@@ -843,7 +906,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +918,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +931,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{14}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AuditRequest) GetSince() *timestamppb.Timestamp {
@@ -951,7 +1014,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1026,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1039,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{15}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AuditResponse) GetRecordJson() []byte {
@@ -996,7 +1059,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1071,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1084,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{16}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TraceRequest) GetId() string {
@@ -1041,7 +1104,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1116,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1129,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{17}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TraceResponse) GetTraceJson() []byte {
@@ -1084,7 +1147,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1159,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1172,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{18}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{19}
 }
 
 type ExportResponse struct {
@@ -1121,7 +1184,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1196,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1209,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{19}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExportResponse) GetChunk() []byte {
@@ -1171,7 +1234,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1246,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1259,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{20}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlanRequest) GetPath() string {
@@ -1229,7 +1292,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1304,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1317,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{21}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlanResponse) GetPlanJson() []byte {
@@ -1284,7 +1347,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1359,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1372,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{22}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogsRequest) GetDeployment() string {
@@ -1378,7 +1441,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1453,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1466,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LogsResponse) GetService() string {
@@ -1464,7 +1527,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1539,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1552,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UsageRequest) GetDeployment() string {
@@ -1509,7 +1572,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1584,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1597,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UsageResponse) GetUsageJson() []byte {
@@ -1553,7 +1616,7 @@ type FindVolumesRequest struct {
 
 func (x *FindVolumesRequest) Reset() {
 	*x = FindVolumesRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1628,7 @@ func (x *FindVolumesRequest) String() string {
 func (*FindVolumesRequest) ProtoMessage() {}
 
 func (x *FindVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1641,7 @@ func (x *FindVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumesRequest.ProtoReflect.Descriptor instead.
 func (*FindVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FindVolumesRequest) GetNames() []string {
@@ -1597,7 +1660,7 @@ type FindVolumesResponse struct {
 
 func (x *FindVolumesResponse) Reset() {
 	*x = FindVolumesResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1672,7 @@ func (x *FindVolumesResponse) String() string {
 func (*FindVolumesResponse) ProtoMessage() {}
 
 func (x *FindVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1685,7 @@ func (x *FindVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumesResponse.ProtoReflect.Descriptor instead.
 func (*FindVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FindVolumesResponse) GetNames() []string {
@@ -1644,7 +1707,7 @@ type Requirement struct {
 
 func (x *Requirement) Reset() {
 	*x = Requirement{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1719,7 @@ func (x *Requirement) String() string {
 func (*Requirement) ProtoMessage() {}
 
 func (x *Requirement) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1732,7 @@ func (x *Requirement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Requirement.ProtoReflect.Descriptor instead.
 func (*Requirement) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Requirement) GetDeployment() string {
@@ -1702,7 +1765,7 @@ type CheckRequirementsRequest struct {
 
 func (x *CheckRequirementsRequest) Reset() {
 	*x = CheckRequirementsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1777,7 @@ func (x *CheckRequirementsRequest) String() string {
 func (*CheckRequirementsRequest) ProtoMessage() {}
 
 func (x *CheckRequirementsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1790,7 @@ func (x *CheckRequirementsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequirementsRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequirementsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CheckRequirementsRequest) GetRequirements() []*Requirement {
@@ -1747,7 +1810,7 @@ type CheckRequirementsResponse struct {
 
 func (x *CheckRequirementsResponse) Reset() {
 	*x = CheckRequirementsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +1822,7 @@ func (x *CheckRequirementsResponse) String() string {
 func (*CheckRequirementsResponse) ProtoMessage() {}
 
 func (x *CheckRequirementsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +1835,7 @@ func (x *CheckRequirementsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequirementsResponse.ProtoReflect.Descriptor instead.
 func (*CheckRequirementsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CheckRequirementsResponse) GetResults() []string {
@@ -1810,7 +1873,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1885,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1898,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *IssueTokenRequest) GetKind() string {
@@ -1925,7 +1988,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2000,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2013,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -2006,7 +2069,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2081,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2094,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RevokeTokenRequest) GetNameOrId() string {
@@ -2061,7 +2124,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +2136,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +2149,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RevokeTokenResponse) GetId() string {
@@ -2120,15 +2183,16 @@ func (x *RevokeTokenResponse) GetIndex() uint64 {
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// host:port of any member's control port.
-	Server        string `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
-	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Server        string         `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	Token         string         `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Address       *AddressChoice `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2204,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2217,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JoinClusterRequest) GetServer() string {
@@ -2170,6 +2234,13 @@ func (x *JoinClusterRequest) GetToken() string {
 	return ""
 }
 
+func (x *JoinClusterRequest) GetAddress() *AddressChoice {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
 type JoinClusterResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId   string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -2183,7 +2254,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2266,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2279,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *JoinClusterResponse) GetClusterId() string {
@@ -2249,7 +2320,7 @@ type ReceiptRequest struct {
 
 func (x *ReceiptRequest) Reset() {
 	*x = ReceiptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2332,7 @@ func (x *ReceiptRequest) String() string {
 func (*ReceiptRequest) ProtoMessage() {}
 
 func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2345,7 @@ func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRequest.ProtoReflect.Descriptor instead.
 func (*ReceiptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReceiptRequest) GetDeployment() string {
@@ -2294,7 +2365,7 @@ type ReceiptResponse struct {
 
 func (x *ReceiptResponse) Reset() {
 	*x = ReceiptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2377,7 @@ func (x *ReceiptResponse) String() string {
 func (*ReceiptResponse) ProtoMessage() {}
 
 func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2390,7 @@ func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptResponse.ProtoReflect.Descriptor instead.
 func (*ReceiptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReceiptResponse) GetReceipt() string {
@@ -2337,7 +2408,7 @@ type PositionRequest struct {
 
 func (x *PositionRequest) Reset() {
 	*x = PositionRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2420,7 @@ func (x *PositionRequest) String() string {
 func (*PositionRequest) ProtoMessage() {}
 
 func (x *PositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2433,7 @@ func (x *PositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionRequest.ProtoReflect.Descriptor instead.
 func (*PositionRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 type PositionResponse struct {
@@ -2375,7 +2446,7 @@ type PositionResponse struct {
 
 func (x *PositionResponse) Reset() {
 	*x = PositionResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2458,7 @@ func (x *PositionResponse) String() string {
 func (*PositionResponse) ProtoMessage() {}
 
 func (x *PositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2471,7 @@ func (x *PositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionResponse.ProtoReflect.Descriptor instead.
 func (*PositionResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PositionResponse) GetPositionJson() []byte {
@@ -2420,7 +2491,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2503,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2516,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -2465,7 +2536,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2548,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2561,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -2510,7 +2581,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2593,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2606,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -2557,7 +2628,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2640,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2653,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -2609,7 +2680,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2692,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2705,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -2653,7 +2724,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2736,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2749,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -2698,7 +2769,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +2781,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +2794,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2750,7 +2821,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2833,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2846,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2804,7 +2875,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2816,7 +2887,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2829,7 +2900,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2900,7 +2971,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +2983,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +2996,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2952,7 +3023,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3035,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3048,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -3000,7 +3071,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3083,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3096,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -3059,7 +3130,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3142,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3155,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -3104,7 +3175,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3187,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3200,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -3154,7 +3225,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3237,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3250,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SoftRequest) GetBrief() bool {
@@ -3213,7 +3284,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3296,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3309,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -3262,7 +3333,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3274,7 +3345,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3287,7 +3358,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -3319,7 +3390,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3402,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3415,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 type PokeRequest struct {
@@ -3355,7 +3426,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3438,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3451,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 type PokeResponse struct {
@@ -3391,7 +3462,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3474,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3487,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 type ProbeRequest struct {
@@ -3428,7 +3499,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3511,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3524,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -3472,7 +3543,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3484,7 +3555,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3497,7 +3568,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -3523,7 +3594,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3606,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3619,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -3595,7 +3666,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +3678,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +3691,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -3642,7 +3713,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3725,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3738,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -3694,7 +3765,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3706,7 +3777,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3719,7 +3790,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CheckpointRequest) GetTokenId() string {
@@ -3739,7 +3810,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3751,7 +3822,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3764,7 +3835,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CheckpointResponse) GetChunk() []byte {
@@ -3782,7 +3853,7 @@ type CopyCheckpointResponse struct {
 
 func (x *CopyCheckpointResponse) Reset() {
 	*x = CopyCheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3865,7 @@ func (x *CopyCheckpointResponse) String() string {
 func (*CopyCheckpointResponse) ProtoMessage() {}
 
 func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +3878,7 @@ func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CopyCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 type HelloResponse struct {
@@ -3827,7 +3898,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +3910,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +3923,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -3897,6 +3968,140 @@ func (x *HelloResponse) GetPool() string {
 	return ""
 }
 
+type CheckAddressRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	TokenId string                 `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// SHA-256 of the token's secret. It proves that the caller has the token, but cannot admit a node.
+	TokenHash []byte `protobuf:"bytes,2,opt,name=token_hash,json=tokenHash,proto3" json:"token_hash,omitempty"`
+	// IP address and port of the caller's control port.
+	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	// The random bytes that the caller sends on each connection to that port.
+	Greeting      []byte `protobuf:"bytes,4,opt,name=greeting,proto3" json:"greeting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckAddressRequest) Reset() {
+	*x = CheckAddressRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckAddressRequest) ProtoMessage() {}
+
+func (x *CheckAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckAddressRequest.ProtoReflect.Descriptor instead.
+func (*CheckAddressRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *CheckAddressRequest) GetTokenId() string {
+	if x != nil {
+		return x.TokenId
+	}
+	return ""
+}
+
+func (x *CheckAddressRequest) GetTokenHash() []byte {
+	if x != nil {
+		return x.TokenHash
+	}
+	return nil
+}
+
+func (x *CheckAddressRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *CheckAddressRequest) GetGreeting() []byte {
+	if x != nil {
+		return x.Greeting
+	}
+	return nil
+}
+
+type CheckAddressResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the member did not receive the greeting from that address. Empty on success.
+	Unreached string `protobuf:"bytes,1,opt,name=unreached,proto3" json:"unreached,omitempty"`
+	// The members that are not down, without their keys.
+	Members []*MemberKey `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	// The leader's name. Empty if the member knows no leader.
+	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckAddressResponse) Reset() {
+	*x = CheckAddressResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckAddressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckAddressResponse) ProtoMessage() {}
+
+func (x *CheckAddressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckAddressResponse.ProtoReflect.Descriptor instead.
+func (*CheckAddressResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *CheckAddressResponse) GetUnreached() string {
+	if x != nil {
+		return x.Unreached
+	}
+	return ""
+}
+
+func (x *CheckAddressResponse) GetMembers() []*MemberKey {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *CheckAddressResponse) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
 type JoinRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	TokenId string                 `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
@@ -3918,7 +4123,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3930,7 +4135,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3943,7 +4148,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -4015,7 +4220,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4027,7 +4232,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4040,7 +4245,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -4070,7 +4275,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +4287,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,7 +4300,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *MemberKey) GetName() string {
@@ -4130,7 +4335,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4142,7 +4347,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4155,7 +4360,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -4174,7 +4379,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +4391,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +4404,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -4219,7 +4424,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4231,7 +4436,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4244,7 +4449,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -4264,7 +4469,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4481,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4494,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -4320,7 +4525,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4332,7 +4537,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4345,7 +4550,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -4422,7 +4627,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4639,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4652,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -4533,7 +4738,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4545,7 +4750,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4558,7 +4763,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -4599,7 +4804,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4816,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4829,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -4649,7 +4854,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +4866,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +4879,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
 }
 
 type ReadIndexResponse struct {
@@ -4686,7 +4891,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4698,7 +4903,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4711,7 +4916,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -4734,7 +4939,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +4951,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +4964,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -4800,7 +5005,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +5017,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +5030,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -4844,7 +5049,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4856,7 +5061,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4869,7 +5074,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -4891,7 +5096,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4903,7 +5108,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4916,7 +5121,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4953,7 +5158,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4965,7 +5170,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4978,7 +5183,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -5014,7 +5219,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5026,7 +5231,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5039,7 +5244,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -5074,7 +5279,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5086,7 +5291,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5099,7 +5304,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -5147,7 +5352,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5364,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5377,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -5197,7 +5402,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5209,7 +5414,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5222,7 +5427,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{94}
 }
 
 type BackupKeysResponse struct {
@@ -5236,7 +5441,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5453,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[92]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5466,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -5289,7 +5494,7 @@ type BackupKeyFailure struct {
 
 func (x *BackupKeyFailure) Reset() {
 	*x = BackupKeyFailure{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5301,7 +5506,7 @@ func (x *BackupKeyFailure) String() string {
 func (*BackupKeyFailure) ProtoMessage() {}
 
 func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[93]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5519,7 @@ func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeyFailure.ProtoReflect.Descriptor instead.
 func (*BackupKeyFailure) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *BackupKeyFailure) GetTarget() string {
@@ -5343,7 +5548,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5355,7 +5560,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[94]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5368,7 +5573,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{94}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -5400,7 +5605,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5412,7 +5617,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[95]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5425,7 +5630,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{95}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{98}
 }
 
 type LogEndResponse struct {
@@ -5445,7 +5650,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5662,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[96]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5470,7 +5675,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{96}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -5525,7 +5730,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[97]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5537,7 +5742,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[97]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5550,7 +5755,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{97}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -5575,7 +5780,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[98]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5587,7 +5792,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[98]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5600,7 +5805,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{98}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{101}
 }
 
 type ExchangeAddressesRequest struct {
@@ -5613,7 +5818,7 @@ type ExchangeAddressesRequest struct {
 
 func (x *ExchangeAddressesRequest) Reset() {
 	*x = ExchangeAddressesRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[99]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5625,7 +5830,7 @@ func (x *ExchangeAddressesRequest) String() string {
 func (*ExchangeAddressesRequest) ProtoMessage() {}
 
 func (x *ExchangeAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[99]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5638,7 +5843,7 @@ func (x *ExchangeAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{99}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ExchangeAddressesRequest) GetAddress() string {
@@ -5658,7 +5863,7 @@ type ExchangeAddressesResponse struct {
 
 func (x *ExchangeAddressesResponse) Reset() {
 	*x = ExchangeAddressesResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[100]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5875,7 @@ func (x *ExchangeAddressesResponse) String() string {
 func (*ExchangeAddressesResponse) ProtoMessage() {}
 
 func (x *ExchangeAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[100]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5888,7 @@ func (x *ExchangeAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{100}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ExchangeAddressesResponse) GetAddresses() map[string]string {
@@ -5700,7 +5905,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x11jaco/v1/rpc.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12jaco/v1/copy.proto\"\x10\n" +
 	"\x0eMetricsRequest\"%\n" +
 	"\x0fMetricsResponse\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\fR\x04text\"\xdc\x02\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"\x8e\x03\n" +
 	"\vInitRequest\x12!\n" +
 	"\fcluster_name\x18\x01 \x01(\tR\vclusterName\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x16\n" +
@@ -5715,7 +5920,11 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x06merges\x18\n" +
 	" \x01(\tR\x06merges\x12\x1b\n" +
 	"\tforge_key\x18\v \x01(\fR\bforgeKey\x12\"\n" +
-	"\fenvironments\x18\f \x03(\tR\fenvironments\".\n" +
+	"\fenvironments\x18\f \x03(\tR\fenvironments\x120\n" +
+	"\aaddress\x18\r \x01(\v2\x16.jaco.v1.AddressChoiceR\aaddress\"C\n" +
+	"\rAddressChoice\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\tR\acommand\".\n" +
 	"\x06Signer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\"\x87\x01\n" +
@@ -5861,10 +6070,11 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"B\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"t\n" +
 	"\x12JoinClusterRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"\x81\x01\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x120\n" +
+	"\aaddress\x18\x03 \x01(\v2\x16.jaco.v1.AddressChoiceR\aaddress\"\x81\x01\n" +
 	"\x13JoinClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -5971,7 +6181,17 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"checkpoint\x18\x04 \x01(\fR\n" +
 	"checkpoint\x12\x16\n" +
 	"\x06branch\x18\x05 \x01(\tR\x06branch\x12\x12\n" +
-	"\x04pool\x18\x06 \x01(\tR\x04pool\"\xd8\x01\n" +
+	"\x04pool\x18\x06 \x01(\tR\x04pool\"\x85\x01\n" +
+	"\x13CheckAddressRequest\x12\x19\n" +
+	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x1d\n" +
+	"\n" +
+	"token_hash\x18\x02 \x01(\fR\ttokenHash\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x1a\n" +
+	"\bgreeting\x18\x04 \x01(\fR\bgreeting\"z\n" +
+	"\x14CheckAddressResponse\x12\x1c\n" +
+	"\tunreached\x18\x01 \x01(\tR\tunreached\x12,\n" +
+	"\amembers\x18\x02 \x03(\v2\x12.jaco.v1.MemberKeyR\amembers\x12\x16\n" +
+	"\x06leader\x18\x03 \x01(\tR\x06leader\"\xd8\x01\n" +
 	"\vJoinRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x12\n" +
@@ -6143,11 +6363,12 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x11ExchangeAddresses\x12!.jaco.v1.ExchangeAddressesRequest\x1a\".jaco.v1.ExchangeAddressesResponse\x126\n" +
 	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12H\n" +
 	"\vFindVolumes\x12\x1b.jaco.v1.FindVolumesRequest\x1a\x1c.jaco.v1.FindVolumesResponse\x12Z\n" +
-	"\x11CheckRequirements\x12!.jaco.v1.CheckRequirementsRequest\x1a\".jaco.v1.CheckRequirementsResponse2\xf4\x01\n" +
+	"\x11CheckRequirements\x12!.jaco.v1.CheckRequirementsRequest\x1a\".jaco.v1.CheckRequirementsResponse2\xc1\x02\n" +
 	"\x04Join\x126\n" +
 	"\x05Hello\x12\x15.jaco.v1.HelloRequest\x1a\x16.jaco.v1.HelloResponse\x12G\n" +
 	"\n" +
-	"Checkpoint\x12\x1a.jaco.v1.CheckpointRequest\x1a\x1b.jaco.v1.CheckpointResponse0\x01\x123\n" +
+	"Checkpoint\x12\x1a.jaco.v1.CheckpointRequest\x1a\x1b.jaco.v1.CheckpointResponse0\x01\x12K\n" +
+	"\fCheckAddress\x12\x1c.jaco.v1.CheckAddressRequest\x1a\x1d.jaco.v1.CheckAddressResponse\x123\n" +
 	"\x04Join\x12\x14.jaco.v1.JoinRequest\x1a\x15.jaco.v1.JoinResponse\x126\n" +
 	"\x05Renew\x12\x15.jaco.v1.RenewRequest\x1a\x16.jaco.v1.RenewResponse2\xbf\x01\n" +
 	"\x04Edge\x127\n" +
@@ -6167,254 +6388,262 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 106)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
 	(*InitRequest)(nil),                 // 2: jaco.v1.InitRequest
-	(*Signer)(nil),                      // 3: jaco.v1.Signer
-	(*InitResponse)(nil),                // 4: jaco.v1.InitResponse
-	(*StatusRequest)(nil),               // 5: jaco.v1.StatusRequest
-	(*StatusResponse)(nil),              // 6: jaco.v1.StatusResponse
-	(*RefreshRequest)(nil),              // 7: jaco.v1.RefreshRequest
-	(*RefreshResponse)(nil),             // 8: jaco.v1.RefreshResponse
-	(*CommitsRequest)(nil),              // 9: jaco.v1.CommitsRequest
-	(*CommitsResponse)(nil),             // 10: jaco.v1.CommitsResponse
-	(*BranchCommit)(nil),                // 11: jaco.v1.BranchCommit
-	(*ReviewRequest)(nil),               // 12: jaco.v1.ReviewRequest
-	(*ReviewResponse)(nil),              // 13: jaco.v1.ReviewResponse
-	(*AuditRequest)(nil),                // 14: jaco.v1.AuditRequest
-	(*AuditResponse)(nil),               // 15: jaco.v1.AuditResponse
-	(*TraceRequest)(nil),                // 16: jaco.v1.TraceRequest
-	(*TraceResponse)(nil),               // 17: jaco.v1.TraceResponse
-	(*ExportRequest)(nil),               // 18: jaco.v1.ExportRequest
-	(*ExportResponse)(nil),              // 19: jaco.v1.ExportResponse
-	(*PlanRequest)(nil),                 // 20: jaco.v1.PlanRequest
-	(*PlanResponse)(nil),                // 21: jaco.v1.PlanResponse
-	(*LogsRequest)(nil),                 // 22: jaco.v1.LogsRequest
-	(*LogsResponse)(nil),                // 23: jaco.v1.LogsResponse
-	(*UsageRequest)(nil),                // 24: jaco.v1.UsageRequest
-	(*UsageResponse)(nil),               // 25: jaco.v1.UsageResponse
-	(*FindVolumesRequest)(nil),          // 26: jaco.v1.FindVolumesRequest
-	(*FindVolumesResponse)(nil),         // 27: jaco.v1.FindVolumesResponse
-	(*Requirement)(nil),                 // 28: jaco.v1.Requirement
-	(*CheckRequirementsRequest)(nil),    // 29: jaco.v1.CheckRequirementsRequest
-	(*CheckRequirementsResponse)(nil),   // 30: jaco.v1.CheckRequirementsResponse
-	(*IssueTokenRequest)(nil),           // 31: jaco.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 32: jaco.v1.IssueTokenResponse
-	(*RevokeTokenRequest)(nil),          // 33: jaco.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),         // 34: jaco.v1.RevokeTokenResponse
-	(*JoinClusterRequest)(nil),          // 35: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),         // 36: jaco.v1.JoinClusterResponse
-	(*ReceiptRequest)(nil),              // 37: jaco.v1.ReceiptRequest
-	(*ReceiptResponse)(nil),             // 38: jaco.v1.ReceiptResponse
-	(*PositionRequest)(nil),             // 39: jaco.v1.PositionRequest
-	(*PositionResponse)(nil),            // 40: jaco.v1.PositionResponse
-	(*RecipientRequest)(nil),            // 41: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 42: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 43: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 44: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 45: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 46: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 47: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 48: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 49: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 50: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 51: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 52: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 53: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 54: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 55: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 56: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 57: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 58: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 59: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 60: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 61: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 62: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 63: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 64: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 65: jaco.v1.HelloRequest
-	(*CheckpointRequest)(nil),           // 66: jaco.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),          // 67: jaco.v1.CheckpointResponse
-	(*CopyCheckpointResponse)(nil),      // 68: jaco.v1.CopyCheckpointResponse
-	(*HelloResponse)(nil),               // 69: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 70: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 71: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 72: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 73: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 74: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 75: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 76: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 77: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 78: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 79: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 80: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 81: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 82: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 83: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 84: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 85: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 86: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 87: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 88: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 89: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 90: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 91: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 92: jaco.v1.BackupKeysResponse
-	(*BackupKeyFailure)(nil),            // 93: jaco.v1.BackupKeyFailure
-	(*BackupKey)(nil),                   // 94: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 95: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 96: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 97: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 98: jaco.v1.CutOffResponse
-	(*ExchangeAddressesRequest)(nil),    // 99: jaco.v1.ExchangeAddressesRequest
-	(*ExchangeAddressesResponse)(nil),   // 100: jaco.v1.ExchangeAddressesResponse
-	nil,                                 // 101: jaco.v1.LogsRequest.FromEntry
-	nil,                                 // 102: jaco.v1.ExchangeAddressesResponse.AddressesEntry
-	(*timestamppb.Timestamp)(nil),       // 103: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 104: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 105: jaco.v1.CopyResponse
+	(*AddressChoice)(nil),               // 3: jaco.v1.AddressChoice
+	(*Signer)(nil),                      // 4: jaco.v1.Signer
+	(*InitResponse)(nil),                // 5: jaco.v1.InitResponse
+	(*StatusRequest)(nil),               // 6: jaco.v1.StatusRequest
+	(*StatusResponse)(nil),              // 7: jaco.v1.StatusResponse
+	(*RefreshRequest)(nil),              // 8: jaco.v1.RefreshRequest
+	(*RefreshResponse)(nil),             // 9: jaco.v1.RefreshResponse
+	(*CommitsRequest)(nil),              // 10: jaco.v1.CommitsRequest
+	(*CommitsResponse)(nil),             // 11: jaco.v1.CommitsResponse
+	(*BranchCommit)(nil),                // 12: jaco.v1.BranchCommit
+	(*ReviewRequest)(nil),               // 13: jaco.v1.ReviewRequest
+	(*ReviewResponse)(nil),              // 14: jaco.v1.ReviewResponse
+	(*AuditRequest)(nil),                // 15: jaco.v1.AuditRequest
+	(*AuditResponse)(nil),               // 16: jaco.v1.AuditResponse
+	(*TraceRequest)(nil),                // 17: jaco.v1.TraceRequest
+	(*TraceResponse)(nil),               // 18: jaco.v1.TraceResponse
+	(*ExportRequest)(nil),               // 19: jaco.v1.ExportRequest
+	(*ExportResponse)(nil),              // 20: jaco.v1.ExportResponse
+	(*PlanRequest)(nil),                 // 21: jaco.v1.PlanRequest
+	(*PlanResponse)(nil),                // 22: jaco.v1.PlanResponse
+	(*LogsRequest)(nil),                 // 23: jaco.v1.LogsRequest
+	(*LogsResponse)(nil),                // 24: jaco.v1.LogsResponse
+	(*UsageRequest)(nil),                // 25: jaco.v1.UsageRequest
+	(*UsageResponse)(nil),               // 26: jaco.v1.UsageResponse
+	(*FindVolumesRequest)(nil),          // 27: jaco.v1.FindVolumesRequest
+	(*FindVolumesResponse)(nil),         // 28: jaco.v1.FindVolumesResponse
+	(*Requirement)(nil),                 // 29: jaco.v1.Requirement
+	(*CheckRequirementsRequest)(nil),    // 30: jaco.v1.CheckRequirementsRequest
+	(*CheckRequirementsResponse)(nil),   // 31: jaco.v1.CheckRequirementsResponse
+	(*IssueTokenRequest)(nil),           // 32: jaco.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 33: jaco.v1.IssueTokenResponse
+	(*RevokeTokenRequest)(nil),          // 34: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),         // 35: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),          // 36: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),         // 37: jaco.v1.JoinClusterResponse
+	(*ReceiptRequest)(nil),              // 38: jaco.v1.ReceiptRequest
+	(*ReceiptResponse)(nil),             // 39: jaco.v1.ReceiptResponse
+	(*PositionRequest)(nil),             // 40: jaco.v1.PositionRequest
+	(*PositionResponse)(nil),            // 41: jaco.v1.PositionResponse
+	(*RecipientRequest)(nil),            // 42: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 43: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 44: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 45: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 46: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 47: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 48: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 49: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 50: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 51: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 52: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 53: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 54: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 55: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 56: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 57: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 58: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 59: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 60: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 61: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 62: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 63: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 64: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 65: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 66: jaco.v1.HelloRequest
+	(*CheckpointRequest)(nil),           // 67: jaco.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),          // 68: jaco.v1.CheckpointResponse
+	(*CopyCheckpointResponse)(nil),      // 69: jaco.v1.CopyCheckpointResponse
+	(*HelloResponse)(nil),               // 70: jaco.v1.HelloResponse
+	(*CheckAddressRequest)(nil),         // 71: jaco.v1.CheckAddressRequest
+	(*CheckAddressResponse)(nil),        // 72: jaco.v1.CheckAddressResponse
+	(*JoinRequest)(nil),                 // 73: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 74: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 75: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 76: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 77: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 78: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 79: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 80: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 81: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 82: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 83: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 84: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 85: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 86: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 87: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 88: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 89: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 90: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 91: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 92: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 93: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 94: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 95: jaco.v1.BackupKeysResponse
+	(*BackupKeyFailure)(nil),            // 96: jaco.v1.BackupKeyFailure
+	(*BackupKey)(nil),                   // 97: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 98: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 99: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 100: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 101: jaco.v1.CutOffResponse
+	(*ExchangeAddressesRequest)(nil),    // 102: jaco.v1.ExchangeAddressesRequest
+	(*ExchangeAddressesResponse)(nil),   // 103: jaco.v1.ExchangeAddressesResponse
+	nil,                                 // 104: jaco.v1.LogsRequest.FromEntry
+	nil,                                 // 105: jaco.v1.ExchangeAddressesResponse.AddressesEntry
+	(*timestamppb.Timestamp)(nil),       // 106: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 107: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 108: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
-	3,   // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
-	11,  // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	103, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	103, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	101, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	103, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	28,  // 6: jaco.v1.CheckRequirementsRequest.requirements:type_name -> jaco.v1.Requirement
-	103, // 7: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	103, // 8: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	72,  // 9: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	79,  // 10: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	80,  // 11: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	80,  // 12: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	103, // 13: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	103, // 14: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	94,  // 15: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	93,  // 16: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
-	103, // 17: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	103, // 18: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	102, // 19: jaco.v1.ExchangeAddressesResponse.addresses:type_name -> jaco.v1.ExchangeAddressesResponse.AddressesEntry
-	103, // 20: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
-	2,   // 21: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
-	5,   // 22: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
-	7,   // 23: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
-	9,   // 24: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
-	14,  // 25: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
-	16,  // 26: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	37,  // 27: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
-	39,  // 28: jaco.v1.Control.Position:input_type -> jaco.v1.PositionRequest
-	18,  // 29: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	22,  // 30: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	24,  // 31: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	31,  // 32: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	33,  // 33: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	35,  // 34: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	41,  // 35: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	20,  // 36: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	85,  // 37: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	83,  // 38: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	87,  // 39: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	91,  // 40: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	89,  // 41: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	51,  // 42: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	53,  // 43: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	55,  // 44: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	59,  // 45: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,   // 46: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	12,  // 47: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
-	61,  // 48: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	22,  // 49: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	63,  // 50: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	104, // 51: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	31,  // 52: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	66,  // 53: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	66,  // 54: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	33,  // 55: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	70,  // 56: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	41,  // 57: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	43,  // 58: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	45,  // 59: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	47,  // 60: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	49,  // 61: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	81,  // 62: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	57,  // 63: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	95,  // 64: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	97,  // 65: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	99,  // 66: jaco.v1.Peer.ExchangeAddresses:input_type -> jaco.v1.ExchangeAddressesRequest
-	24,  // 67: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	26,  // 68: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
-	29,  // 69: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
-	65,  // 70: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	66,  // 71: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	70,  // 72: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	73,  // 73: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	75,  // 74: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	77,  // 75: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,   // 76: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,   // 77: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,   // 78: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,   // 79: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10,  // 80: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	15,  // 81: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	17,  // 82: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	38,  // 83: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	40,  // 84: jaco.v1.Control.Position:output_type -> jaco.v1.PositionResponse
-	19,  // 85: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	23,  // 86: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	25,  // 87: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	32,  // 88: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	34,  // 89: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	36,  // 90: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	42,  // 91: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	21,  // 92: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	86,  // 93: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	84,  // 94: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	88,  // 95: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	92,  // 96: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	90,  // 97: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	52,  // 98: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	54,  // 99: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	56,  // 100: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	60,  // 101: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,   // 102: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	13,  // 103: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
-	62,  // 104: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	23,  // 105: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	64,  // 106: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	105, // 107: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	32,  // 108: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	67,  // 109: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	68,  // 110: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	34,  // 111: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	71,  // 112: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	42,  // 113: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	44,  // 114: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	46,  // 115: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	48,  // 116: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	50,  // 117: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	82,  // 118: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	58,  // 119: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	96,  // 120: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	98,  // 121: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	100, // 122: jaco.v1.Peer.ExchangeAddresses:output_type -> jaco.v1.ExchangeAddressesResponse
-	25,  // 123: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	27,  // 124: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
-	30,  // 125: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
-	69,  // 126: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	67,  // 127: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	71,  // 128: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	74,  // 129: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	76,  // 130: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	78,  // 131: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,   // 132: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	77,  // [77:133] is the sub-list for method output_type
-	21,  // [21:77] is the sub-list for method input_type
-	21,  // [21:21] is the sub-list for extension type_name
-	21,  // [21:21] is the sub-list for extension extendee
-	0,   // [0:21] is the sub-list for field type_name
+	4,   // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
+	3,   // 1: jaco.v1.InitRequest.address:type_name -> jaco.v1.AddressChoice
+	12,  // 2: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
+	106, // 3: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	106, // 4: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	104, // 5: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	106, // 6: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	29,  // 7: jaco.v1.CheckRequirementsRequest.requirements:type_name -> jaco.v1.Requirement
+	106, // 8: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	3,   // 9: jaco.v1.JoinClusterRequest.address:type_name -> jaco.v1.AddressChoice
+	106, // 10: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	75,  // 11: jaco.v1.CheckAddressResponse.members:type_name -> jaco.v1.MemberKey
+	75,  // 12: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	82,  // 13: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	83,  // 14: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	83,  // 15: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	106, // 16: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	106, // 17: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	97,  // 18: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	96,  // 19: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
+	106, // 20: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	106, // 21: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	105, // 22: jaco.v1.ExchangeAddressesResponse.addresses:type_name -> jaco.v1.ExchangeAddressesResponse.AddressesEntry
+	106, // 23: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	2,   // 24: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
+	6,   // 25: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
+	8,   // 26: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
+	10,  // 27: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
+	15,  // 28: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
+	17,  // 29: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
+	38,  // 30: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	40,  // 31: jaco.v1.Control.Position:input_type -> jaco.v1.PositionRequest
+	19,  // 32: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	23,  // 33: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	25,  // 34: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	32,  // 35: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	34,  // 36: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	36,  // 37: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	42,  // 38: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	21,  // 39: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	88,  // 40: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	86,  // 41: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	90,  // 42: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	94,  // 43: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	92,  // 44: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	52,  // 45: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	54,  // 46: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	56,  // 47: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	60,  // 48: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	8,   // 49: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	13,  // 50: jaco.v1.Peer.Review:input_type -> jaco.v1.ReviewRequest
+	62,  // 51: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	23,  // 52: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	64,  // 53: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	107, // 54: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	32,  // 55: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	67,  // 56: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	67,  // 57: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	34,  // 58: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	73,  // 59: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	42,  // 60: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	44,  // 61: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	46,  // 62: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	48,  // 63: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	50,  // 64: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	84,  // 65: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	58,  // 66: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	98,  // 67: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	100, // 68: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	102, // 69: jaco.v1.Peer.ExchangeAddresses:input_type -> jaco.v1.ExchangeAddressesRequest
+	25,  // 70: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	27,  // 71: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
+	30,  // 72: jaco.v1.Peer.CheckRequirements:input_type -> jaco.v1.CheckRequirementsRequest
+	66,  // 73: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	67,  // 74: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	71,  // 75: jaco.v1.Join.CheckAddress:input_type -> jaco.v1.CheckAddressRequest
+	73,  // 76: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	76,  // 77: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	78,  // 78: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	80,  // 79: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,   // 80: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	5,   // 81: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	7,   // 82: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	9,   // 83: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	11,  // 84: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	16,  // 85: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	18,  // 86: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	39,  // 87: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	41,  // 88: jaco.v1.Control.Position:output_type -> jaco.v1.PositionResponse
+	20,  // 89: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	24,  // 90: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	26,  // 91: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	33,  // 92: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	35,  // 93: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	37,  // 94: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	43,  // 95: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	22,  // 96: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	89,  // 97: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	87,  // 98: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	91,  // 99: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	95,  // 100: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	93,  // 101: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	53,  // 102: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	55,  // 103: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	57,  // 104: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	61,  // 105: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	9,   // 106: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	14,  // 107: jaco.v1.Peer.Review:output_type -> jaco.v1.ReviewResponse
+	63,  // 108: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	24,  // 109: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	65,  // 110: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	108, // 111: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	33,  // 112: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	68,  // 113: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	69,  // 114: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	35,  // 115: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	74,  // 116: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	43,  // 117: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	45,  // 118: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	47,  // 119: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	49,  // 120: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	51,  // 121: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	85,  // 122: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	59,  // 123: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	99,  // 124: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	101, // 125: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	103, // 126: jaco.v1.Peer.ExchangeAddresses:output_type -> jaco.v1.ExchangeAddressesResponse
+	26,  // 127: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	28,  // 128: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
+	31,  // 129: jaco.v1.Peer.CheckRequirements:output_type -> jaco.v1.CheckRequirementsResponse
+	70,  // 130: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	68,  // 131: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	72,  // 132: jaco.v1.Join.CheckAddress:output_type -> jaco.v1.CheckAddressResponse
+	74,  // 133: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	77,  // 134: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	79,  // 135: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	81,  // 136: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,   // 137: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	81,  // [81:138] is the sub-list for method output_type
+	24,  // [24:81] is the sub-list for method input_type
+	24,  // [24:24] is the sub-list for extension type_name
+	24,  // [24:24] is the sub-list for extension extendee
+	0,   // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_rpc_proto_init() }
@@ -6429,7 +6658,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   103,
+			NumMessages:   106,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -2174,10 +2174,11 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Join_Hello_FullMethodName      = "/jaco.v1.Join/Hello"
-	Join_Checkpoint_FullMethodName = "/jaco.v1.Join/Checkpoint"
-	Join_Join_FullMethodName       = "/jaco.v1.Join/Join"
-	Join_Renew_FullMethodName      = "/jaco.v1.Join/Renew"
+	Join_Hello_FullMethodName        = "/jaco.v1.Join/Hello"
+	Join_Checkpoint_FullMethodName   = "/jaco.v1.Join/Checkpoint"
+	Join_CheckAddress_FullMethodName = "/jaco.v1.Join/CheckAddress"
+	Join_Join_FullMethodName         = "/jaco.v1.Join/Join"
+	Join_Renew_FullMethodName        = "/jaco.v1.Join/Renew"
 )
 
 // JoinClient is the client API for Join service.
@@ -2193,6 +2194,8 @@ type JoinClient interface {
 	Hello(ctx context.Context, in *HelloRequest, opts ...grpc.CallOption) (*HelloResponse, error)
 	// Checkpoint streams the token's checkpoint, if the response to Hello did not contain it.
 	Checkpoint(ctx context.Context, in *CheckpointRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckpointResponse], error)
+	// CheckAddress connects to the address that the caller is about to advertise. The token stays valid.
+	CheckAddress(ctx context.Context, in *CheckAddressRequest, opts ...grpc.CallOption) (*CheckAddressResponse, error)
 	// Join admits the node and issues its certificate.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 	// Renew issues a new certificate to a member. The caller presents its old certificate, which may
@@ -2237,6 +2240,16 @@ func (c *joinClient) Checkpoint(ctx context.Context, in *CheckpointRequest, opts
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Join_CheckpointClient = grpc.ServerStreamingClient[CheckpointResponse]
 
+func (c *joinClient) CheckAddress(ctx context.Context, in *CheckAddressRequest, opts ...grpc.CallOption) (*CheckAddressResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckAddressResponse)
+	err := c.cc.Invoke(ctx, Join_CheckAddress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *joinClient) Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinResponse)
@@ -2270,6 +2283,8 @@ type JoinServer interface {
 	Hello(context.Context, *HelloRequest) (*HelloResponse, error)
 	// Checkpoint streams the token's checkpoint, if the response to Hello did not contain it.
 	Checkpoint(*CheckpointRequest, grpc.ServerStreamingServer[CheckpointResponse]) error
+	// CheckAddress connects to the address that the caller is about to advertise. The token stays valid.
+	CheckAddress(context.Context, *CheckAddressRequest) (*CheckAddressResponse, error)
 	// Join admits the node and issues its certificate.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	// Renew issues a new certificate to a member. The caller presents its old certificate, which may
@@ -2290,6 +2305,9 @@ func (UnimplementedJoinServer) Hello(context.Context, *HelloRequest) (*HelloResp
 }
 func (UnimplementedJoinServer) Checkpoint(*CheckpointRequest, grpc.ServerStreamingServer[CheckpointResponse]) error {
 	return status.Error(codes.Unimplemented, "method Checkpoint not implemented")
+}
+func (UnimplementedJoinServer) CheckAddress(context.Context, *CheckAddressRequest) (*CheckAddressResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckAddress not implemented")
 }
 func (UnimplementedJoinServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
@@ -2347,6 +2365,24 @@ func _Join_Checkpoint_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Join_CheckpointServer = grpc.ServerStreamingServer[CheckpointResponse]
 
+func _Join_CheckAddress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckAddressRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JoinServer).CheckAddress(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Join_CheckAddress_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JoinServer).CheckAddress(ctx, req.(*CheckAddressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Join_Join_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JoinRequest)
 	if err := dec(in); err != nil {
@@ -2393,6 +2429,10 @@ var Join_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Hello",
 			Handler:    _Join_Hello_Handler,
+		},
+		{
+			MethodName: "CheckAddress",
+			Handler:    _Join_CheckAddress_Handler,
 		},
 		{
 			MethodName: "Join",

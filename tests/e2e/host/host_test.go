@@ -240,7 +240,7 @@ func (h *hosts) otherFirewall() {
 			return err == nil && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }), out
 		})
 	}
-	says("drops DNS queries from containers", "but their containers cannot")
+	says("DNS queries from containers", "but their containers cannot")
 	h.one.run("nft delete table inet mine")
 	h.one.eventually(2*time.Minute, "nothing to be wrong any more", func() (bool, string) {
 		out, err := h.one.try("jaco status nodes")
