@@ -27,8 +27,8 @@ type HelloResult struct {
 	// holds only the checkpoint's hash.
 	Checkpoint []byte
 	Branch     string
-	// Pool is the address range for containers. It is zero if the member predates configurable
-	// pools, which means the default pool.
+	// Pool is the part of the address pool that the member cuts off from the outside network. It is
+	// zero if the member predates configurable pools, which means the default pool.
 	Pool netip.Prefix
 	// Now is the member's time, and is set only on the server. Way is the result of the clock and
 	// connectivity check, and is set only on the client.

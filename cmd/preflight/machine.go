@@ -126,13 +126,13 @@ func checkPool(_ context.Context, host *Host, node *Node) []Finding {
 		return newFindings(check, Warning, "", "cannot list this machine's routes: %v", err)
 	}
 	if len(conflicts) == 0 {
-		return newFindings(check, OK, "", "the container address pool %s overlaps no route on this machine", node.Pool)
+		return newFindings(check, OK, "", "the container address pool %s overlaps no route, resolver or connection of this machine", node.Pool)
 	}
-	text := "the container address pool " + node.Pool.String() + " overlaps existing routes: " + strings.Join(conflicts, ", ")
+	text := "the container address pool " + node.Pool.String() + " overlaps addresses that this machine uses: " + strings.Join(conflicts, ", ")
 	if free, ok := FreePool(host.Routes); ok && !node.Fixed {
 		return newFindings(check, Warning, "jaco bootstrap init --pool "+free.String(), "%s; init will pick a free pool automatically, equivalent to", text)
 	}
-	return newFindings(check, Fault, "", "%s; remove these routes, or create the cluster with another --pool", text)
+	return newFindings(check, Fault, "", "%s; renumber those networks, or create the cluster with another --pool", text)
 }
 
 // checkClock checks that the clock is synchronized. A node with a wrong clock can refuse valid

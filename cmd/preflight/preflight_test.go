@@ -127,7 +127,7 @@ func TestFindings(t *testing.T) {
 		{"no address", func(_ *Host, n *Node) { n.AddressProblem = errors.New("set advertise_address") }, "error address: set advertise_address"},
 		{"the address is gone", func(_ *Host, n *Node) { n.Known = netip.MustParseAddr("10.0.0.9") }, "error address: the cluster knows this node by 10.0.0.9, but no interface has that address…"},
 		{"routes in the pool", func(h *Host, _ *Node) { h.Routes = routesTo("10.64.0.0/16 via eth0", "10.130.0.0/24 via eth1") }, "warning pool: …10.64.0.0/16 via eth0; init will pick a free pool…: jaco bootstrap init --pool 10.192.0.0/10"},
-		{"routes in the cluster's pool", func(h *Host, n *Node) { h.Routes, n.Fixed = routesTo("10.64.0.0/16 via eth0"), true }, "error pool: …10.64.0.0/16 via eth0; remove these routes…"},
+		{"routes in the cluster's pool", func(h *Host, n *Node) { h.Routes, n.Fixed = routesTo("10.64.0.0/16 via eth0"), true }, "error pool: …10.64.0.0/16 via eth0; renumber those networks…"},
 		{"clock", func(h *Host, _ *Node) { h.ClockSynced = func() (bool, error) { return false, nil } }, "warning clock: …: timedatectl set-ntp true"},
 
 		{"no member there", toServer(Server{Problem: errors.New("10.0.0.1:7000: does not answer")}), "error server: 10.0.0.1:7000: does not answer"},

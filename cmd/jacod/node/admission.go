@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -39,7 +40,7 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 	up := slices.DeleteFunc(slices.Clone(m.state.Read().Nodes()), func(n cluster.Node) bool { return n.State == cluster.NodeDown })
 	return &rpc.HelloResult{
 		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint,
-		Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
+		Branch: meta.Repo.Branch, Pool: edgestate.ReservedRangeOf(m.state.Read()), Now: m.clock(),
 		TokenHash: token.Hash, Members: memberKeys(up), Leader: leader,
 	}, nil
 }

@@ -127,7 +127,7 @@ func (g *genesis) prepare(ctx context.Context) error {
 		return fmt.Errorf("invalid cluster name %q: use at most 63 letters, digits, dots, dashes and underscores, starting with a letter or digit",
 			request.ClusterName)
 	}
-	pool, note, err := d.choosePool(request.Pool)
+	pool, note, err := d.choosePool(ctx, request.Pool, request.Repo)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, res
 	client.Dial, client.Port = d.machine.Dial, d.config.ControlPort()
 	hello, address, notes, err := d.checkJoin(ctx, client, request)
 	if err != nil {
-		return nil, err
+		return nil, conflictFinder(d.machine.Routes).explainUnreachable(err)
 	}
 	port, warnings, undo, err := d.beginBootstrap(ctx, address, nil)
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, res
 	}
 	// Check the routes before the token is used up.
 	pool := poolOrDefault(hello.Pool)
-	if err := d.checkRoutes(pool, "remove or renumber those routes and join again; the token is still valid"); err != nil {
+	if err := d.checkRoutes(pool, "renumber those networks and join again; the token is still valid"); err != nil {
 		return nil, err
 	}
 	candidate, err := identity.NewCandidate(rand.Reader)

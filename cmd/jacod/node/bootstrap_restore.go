@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
@@ -127,7 +128,7 @@ func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 		return machine.AddressProblem
 	}
 	port, notes, undo, err := d.beginBootstrap(ctx, machine.Address, func() error {
-		return d.checkRoutes(poolOrDefault(job.about.Pool), "remove or renumber those routes")
+		return d.checkRoutes(edgestate.ReservedRange(poolOrDefault(job.about.Pool)), "renumber those networks")
 	})
 	if err != nil {
 		return err

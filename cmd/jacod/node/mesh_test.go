@@ -25,7 +25,7 @@ func TestDaemonWithEdge(t *testing.T) {
 	alice := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "alice", "ed25519"))
 	request := &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}}
 	_, err := n.client.Init(t.Context(), request)
-	if err == nil || !strings.Contains(err.Error(), "10.64.0.0/10 overlaps routes on this host: 10.64.0.0/16 via eth0; choose another range with --pool") {
+	if err == nil || !strings.Contains(err.Error(), "10.64.0.0/10 overlaps addresses that this host uses: 10.64.0.0/16 via eth0; choose another range with --pool") {
 		t.Errorf("a pool in which the host has a route: %v", err)
 	}
 	n.conflicts = nil
@@ -110,11 +110,11 @@ func TestJoinChecksRoutesBeforeUsingToken(t *testing.T) {
 	token, err := one.client.IssueToken(t.Context(), cluster.TokenJoin, time.Hour)
 	check(t, err)
 
-	two.conflicts = []string{"10.130.0.0/16 via eth0", "10.131.7.0/24 via br-1a2b"}
+	two.conflicts = []string{"10.128.0.0/16 via eth0", "10.128.7.0/24 via br-1a2b"}
 	two.start(t)
 	join := &rpc.JoinClusterRequest{Server: one.config.Listen, Token: token.Token}
 	_, err = two.client.JoinCluster(t.Context(), join)
-	if err == nil || !strings.Contains(err.Error(), "10.128.0.0/12 overlaps routes on this host: 10.130.0.0/16 via eth0, 10.131.7.0/24 via br-1a2b") ||
+	if err == nil || !strings.Contains(err.Error(), "10.128.0.0/16 overlaps addresses that this host uses: 10.128.0.0/16 via eth0, 10.128.7.0/24 via br-1a2b") ||
 		!strings.Contains(err.Error(), "the token is still valid") {
 		t.Errorf("a node with routes in the pool: %v", err)
 	}

@@ -72,11 +72,12 @@ func PreflightInput(settings config.Config, addresses func() ([]host.Address, er
 		behindNAT := node.Address == node.Known || settings.AdvertiseAddress == "" && !info.LocalAddress
 		node.Here = behindNAT || hasAddress(here, node.Known)
 	}
-	// The edge's saved state contains the cluster's address pool.
+	// The edge's saved state determines the part of the pool that the node cuts off.
 	node.Pool, node.Fixed = netip.Prefix{}, true
 	var kept edgestate.State
 	if data, err := os.ReadFile(filepath.Join(settings.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
-		node.Pool = poolOrDefault(kept.Pool)
+		kept.Pool = poolOrDefault(kept.Pool)
+		node.Pool = kept.ReservedRange()
 	}
 	return withForwarded(node, node.Known, here)
 }
@@ -210,38 +211,31 @@ func poolOrDefault(pool netip.Prefix) netip.Prefix {
 	return pool
 }
 
-// choosePool returns the address pool for a new cluster: the requested pool, or else the default.
-// If the default overlaps this host's routes, it picks a free pool and returns a note for the
-// operator.
-func (d *Node) choosePool(asked netip.Prefix) (pool netip.Prefix, note []string, err error) {
+// choosePool returns the address pool for a new cluster, and lines that describe it for the operator.
+// Without a requested pool it takes the default, or a free pool if the default contains addresses that
+// this host or the repository uses.
+func (d *Node) choosePool(ctx context.Context, asked netip.Prefix, repository string) (pool netip.Prefix, note []string, err error) {
 	pool = poolOrDefault(asked)
 	if err := cluster.CheckPool(pool); err != nil {
 		return pool, nil, err
 	}
-	err = d.checkRoutes(pool, "choose another range with --pool")
+	find := conflictFinder(d.machine.Routes).withGitHost(ctx, repository)
+	err = find.requireFree(pool, "choose another range with --pool")
 	if err == nil {
-		return pool, nil, nil
+		return pool, poolLines(pool), nil
 	}
-	free, found := preflight.FreePool(d.machine.Routes)
+	free, found := preflight.FreePool(find)
 	switch {
 	case !found:
 		return pool, nil, err
 	case asked.IsValid():
 		return pool, nil, fmt.Errorf("%w, such as %s", err, free)
 	}
-	return free, []string{fmt.Sprintf("Containers will use addresses in %s, because this host already has routes in the default range %s. "+
-		"The range is set with init --pool.", free, pool)}, nil
+	conflicts, _ := find(pool) // requireFree has reported any error
+	return free, append(poolLines(free), fmt.Sprintf("The default pool %s overlaps %s.", pool, strings.Join(conflicts, ", "))), nil
 }
 
-// checkRoutes returns an error if the pool overlaps this host's routes. Either the existing
-// destinations or the containers would become unreachable.
+// checkRoutes returns an error if the range contains addresses that this host uses.
 func (d *Node) checkRoutes(pool netip.Prefix, advice string) error {
-	conflicts, err := d.machine.Routes(pool)
-	if err != nil {
-		return fmt.Errorf("list this host's routes: %w", err)
-	}
-	if len(conflicts) == 0 {
-		return nil
-	}
-	return fmt.Errorf("the container address range %s overlaps routes on this host: %s; %s", pool, strings.Join(conflicts, ", "), advice)
+	return conflictFinder(d.machine.Routes).requireFree(pool, advice)
 }

@@ -47,7 +47,7 @@ func TestPreflightInput(t *testing.T) {
 	state, err := json.Marshal(&edgestate.State{Node: "n1", Pool: netip.MustParsePrefix("10.128.0.0/12")})
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(config.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile), state, 0o600))
-	if node = PreflightInput(config, here); node.Known.String() != "10.1.2.3" || node.Here || !node.Fixed || node.Pool.String() != "10.128.0.0/12" {
+	if node = PreflightInput(config, here); node.Known.String() != "10.1.2.3" || node.Here || !node.Fixed || node.Pool.String() != "10.128.0.0/16" {
 		t.Errorf("a member that lost its address: %+v", node)
 	}
 	config.AdvertiseAddress = "10.1.2.3" // behind NAT
