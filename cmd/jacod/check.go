@@ -27,7 +27,7 @@ func newCheckCommand() *cobra.Command {
 		Short: "Check this machine for problems that keep a node from working, and suggest fixes",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			config, err := config.LoadHost(flags.config, cmd.Flags().Changed("config"))
+			config, err := loadConfig(flags.config, cmd.Flags().Changed("config"))
 			if err != nil {
 				return err
 			}
