@@ -36,6 +36,7 @@ export PATH=/usr/sbin:/usr/bin
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
+modprobe tun
 # New network namespaces inherit these values. They are the values of Ubuntu with Docker.
 echo 1 >/proc/sys/net/ipv4/ip_forward
 echo 2 | tee /proc/sys/net/ipv4/conf/all/rp_filter >/proc/sys/net/ipv4/conf/default/rp_filter
