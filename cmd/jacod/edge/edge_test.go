@@ -50,8 +50,6 @@ func (fakeWireGuard) Set(context.Context, wireguard.Config) (wireguard.Result, e
 	return wireguard.Result{Mode: wireguard.Userspace, MTU: 1420}, nil
 }
 
-func (fakeWireGuard) Handshakes(context.Context) (map[string]time.Time, error) { return nil, nil }
-
 func (fakeWireGuard) Read(context.Context) (wireguard.Status, error) { return wireguard.Status{}, nil }
 
 type fakeFirewall struct{ *fakeHost }

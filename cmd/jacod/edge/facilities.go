@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -73,7 +72,7 @@ func newFacilities(config config.Config, dnsOptions dns.Options, logger *slog.Lo
 
 func (h *facilities) deps() mesh.Deps {
 	return mesh.Deps{
-		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
+		WireGuard: h.wireguard, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
 		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges},
 		HasAddress: hasAddress, Forwards: wireguard.Forwards,
 	}
@@ -87,22 +86,6 @@ func hasAddress(address netip.Addr) bool {
 
 // close releases the components. A userspace WireGuard interface disappears when it is closed.
 func (h *facilities) close() error { return errors.Join(h.wireguard.Close(), h.bridges.Close()) }
-
-// meshWireGuard adapts wireguard.Device to mesh.WireGuard.
-type meshWireGuard struct{ *wireguard.Device }
-
-// Handshakes implements mesh.WireGuard.
-func (w meshWireGuard) Handshakes(ctx context.Context) (map[string]time.Time, error) {
-	status, err := w.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all := make(map[string]time.Time, len(status.Peers))
-	for _, p := range status.Peers {
-		all[p.Name] = p.Handshake
-	}
-	return all, nil
-}
 
 // meshProber adapts wireguard.Prober to the mesh's Prober interface.
 type meshProber struct{ prober *wireguard.Prober }
