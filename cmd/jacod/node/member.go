@@ -371,6 +371,9 @@ func (m *member) notReady() string {
 	case node.State != cluster.NodeReady:
 		return fmt.Sprintf("%s: %s", node.State, node.Reason)
 	}
+	if problem := startProblem(m.engineStatus.Load(), m.feed.Problem()); problem != "" { // only a leader updates the record
+		return fmt.Sprintf("%s: %s", cluster.NodeNotReady, problem)
+	}
 	return ""
 }
 
