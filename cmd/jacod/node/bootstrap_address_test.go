@@ -85,7 +85,7 @@ func TestInitKeepsAddressBehindNAT(t *testing.T) {
 	if address := n.waitLeader(t).Nodes[0].Address; address != n.at("203.0.113.1") {
 		t.Errorf("after a restart, the address is %s", address)
 	}
-	if change, err := n.daemon.member.Load().checkAddress(); change != nil || err != nil {
+	if change, err := n.daemon.member.Load().checkAddress(nil); change != nil || err != nil {
 		t.Errorf("the node reports an address change: %+v, %v", change, err)
 	}
 	if input := PreflightInput(n.config, n.daemon.machine.Addresses); !input.Here || len(input.Public) != 1 {
