@@ -206,9 +206,7 @@ func LoadHost(path string, named bool) (Config, error) {
 		return Config{}, fmt.Errorf("read the host name: %w", err)
 	}
 	host, _, _ = strings.Cut(host, ".")
-	source := readSource(path) // before Load, so that a concurrent edit counts as a change
 	config, err := Load(path, strings.ToLower(host), named)
-	config.Source = source
 	if named {
 		config.Path = path
 	}
@@ -231,6 +229,13 @@ func DataDirOf(path string) string {
 // Load reads and validates a configuration file, using defaults for unset fields. A missing file is
 // an error only if mustExist is set.
 func Load(path, hostname string, mustExist bool) (Config, error) {
+	source := readSource(path) // first, so that a concurrent edit counts as a change
+	config, err := readSettings(path, hostname, mustExist)
+	config.Source = source
+	return config, err
+}
+
+func readSettings(path, hostname string, mustExist bool) (Config, error) {
 	config := Default(hostname)
 	data, err := os.ReadFile(path)
 	switch {

@@ -63,7 +63,7 @@ func TestLoadConfig(t *testing.T) {
 			if err := os.WriteFile(path, []byte(test.file), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			config, err := Load(path, "host-1", true)
+			config, err := readSettings(path, "host-1", true)
 			if test.wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), test.wantErr) {
 					t.Fatalf("error is %v, want one with %q", err, test.wantErr)
@@ -85,7 +85,7 @@ func TestLoadConfig(t *testing.T) {
 func TestPackagedConfig(t *testing.T) {
 	packaged := filepath.Join("..", "..", "..", "build", "package", "jacod.yaml")
 	want := Default("host-1")
-	if config, err := Load(packaged, "host-1", false); err != nil || !reflect.DeepEqual(config, want) {
+	if config, err := readSettings(packaged, "host-1", false); err != nil || !reflect.DeepEqual(config, want) {
 		t.Errorf("the packaged file gives %+v, %v; want the defaults", config, err)
 	}
 	text, err := os.ReadFile(packaged)
@@ -93,7 +93,7 @@ func TestPackagedConfig(t *testing.T) {
 	setting := regexp.MustCompile(`(?m)^# ((?:  )?[a-z_]+:)`)
 	path := filepath.Join(t.TempDir(), "jacod.yaml")
 	check(t, os.WriteFile(path, setting.ReplaceAll(text, []byte("$1")), 0o600))
-	config, err := Load(path, "host-1", true)
+	config, err := readSettings(path, "host-1", true)
 	check(t, err)
 	want.Name, want.AdvertiseAddress, want.Webhook = "node-1", "10.0.0.5", Webhook{Listen: ":9000", SecretFile: "/etc/jaco/webhook.secret"}
 	if !reflect.DeepEqual(config, want) {
@@ -103,11 +103,11 @@ func TestPackagedConfig(t *testing.T) {
 
 func TestLoadConfigMissingFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "none.yaml")
-	config, err := Load(path, "host-1", false)
+	config, err := readSettings(path, "host-1", false)
 	if err != nil || !reflect.DeepEqual(config, Default("host-1")) {
 		t.Errorf("a missing file gave %+v, %v; want the defaults", config, err)
 	}
-	if _, err := Load(path, "host-1", true); err == nil {
+	if _, err := readSettings(path, "host-1", true); err == nil {
 		t.Error("a missing file that the operator named was accepted")
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Source identifies the file content from which a Config was loaded. It is zero if the Config was
-// not loaded by LoadHost.
+// not loaded from a file.
 type Source struct {
 	File   string
 	Digest string

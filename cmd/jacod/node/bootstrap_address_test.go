@@ -98,7 +98,7 @@ func TestInitNeedsLoadedConfiguration(t *testing.T) {
 	n, file := newTestNode(t), filepath.Join(t.TempDir(), "jacod.yaml")
 	write := func(text string) config.Config {
 		check(t, os.WriteFile(file, []byte("name: n1\nsocket: "+n.config.Socket+"\n"+text), 0o600))
-		return rig.Must[config.Config](t)(config.LoadHost(file, true))
+		return rig.Must[config.Config](t)(config.Load(file, "n1", true))
 	}
 	n.config.Source = write("").Source
 	n.start(t)
