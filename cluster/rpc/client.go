@@ -63,7 +63,11 @@ func (c *Client) Init(ctx context.Context, request *InitRequest) (*InitResult, e
 
 // JoinCluster joins the local node to an existing cluster.
 func (c *Client) JoinCluster(ctx context.Context, request *JoinClusterRequest) (*JoinClusterResult, error) {
-	out, err := c.api.JoinCluster(ctx, &jacov1.JoinClusterRequest{Server: request.Server, Token: request.Token.Text(), Address: request.Address.message()})
+	token := ""
+	if request.Token.ID != "" {
+		token = request.Token.Text()
+	}
+	out, err := c.api.JoinCluster(ctx, &jacov1.JoinClusterRequest{Server: request.Server, Token: token, Address: request.Address.message()})
 	if err != nil {
 		return nil, c.explain(err)
 	}

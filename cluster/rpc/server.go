@@ -207,11 +207,8 @@ func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest)
 	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
-	token, err := ParseToken(in.GetToken())
+	token, err := parseOptionalJoinToken(in.GetToken())
 	if err != nil {
-		return nil, toStatus(err)
-	}
-	if err := token.WantKind(cluster.TokenJoin); err != nil {
 		return nil, toStatus(err)
 	}
 	if err := CheckServer(in.GetServer()); err != nil {
@@ -228,6 +225,18 @@ func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest)
 	return &jacov1.JoinClusterResponse{
 		ClusterId: result.ClusterID, ClusterName: result.ClusterName, Node: result.Node, Lines: result.Lines,
 	}, nil
+}
+
+// parseOptionalJoinToken parses a join token. It returns the zero Token for an empty text.
+func parseOptionalJoinToken(text string) (Token, error) {
+	if text == "" {
+		return Token{}, nil
+	}
+	token, err := ParseToken(text)
+	if err != nil {
+		return Token{}, err
+	}
+	return token, token.WantKind(cluster.TokenJoin)
 }
 
 // Recipient implements the Control service.
@@ -421,7 +430,7 @@ type InitResult struct {
 // JoinClusterRequest holds the arguments of `jaco bootstrap join`.
 type JoinClusterRequest struct {
 	Server  string // host:port of any member's control port
-	Token   Token  // a join token
+	Token   Token  // a join token; zero on a member that announces a new address
 	Address AddressChoice
 }
 

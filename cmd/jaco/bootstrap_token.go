@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -159,7 +160,7 @@ func exampleServer(ctx context.Context, client *rpc.Client) string {
 func newJoin(global *globalFlags) *cobra.Command {
 	var server, text, file, address string
 	cmd := &cobra.Command{
-		Use:   "join --server HOST:PORT (--token-file FILE | --token TOKEN)",
+		Use:   "join --server HOST:PORT [--token-file FILE | --token TOKEN]",
 		Short: "Join this node to an existing cluster",
 		Long: `Join this node to the cluster of the node at --server. To get a token, run "jaco
 bootstrap token" on a voter.
@@ -170,6 +171,8 @@ commit that the cluster has accepted since the token was issued.
 
 join tests the connections to and from the members before it uses up the token.
 
+On a member, join needs no token, and makes the cluster use the new address.
+
 Prefer --token-file: other users of this machine can see command lines.`,
 		Example: "  jaco bootstrap join --server 10.0.0.1:7000 --token-file -",
 		Args:    usageArgs(cobra.NoArgs),
@@ -177,8 +180,8 @@ Prefer --token-file: other users of this machine can see command lines.`,
 			switch {
 			case server == "":
 				return withHint(usagef("--server is required"), "Use the HOST:PORT that `jaco bootstrap token` printed.")
-			case (text == "") == (file == ""):
-				return withHint(usagef("exactly one of --token-file and --token is required"), "Use `--token-file -` to paste the token on standard input.")
+			case text != "" && file != "":
+				return usagef("--token-file and --token cannot be combined")
 			}
 			if err := rpc.CheckServer(server); err != nil {
 				return usagef("--server: %v", err)
@@ -193,10 +196,15 @@ Prefer --token-file: other users of this machine can see command lines.`,
 			}
 			return withLocalClient(global, func(client *rpc.Client) error {
 				result, err := client.JoinCluster(cmd.Context(), &rpc.JoinClusterRequest{Server: server, Token: token, Address: choice})
-				if err != nil {
+				switch {
+				case token.ID == "" && errors.Is(err, rpc.ErrNotInitialized):
+					return withHint(usagef("this node is not a member yet, so --token-file or --token is required"),
+						"Use `--token-file -` to paste the token on standard input.")
+				case err != nil:
 					return err
+				case token.ID != "":
+					fmt.Fprintf(cmd.OutOrStdout(), "Node %s joined cluster %s (%s)\n", result.Node, result.ClusterID, result.ClusterName)
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "Node %s joined cluster %s (%s)\n", result.Node, result.ClusterID, result.ClusterName)
 				printLines(cmd, result.Lines)
 				return nil
 			})
@@ -210,8 +218,11 @@ Prefer --token-file: other users of this machine can see command lines.`,
 	return cmd
 }
 
-// joinToken returns the join token from --token-file or --token.
+// joinToken returns the join token from --token-file or --token, or the zero Token without them.
 func joinToken(text, file string, stdin io.Reader) (rpc.Token, error) {
+	if text == "" && file == "" {
+		return rpc.Token{}, nil
+	}
 	if file != "" {
 		return readToken(file, stdin, cluster.TokenJoin)
 	}

@@ -83,7 +83,7 @@ func checkAddress(_ context.Context, _ *Host, node *Node) []Finding {
 	if node.Known.IsValid() {
 		if !node.Here {
 			return newFindings(check, Fault, "", "the cluster knows this node by %s, but no interface has that address: "+
-				"restore the address, or set follow_address in %s (docs/operate/nodes.md)", node.Known, node.ConfigFile)
+				"restore the address, or follow the step that `jaco status` prints (docs/operate/machines.md#new-addresses)", node.Known)
 		}
 		return newFindings(check, OK, "", "other nodes reach this node at %s", node.Known)
 	}

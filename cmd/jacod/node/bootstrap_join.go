@@ -28,6 +28,12 @@ const (
 
 // JoinCluster implements rpc.Joiner.
 func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest) (*rpc.JoinClusterResult, error) {
+	if request.Token.ID == "" {
+		if err := d.control.Absent(); err != nil {
+			return nil, err
+		}
+		return d.member.Load().addresses.rejoin(ctx, request.Server, request.Address.Address)
+	}
 	if err := d.checkNoCluster(); err != nil {
 		return nil, err
 	}
