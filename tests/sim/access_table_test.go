@@ -136,6 +136,8 @@ var rpcAccess = []access{
 		"Learns the end of the log. A false answer makes `jaco bootstrap recover` refuse, naming the node, until that node is stopped."},
 	{"Peer/CutOff", `epoch: 1`, voters,
 		"Halts nodes whose cluster has no leader or has just returned from an outage, until root runs `jaco bootstrap recover --resume`."},
+	{"Peer/ExchangeAddresses", ``, members,
+		"Makes a node send a TLS handshake to any address. A false answer can put a proxy in the path to a node that has left its address."},
 	{"Peer/IssueToken", `kind: "read" ttl_seconds: 60 operator: "uid:0@$node"`, members,
 		"Gives others read access to status, logs and audit, which it has itself."},
 	{"Peer/IssueToken", `kind: "join" ttl_seconds: 60 operator: "uid:0@$node" checkpoint: "x"`, voters,

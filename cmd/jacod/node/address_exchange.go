@@ -71,8 +71,13 @@ func (e *addressExchange) rejoin(ctx context.Context, server string, advertise n
 			return nil, err
 		}
 	}
-	if err := e.exchange(ctx, request.server, own); err != nil {
+	used, err := e.exchange(ctx, request.server, own)
+	if err != nil {
 		return nil, err
+	}
+	if change != nil && change.Left && used != own {
+		return nil, fmt.Errorf("node %s cannot connect to this node at %s, or another machine answers as node %s at %s: "+
+			"allow the new address in the firewalls, or switch this machine off if it is a copy", request.server.Name, own, m.info.Node, used)
 	}
 	e.request.Store(request)
 	wait.Wake(e.recheck)
@@ -151,7 +156,7 @@ func (e *addressExchange) exchangeWithAll(ctx context.Context, moved movedAddres
 	var calls sync.WaitGroup
 	for name, address := range targets {
 		calls.Go(func() {
-			if err := e.exchange(ctx, rpc.MemberKey{Name: name, Address: address}, e.ownAddress()); err != nil {
+			if _, err := e.exchange(ctx, rpc.MemberKey{Name: name, Address: address}, e.ownAddress()); err != nil {
 				e.member.logger.Debug("cannot exchange addresses", "node", name, "error", err)
 			}
 		})
@@ -159,11 +164,12 @@ func (e *addressExchange) exchangeWithAll(ctx context.Context, moved movedAddres
 	calls.Wait()
 }
 
-// exchange sends this node's address to a member, and learns the addresses that the member uses.
-func (e *addressExchange) exchange(ctx context.Context, with rpc.MemberKey, own string) error {
+// exchange sends this node's address to a member, and learns the addresses that the member uses. It returns the
+// address that the member now uses for this node.
+func (e *addressExchange) exchange(ctx context.Context, with rpc.MemberKey, own string) (used string, err error) {
 	m := e.member
 	if with.Name == m.info.Node {
-		return nil
+		return own, nil
 	}
 	peers := rpc.NewPeers(func(node string) (string, *tls.Config, error) {
 		return with.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, m.memberName), nil
@@ -172,7 +178,7 @@ func (e *addressExchange) exchange(ctx context.Context, with rpc.MemberKey, own 
 	defer peers.Keep(nil)
 	addresses, err := peers.ExchangeAddresses(ctx, with.Name, own)
 	e.learn(ctx, addresses)
-	return err
+	return addresses[m.info.Node], err
 }
 
 // ExchangeAddresses implements rpc.PeerAddresses.

@@ -1,0 +1,33 @@
+package node
+
+import (
+	"crypto/tls"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
+)
+
+// TestRaftConnectionFollowsTheServer dials a server at an address that it has left, and then gives that address to
+// another server.
+func TestRaftConnectionFollowsTheServer(t *testing.T) {
+	const old = "127.0.0.1:1" // never dialed
+	m := newSignedFleet(t, onlyAlice).member()
+	owner := m.info.Node
+	dialer := raftDialer{
+		servers: func() []consensus.Server { return []consensus.Server{{Name: owner, Address: old}} },
+		members: m.knownMembers, dial: m.machine.Dial,
+		config: func(node string) *tls.Config {
+			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.memberName)
+		},
+	}
+	conn, err := dialer.Dial(t.Context(), old)
+	check(t, err)
+	defer conn.Close()
+	_, err = conn.Write(nil)
+	check(t, err)
+	owner = "other"
+	if _, err := conn.Write(nil); err == nil {
+		t.Error("requests for another server use the connection")
+	}
+}
