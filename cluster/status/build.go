@@ -67,6 +67,9 @@ type Soft struct {
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot
 	// supply this information, because the node cannot write the log either.
 	Fault string
+	// StartProblem explains why the answering node cannot start containers, or is "". Without a leader, the
+	// node's record lacks this information.
+	StartProblem string
 	// Problem explains why the answering node's verifier has stopped following the cluster state
 	// and keeps its previous desired state, or is "". One cause is a history that contradicts the
 	// node's checkpoint.

@@ -79,6 +79,7 @@ func (a controlService) addProblems(soft *status.Soft) {
 		return
 	}
 	soft.Problem = m.refusedRaftText()
+	soft.StartProblem = startProblem(m.engineStatus.Load(), m.feed.Problem())
 	if fault := m.diskFault(); fault != nil {
 		soft.Fault = fault.Error()
 	}
