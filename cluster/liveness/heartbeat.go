@@ -258,6 +258,8 @@ type AddressChange struct {
 	Left bool `json:"left,omitempty"`
 	// Cloned is true if another machine with the node's keys has answered at Old.
 	Cloned bool `json:"cloned,omitempty"`
+	// OriginalSilent is true if Cloned is set, but the other machine did not answer the latest check.
+	OriginalSilent bool `json:"original_silent,omitempty"`
 	// Problem is why the leader has not switched to New. Only the leader sets it.
 	Problem string `json:"problem,omitempty"`
 }

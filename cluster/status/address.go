@@ -8,6 +8,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 )
 
+// endCopyWait makes a copy and the leader forget that the original has answered. The leader needs the pause.
+const endCopyWait = "systemctl stop jacod && sleep 40 && systemctl start jacod"
+
 // addressWarnings returns a warning for each node whose address has changed.
 func addressWarnings(in Input) []string {
 	changes := map[string]liveness.AddressChange{}
@@ -35,8 +38,12 @@ func DescribeAddressChange(node string, c liveness.AddressChange) string {
 		if c.New.IsValid() {
 			other = c.New.String()
 		}
+		if c.OriginalSilent {
+			return fmt.Sprintf("the original machine of node %s no longer answers at %s, and its copy at %s waits\n"+
+				"The original may only be rebooting. If it stays off for good, run this on the copy:\n%s", node, c.Old, other, endCopyWait)
+		}
 		return fmt.Sprintf("two machines run as node %s: the cluster uses %s, and a copy of that machine is at %s\n"+
-			"The copy gets no traffic and no replicas. Switch it off. See \"A machine is cloned\" in docs/operate/failures.md.", node, c.Old, other)
+			"The copy gets no traffic and no replicas. Switch the copy off, or the original to migrate. See docs/operate/machines.md.", node, c.Old, other)
 	}
 	if !c.New.IsValid() {
 		return fmt.Sprintf("the address of node %s has changed: the cluster uses %s, but the node no longer has that address\n"+

@@ -59,16 +59,20 @@ func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange
 		return
 	}
 	m.consensus.SetPassive(true)
-	change.Cloned = m.isCloned(ctx, change)
+	m.markCloned(ctx, change)
 	// Without an answer, the original may only be down, so stay passive unless the new address is accepted.
 	// A cluster of two members is the exception: it may need this node as its leader.
 	m.consensus.SetPassive(change.Cloned || !change.Follow && len(m.knownMembers()) > 2)
 }
 
-// isCloned reports whether another machine with this node's keys has answered at the address that this machine has left.
-func (m *member) isCloned(ctx context.Context, change *liveness.AddressChange) bool {
+// markCloned sets change.Cloned if another machine with this node's keys has answered at the address that this machine
+// has left.
+func (m *member) markCloned(ctx context.Context, change *liveness.AddressChange) {
 	before := m.addressChange.Load()
-	return change.Left && (before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil) && !m.leadsAtOwnAddress(ctx)
+	answers := change.Left && m.verifyAddress(ctx, m.info.Node, change.Old) == nil
+	answered := change.Left && before != nil && before.Cloned
+	change.Cloned = (answers || answered) && !m.leadsAtOwnAddress(ctx)
+	change.OriginalSilent = change.Cloned && !answers
 }
 
 // leadsAtOwnAddress reports whether this very process answers as the leader at the address that the cluster knows.
@@ -185,7 +189,8 @@ func (m *member) publishAddressChange(ctx context.Context, change *liveness.Addr
 }
 
 const (
-	// addressReportTimeout is how long the leader shows an address change that is not reported again.
+	// addressReportTimeout is how long the leader shows an address change that is not reported again. The command
+	// that status prints to end a copy's wait must pause for longer.
 	addressReportTimeout = 3 * addressCheckInterval
 	// addressDialTimeout limits the leader's test connection to a new address.
 	addressDialTimeout = time.Second
@@ -252,7 +257,11 @@ func (t *term) handleAddressChange(ctx context.Context, node string, change live
 	}
 	current, _ := t.member.state.Read().Node(node)
 	answers := change.Left && current.Address == change.Old.String() && t.member.verifyAddress(ctx, node, change.Old) == nil
-	change = t.addresses.update(node, func(c *liveness.AddressChange) { c.Cloned = c.Cloned || answers })
+	answersCopy := change.Cloned && !change.OriginalSilent
+	change = t.addresses.update(node, func(c *liveness.AddressChange) {
+		c.Cloned = c.Cloned || answers
+		c.OriginalSilent = c.Cloned && !answers && !answersCopy
+	})
 	if change.Cloned || !change.Follow || !change.New.IsValid() {
 		return
 	}

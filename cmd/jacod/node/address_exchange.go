@@ -59,7 +59,7 @@ func (e *addressExchange) rejoin(ctx context.Context, server string, advertise n
 	}
 	own := m.saved.Load().Address
 	if change != nil {
-		change.Cloned = m.isCloned(ctx, change)
+		m.markCloned(ctx, change)
 		if change.Cloned || !change.CanAccept {
 			return nil, errors.New(status.DescribeAddressChange(m.info.Node, *change))
 		}
