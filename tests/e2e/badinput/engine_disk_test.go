@@ -90,10 +90,7 @@ func TestPrunedVolumeIsMissing(t *testing.T) {
 	s.Deploy(books("1"))
 	s.Deploy(books("0"))
 	s.Quiet(time.Minute)
-	path := "/v1.41/volumes/prune" // from API 1.42 on, named volumes are spared by default
-	if err := s.Node.Engine.Do(t.Context(), http.MethodPost, path, nil, nil); err != nil {
-		check(t, s.Node.Engine.Do(t.Context(), http.MethodPost, `/volumes/prune?filters={"all":["true"]}`, nil, nil))
-	}
+	check(t, s.Node.Engine.Do(t.Context(), http.MethodPost, "/volumes/prune", nil, nil)) // API 1.41 prunes named volumes too
 	s.Eventually(30*time.Second, "the volume to be missing", func(st *status.Status) (bool, string) {
 		return len(st.Volumes) == 1 && st.Volumes[0].State == cluster.VolumeMissing, s.Jaco("status", "volumes")
 	})
