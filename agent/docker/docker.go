@@ -257,6 +257,9 @@ func translate(err error) error {
 		return engineError{engine.ErrUnavailable, err}
 	case mentionsNoSpace(err):
 		return engineError{engine.ErrNoSpace, err}
+	case strings.Contains(err.Error(), "No chain/target/match by that name"), strings.Contains(err.Error(), "Chain 'DOCKER"):
+		return engineError{nil, fmt.Errorf("the engine's iptables chains are missing, probably after a firewall reload: "+
+			"restart Docker with `systemctl restart docker` (%w)", engineError{nil, err})}
 	}
 	return engineError{nil, err}
 }

@@ -28,5 +28,6 @@ func TestFirewallReload(t *testing.T) {
 		c.Settle(settleTime)
 	}
 	web := stage.Peers{Name: "web", Replicas: 1, Networks: []string{"front"}}
-	deployAfterReload(web) // a new network
+	deployAfterReload(web)                                                                                    // a new network
+	deployAfterReload(web, stage.Peers{Name: "api", Replicas: 1, Networks: []string{"front"}, Publish: 8080}) // a published port
 }
