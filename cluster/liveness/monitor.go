@@ -163,7 +163,7 @@ func NewMonitor(config Config, start time.Time) (*Monitor, error) {
 // A node whose heartbeats alternate between two processes has the fault faultCloned, until they have not done so
 // for clonedFor.
 const (
-	faultCloned = "two machines run as this node, and use the same address: switch the copy off; see \"A machine is cloned\" in docs/operate/failures.md"
+	faultCloned = "two machines run as this node, and use the same address: switch the copy off; see \"A machine is cloned\" in docs/operate/machines.md"
 	clonedFor   = time.Minute
 )
 
