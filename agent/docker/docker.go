@@ -140,7 +140,11 @@ func (e *Engine) Pull(ctx context.Context, reference string, account *engine.Acc
 	if err != nil {
 		return translate(err)
 	}
-	return translate(res.Wait(ctx))
+	// Only the containerd image store has an error code for an image of another architecture.
+	if err = res.Wait(ctx); err != nil && strings.Contains(err.Error(), "no matching manifest for") {
+		return engineError{engine.ErrNotFound, err}
+	}
+	return translate(err)
 }
 
 // RemoteDigest implements engine.Digests.
