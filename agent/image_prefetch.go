@@ -41,6 +41,7 @@ type prefetch struct {
 	unknown   bool // the registry does not have the image
 	// The newest claim and retry tag when the prefetch began; see liveness.PrefetchStatus.
 	claim, retry uint64
+	noSpace      bool // the image does not fit on the disk
 }
 
 // A registry may count each request for an image that it does not have against a rate limit. The delay between such
@@ -54,6 +55,7 @@ const (
 // recordResult records the result of a pull attempt.
 func (c *prefetch) recordResult(err error) {
 	c.present, c.lastError, c.unknown = err == nil, "", false
+	c.noSpace = errors.Is(err, engine.ErrNoSpace)
 	if err != nil {
 		var final *finalError
 		var unknown *unknownImageError
@@ -168,12 +170,16 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 				beat.Missing = map[string]string{}
 			}
 			beat.Missing[key.reference] = image.lastError
+			if image.noSpace {
+				beat.NoSpace = append(beat.NoSpace, key.reference)
+			}
 			if image.unknown {
 				beat.Unknown = append(beat.Unknown, key.reference)
 			}
 		}
 	}
 	slices.Sort(beat.Unknown)
+	slices.Sort(beat.NoSpace)
 	slices.Sort(beat.Here)
 	if !beat.Same(l.prefetches.lastBeat) {
 		l.prefetches.lastBeat = beat
