@@ -31,6 +31,7 @@ var samePrefix = cmpopts.EquateComparable(netip.Prefix{})
 
 func TestInitCarriesEverything(t *testing.T) {
 	want := &InitRequest{
+		Address:     AddressChoice{Address: netip.MustParseAddr("10.0.0.5"), Command: "jaco bootstrap init"},
 		ClusterName: "prod", Repo: "https://git.example.com/fleet.git", Branch: "main", Anchor: "tip",
 		Signers: []Signer{{"alice", []byte("ssh-ed25519 A")}, {"bob", []byte("\xff\x00")}},
 		SSHKey:  []byte("key"), Token: []byte("token"), KnownHosts: []byte("hosts"), Pool: netip.MustParsePrefix("10.32.0.0/12"),
@@ -50,7 +51,7 @@ func TestInitCarriesEverything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(want, got, samePrefix); diff != "" {
+	if diff := cmp.Diff(want, got, samePrefix, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 		t.Errorf("request (-sent +received):\n%s", diff)
 	}
 	if diff := cmp.Diff(result, answer); diff != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -30,6 +31,9 @@ type layout struct {
 // TestLayouts follows the quick start, and the tutorial's second node, on the networks that providers
 // offer. Both servers have the firewall of docs/reference/ports.md.
 func TestLayouts(t *testing.T) {
+	if os.Getenv("JACO_MONTH_STEPS") != "" {
+		t.Skip("on purpose: JACO_MONTH_STEPS selects steps of TestMonth")
+	}
 	type servers = [2]func(*network, int)
 	for _, l := range []layout{
 		{name: "public", servers: servers{onlyPublic, onlyPublic}, want: [2]string{"203.0.113.1", "203.0.113.2"}},
