@@ -52,7 +52,7 @@ type outboundError struct {
 func (e *outboundError) Error() string {
 	return fmt.Sprintf("this machine cannot connect to node %s at its advertised address %s (%v).\n"+
 		"A firewall may block that port. If this machine has no route to that address, "+
-		"change the address of %[1]s (docs/operate/nodes.md#change-a-nodes-address).", e.member.Name, e.member.Address, e.cause)
+		"change the address of %[1]s (docs/operate/machines.md#new-addresses).", e.member.Name, e.member.Address, e.cause)
 }
 
 // run returns an error if a member cannot reach this machine, or if this machine cannot reach the
