@@ -77,6 +77,10 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 				s.State, reasons = cluster.NodeNotReady, append(causes{own}, reasons...)
 			}
 		}
+		if own := in.Soft.StartProblem; own != "" && !in.Soft.Quorum && !strings.Contains(n.Reason, own) {
+			n.Reason = cluster.JoinReasons(own, n.Reason) // so that the firewall's reason is not repeated below
+			s.State, reasons = cluster.NodeNotReady, append(withCode(CodeNodeNotReady, own), reasons...)
+		}
 	}
 	// The record is not updated without a leader, or while the leader cannot commit, for example because a voter's disk is full.
 	unheard := soft == nil || soft.Age > maxUnrecordedSilence
