@@ -72,26 +72,29 @@ func TestGoodHost(t *testing.T) {
 	}
 }
 
-// TestFindings changes one property of a good machine at a time.
-func TestFindings(t *testing.T) {
-	put := func(files ...string) func(*Host, *Node) { // alternating paths and contents
-		return func(host *Host, _ *Node) {
-			for i := 0; i < len(files); i += 2 {
-				host.Files.(fstest.MapFS)[files[i]] = file(files[i+1])
-			}
+// put returns a change that writes files, which are given as alternating paths and contents.
+func put(files ...string) func(*Host, *Node) {
+	return func(host *Host, _ *Node) {
+		for i := 0; i < len(files); i += 2 {
+			host.Files.(fstest.MapFS)[files[i]] = file(files[i+1])
 		}
 	}
+}
+
+// findingCase changes one property of a good machine.
+type findingCase struct {
+	name   string
+	change func(*Host, *Node)
+	want   string // one "level check: text: command" per line; … matches anything
+}
+
+func TestFindings(t *testing.T) {
 	withEngine := func(e Engine, err error) func(*Host, *Node) {
 		return func(host *Host, _ *Node) {
 			host.Engine = func(context.Context, string) (Engine, error) { return e, err }
 		}
 	}
-	const tuple = "### tuple ### allow "
-	for _, test := range []struct {
-		name   string
-		change func(*Host, *Node)
-		want   string // one "level check: text: command" per line; … matches anything
-	}{
+	runCases(t, []findingCase{
 		{"not root", put("proc/self/status", "Uid:\t1000\t1000\t1000\t1000\n"), "error rights: …user ID is 1000…: sudo jaco bootstrap check"},
 		{"root of a container", put("proc/self/status", "Uid:\t0\t0\t0\t0\nCapEff:\t00000000a80425fb\n"), "warning rights: container networking needs the missing capabilities CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN:…"},
 		{"newer data", func(_ *Host, n *Node) { n.Data = errors.New("written by jacod v9") }, "error data: written by jacod v9"},
@@ -138,6 +141,15 @@ func TestFindings(t *testing.T) {
 		{"clocks apart", toServer(Server{Asked: true, Behind: -20 * time.Second}), "warning clock: this machine's clock is 20s ahead of the clock of…: timedatectl set-ntp true"},
 		{"clocks far apart", toServer(Server{Asked: true, Behind: time.Hour}), "error clock: this machine's clock is 1h0m0s behind the clock of…"},
 
+		{"several addresses", func(_ *Host, n *Node) { n.Alternatives = []netip.Addr{netip.MustParseAddr("10.1.0.5")} },
+			"warning address: …(10.0.0.5, 10.1.0.5), so init needs --advertise-address"},
+		{"an unloaded configuration", func(_ *Host, n *Node) { n.Unloaded = true }, "warning config: …/etc/jaco/jacod.yaml; run: systemctl restart jacod-edge jacod"},
+	})
+}
+
+func TestFirewallFindings(t *testing.T) {
+	const tuple = "### tuple ### allow "
+	runCases(t, []findingCase{
 		{"ufw is off", put("etc/ufw/ufw.conf", "ENABLED=no\n", "etc/ufw/user.rules", ""), ""},
 		{"ufw", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"tcp 22 0.0.0.0/0 any 0.0.0.0/0 OpenSSH - in\n"),
 			"warning firewall: ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow from 10.0.0.0/24 to any port 7000 proto tcp && ufw allow from 10.0.0.0/24 to any port 51820 proto udp\n" +
@@ -161,11 +173,12 @@ func TestFindings(t *testing.T) {
 			public(put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"any 80,51820 0.0.0.0/0 any 0.0.0.0/0 in\n"))(h, n)
 			n.Peers = []netip.Addr{netip.MustParseAddr("203.0.113.2")}
 		}, "warning firewall: …; run: ufw allow from 203.0.113.2 to any port 7000 proto tcp"},
-		{"several addresses", func(_ *Host, n *Node) { n.Alternatives = []netip.Addr{netip.MustParseAddr("10.1.0.5")} },
-			"warning address: …(10.0.0.5, 10.1.0.5), so init needs --advertise-address"},
-		{"an unloaded configuration", func(_ *Host, n *Node) { n.Unloaded = true }, "warning config: …/etc/jaco/jacod.yaml; run: systemctl restart jacod-edge jacod"},
 		{"firewalld lets them in", withFirewalld("  target: default\n  ports: 7000/tcp 50000-60000/udp 80/tcp\n"), ""},
-	} {
+	})
+}
+
+func runCases(t *testing.T, cases []findingCase) {
+	for _, test := range cases {
 		t.Run(test.name, func(t *testing.T) {
 			host, node := goodHost()
 			test.change(&host, &node)
