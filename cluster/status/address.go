@@ -11,6 +11,9 @@ import (
 // endCopyWait makes a copy and the leader forget that the original has answered. The leader needs the pause.
 const endCopyWait = "systemctl stop jacod && sleep 40 && systemctl start jacod"
 
+// copyWarning accompanies the advice that lets a machine take over a node.
+const copyWarning = "Do not continue on a copy whose original will run again."
+
 // addressWarnings returns a warning for each node whose address has changed.
 func addressWarnings(in Input) []string {
 	changes := map[string]liveness.AddressChange{}
@@ -31,7 +34,7 @@ func addressWarnings(in Input) []string {
 	return out
 }
 
-// DescribeAddressChange returns a line that describes the change, and a line with the fix.
+// DescribeAddressChange returns a line that describes the change, and lines with the fix.
 func DescribeAddressChange(node string, c liveness.AddressChange) string {
 	if c.Cloned {
 		other := "another address"
@@ -47,15 +50,20 @@ func DescribeAddressChange(node string, c liveness.AddressChange) string {
 	}
 	if !c.New.IsValid() {
 		return fmt.Sprintf("the address of node %s has changed: the cluster uses %s, but the node no longer has that address\n"+
-			"Restore the address, or set advertise_address and `follow_address: true` in the node's jacod.yaml and restart jacod.", node, c.Old)
+			"Restore the address. Or remove any advertise_address from the node's jacod.yaml, restart jacod, and run this there with the new address:\n"+
+			"jaco bootstrap join --server ANY-NODE:%d --advertise-address IP", node, c.Old, c.Old.Port())
 	}
 	text := fmt.Sprintf("the address of node %s has changed to %s, but the cluster still uses %s\n", node, c.New, c.Old)
+	join := "jaco bootstrap join --server " + c.New.String()
 	switch {
 	case c.Problem != "":
 		return text + fmt.Sprintf("The leader cannot switch to the new address: %s. Check advertise_address and the firewalls, or restore the old address.", c.Problem)
 	case c.Follow:
-		return text + "The cluster switches to the new address once the node reaches the leader. If the cluster has no leader, restore the old address."
+		return text + "The cluster switches to the new address once the node reaches the leader. " +
+			"If other nodes have new addresses too, run this same command on every node:\n" + join
+	case c.CanAccept:
+		return text + copyWarning + " Run this on that node. If several have new addresses, run the same command on every node:\n" + join
 	}
-	return text + fmt.Sprintf("Restore the old address, or set `advertise_address: %s` and `follow_address: true` in the node's jacod.yaml and restart jacod. "+
-		"If the machine is a copy of a node that still exists, switch it off instead.", c.New.Addr())
+	return text + fmt.Sprintf("Restore the old address, or set `advertise_address: %s` and `follow_address: true` in the node's jacod.yaml and restart jacod. %s",
+		c.New.Addr(), copyWarning)
 }

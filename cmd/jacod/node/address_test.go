@@ -46,7 +46,8 @@ func TestFindAddressChange(t *testing.T) {
 	}
 }
 
-// TestAddressChange restarts a cluster's only node with another address, and follows the advice.
+// TestAddressChange restarts a cluster's only node with another address, and follows the advice. It then repeats the
+// change with follow_address, and with an address that the command names.
 func TestAddressChange(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
@@ -54,25 +55,45 @@ func TestAddressChange(t *testing.T) {
 	_, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
 	check(t, err)
 	n.waitLeader(t)
-	n.stop(t)
+	restart := func(advertise string, follow bool) {
+		n.stop(t)
+		n.config.AdvertiseAddress, n.config.FollowAddress = advertise, follow
+		n.start(t)
+	}
+	withPort := func(ip string) string {
+		return netip.AddrPortFrom(netip.MustParseAddr(ip), listenAddress(n.config.Listen).Port()).String()
+	}
+	awaitAddress := func(ip string) {
+		n.eventually(t, "the address "+ip, func() bool {
+			st, err := n.client.Status(t.Context())
+			return err == nil && len(st.Nodes) == 1 && st.Nodes[0].Address == withPort(ip) &&
+				!strings.Contains(strings.Join(st.Cluster.Warnings, ""), "has changed")
+		})
+	}
 
-	const advice = "set `advertise_address: 127.0.0.2` and `follow_address: true`"
-	advised := func(warning string) bool { return strings.Contains(warning, advice) }
-	n.config.AdvertiseAddress = "127.0.0.2"
-	n.start(t)
+	restart("127.0.0.2", false)
+	advised := func(warning string) bool {
+		return strings.Contains(warning, "jaco bootstrap join --server "+withPort("127.0.0.2"))
+	}
 	n.eventually(t, "the advice in status and in the log", func() bool {
 		st, err := n.client.Status(t.Context())
 		return err == nil && slices.ContainsFunc(st.Cluster.Warnings, advised) && advised(n.log.String())
 	})
-	n.stop(t)
+	_, err = n.client.JoinCluster(t.Context(), &rpc.JoinClusterRequest{Server: withPort("127.0.0.2")})
+	check(t, err)
+	awaitAddress("127.0.0.2")
 
-	n.config.FollowAddress = true
-	n.start(t)
-	n.eventually(t, "the new address", func() bool {
-		st, err := n.client.Status(t.Context())
-		return err == nil && len(st.Nodes) == 1 && strings.HasPrefix(st.Nodes[0].Address, "127.0.0.2:") &&
-			!strings.Contains(strings.Join(st.Cluster.Warnings, ""), "has changed")
-	})
+	restart("127.0.0.3", true)
+	awaitAddress("127.0.0.3")
+
+	restart("", false) // no interface has the address, as behind NAT
+	n.waitLeader(t)
+	choice := rpc.AddressChoice{Address: netip.MustParseAddr("127.0.0.4")}
+	_, err = n.client.JoinCluster(t.Context(), &rpc.JoinClusterRequest{Server: withPort("127.0.0.4"), Address: choice})
+	check(t, err)
+	awaitAddress("127.0.0.4")
+	restart("", false)
+	awaitAddress("127.0.0.4")
 	n.stop(t)
 }
 

@@ -2,7 +2,7 @@
 // order that a seed determines. The cluster runs a stateless web service that signed commits keep
 // updating, and a store with one replica and a volume. Package observer checks that acknowledged
 // writes survive, that the store has one writer, that Healthy means served, and that the cluster
-// recovers without help after each round of faults.
+// recovers after each round of faults, with no help except a command that status prints.
 //
 // These environment variables control a run:
 //
@@ -14,6 +14,7 @@
 //
 //	power-cut-all      all nodes lose power during a rollout
 //	boot-alone         all nodes lose power, and the store's node must serve without a leader
+//	new-addresses      all nodes boot at new addresses, and the test runs the command that status prints
 //	power-cut          one node loses power
 //	flipped-bit        one bit of an entry in a follower's raft.db is wrong after a power cut
 //	clone              a copy of the store's node boots at another address
@@ -26,8 +27,9 @@
 //	blocked-udp        UDP is dropped between one node and the others
 //	one-way-partition  packets from one node to another are dropped
 //	partition          one node cannot reach the others
+//	crash-alone        the store's node cannot reach the others, and the store's container is killed
 //
-// No fault repeats until all have run. The first two restart every node, so they run only once, at
+// No fault repeats until all have run. The first three restart every node, so they run only once, at
 // the beginning. After them n1 is never restarted, and the suite reports the memory, goroutines and
 // file descriptors of the daemons at that point and at the end.
 //

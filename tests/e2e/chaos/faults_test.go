@@ -28,6 +28,7 @@ type fault struct {
 var faults = []*fault{
 	{name: "power-cut-all", target: storeNode, inject: cutAllPower, restartsAll: true},
 	{name: "boot-alone", target: storeNode, inject: bootAlone, expect: expectServingAlone, restartsAll: true},
+	{name: "new-addresses", target: storeNode, inject: renumberAll, expect: expectJoinHelps, restartsAll: true},
 	{name: "power-cut", target: restartableNode, inject: cutPower, canBeSecond: true},
 	{name: "flipped-bit", target: restartableFollower, inject: flipBit, canBeSecond: true},
 	{name: "clone", target: storeNode, inject: bootClone(false), expect: expectCloneIsolated},
@@ -40,6 +41,7 @@ var faults = []*fault{
 	{name: "blocked-udp", target: anyNode, inject: blockUDP, network: true, canBeSecond: true},
 	{name: "one-way-partition", target: anyNode, inject: blockOneWay, network: true, canBeSecond: true},
 	{name: "partition", target: anyNode, inject: partition, network: true, canBeSecond: true},
+	{name: "crash-alone", target: storeNode, inject: partition, expect: expectCrashHealed, network: true},
 }
 
 func storeNode(c *cluster, _ []stage.Member, _ *rand.Rand) stage.Member { return c.Named(storeName) }

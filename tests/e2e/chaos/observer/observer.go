@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -48,7 +49,8 @@ type Observer struct {
 
 	mu         sync.Mutex // guards the fields below
 	timeline   io.Writer
-	logged     map[string]string // the last line in the timeline, by subject
+	moved      map[string]netip.Addr // see SetAddress
+	logged     map[string]string     // the last line in the timeline, by subject
 	violations []string
 	statuses   map[string]*Status // the latest status by node; nil after an error
 	traffic    map[route]*traffic
@@ -61,10 +63,24 @@ type Observer struct {
 // timeline for each observed change.
 func New(client *http.Client, timeline io.Writer, nodes []Machine) *Observer {
 	return &Observer{
-		client: client, nodes: nodes, timeline: timeline, logged: map[string]string{},
+		client: client, nodes: nodes, timeline: timeline, logged: map[string]string{}, moved: map[string]netip.Addr{},
 		statuses: map[string]*Status{}, traffic: map[route]*traffic{},
 		health: healthCheck{}, writes: ledger{}, writers: writerCheck{},
 	}
+}
+
+// SetAddress replaces the address of a node.
+func (o *Observer) SetAddress(node string, address netip.Addr) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.moved[node] = address
+}
+
+// addressOf returns a machine's current address.
+func (o *Observer) addressOf(m Machine) netip.Addr {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return cmp.Or(o.moved[m.Name], m.Address)
 }
 
 // Watch observes the nodes in the background until stop is called.

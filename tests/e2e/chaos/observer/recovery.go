@@ -59,7 +59,7 @@ func (o *Observer) checkStatus(m Machine, st *Status, head string) error {
 	ok := st.Cluster.Leader != "" && len(st.Nodes) == len(o.nodes)
 	for _, node := range o.nodes {
 		n := st.Node(node.Name)
-		ok = ok && n.State == "Ready" && n.Accepted == head && strings.HasPrefix(n.Address, node.Address.String()+":")
+		ok = ok && n.State == "Ready" && n.Accepted == head && strings.HasPrefix(n.Address, o.addressOf(node).String()+":")
 	}
 	for _, name := range []string{Web, Store} {
 		ok = ok && slices.ContainsFunc(st.Deployments, func(d Deployment) bool {

@@ -30,7 +30,7 @@ type traffic struct {
 func (o *Observer) send(ctx context.Context, m Machine, deployment, method, path, body, prefix string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	url := "http://" + net.JoinHostPort(m.Address.String(), "80") + path
+	url := "http://" + net.JoinHostPort(o.addressOf(m).String(), "80") + path
 	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
