@@ -152,13 +152,13 @@ func TestRunLeavesFullDisk(t *testing.T) {
 			}
 			runs := 0
 			for _, r := range m.replicas {
-				if r.Succeeded() {
+				if r.Succeeded() && r.FinishedAt.Sub(r.Due) < time.Minute {
 					runs++
 				}
 			}
 			failed := strings.Contains(m.reasonOf("shop/backup"), noSpaceText)
 			if runs != tt.runs || !slices.Equal(tried(), tt.full) || failed != (tt.runs == 0) {
-				t.Errorf("%d runs after trying %v: %s", runs, tried(), m.reasonOf("shop/backup"))
+				t.Errorf("%d timely runs after trying %v: %s", runs, tried(), m.reasonOf("shop/backup"))
 			}
 		})
 	}
