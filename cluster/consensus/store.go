@@ -63,7 +63,7 @@ func (c *Consensus) openStores(create bool) (*stores, error) {
 	if s.log, err = raft.NewLogCache(cachedEntries, s.guard); err == nil {
 		var files *raft.FileSnapshotStore
 		files, err = raft.NewFileSnapshotStoreWithLogger(cfg.Dir, snapshotsKept, newLogger(cfg.Logger))
-		s.snapshots = snapshotStore{files, formats}
+		s.snapshots = snapshotStore{newTidyStore(files, filepath.Join(cfg.Dir, snapshotDir), cfg.Logger), formats}
 	}
 	if err != nil {
 		return nil, withAdvice(cfg.Dir, errors.Join(fmt.Errorf("open snapshots in %s: %w", cfg.Dir, err), bolt.Close()))
