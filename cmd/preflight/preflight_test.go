@@ -136,7 +136,7 @@ func TestFindings(t *testing.T) {
 		{"no member there", toServer(Server{Problem: errors.New("10.0.0.1:7000: does not answer")}), "error server: 10.0.0.1:7000: does not answer"},
 		{"a member, without a token", toServer(Server{}), ""},
 		{"both ways", toServer(Server{Asked: true, Behind: time.Second}), ""},
-		{"no way back", toServer(Server{Asked: true, PathProblem: errors.New("node n1 cannot connect.\nOpen the port.")}), "error server: node n1 cannot connect. Open the port."},
+		{"no way back", toServer(Server{Asked: true, PathProblem: errors.New("node n1 cannot connect.\nOpen the port")}), "error server: node n1 cannot connect. Open the port"},
 		{"an older member", toServer(Server{Asked: true, Warnings: []string{"too old"}}), "warning server: too old"},
 		{"clocks apart", toServer(Server{Asked: true, Behind: -20 * time.Second}), "warning clock: this machine's clock is 20s ahead of the clock of…: timedatectl set-ntp true"},
 		{"clocks far apart", toServer(Server{Asked: true, Behind: time.Hour}), "error clock: this machine's clock is 1h0m0s behind the clock of…"},

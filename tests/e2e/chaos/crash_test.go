@@ -16,7 +16,7 @@ func expectCrashHealed(c *cluster, m stage.Member) {
 	if len(containers) != 1 {
 		c.t.Fatalf("%s has %d containers of the store, want 1", m.Name(), len(containers))
 	}
-	c.Check(m.Node.Engine.Docker.Do(c.t.Context(), http.MethodPost, "/containers/"+containers[0].ID+"/kill", nil, nil))
+	c.Check(m.Node.Engine.Do(c.t.Context(), http.MethodPost, "/containers/"+containers[0].ID+"/kill", nil, nil))
 	since := time.Now()
 	c.expect(m.Name()+" to restart the store without a leader", func() error {
 		return c.observer.CheckServed(m.Name(), observer.Store, since, observer.WebReplicas)
