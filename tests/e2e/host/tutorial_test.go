@@ -11,11 +11,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/harness/manual"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 const (
 	// These values must match docs/start/tutorial.md.
-	tutorialDomain   = "hello.example.com"
+	tutorialDomain   = manual.Domain
 	tutorialGitHost  = "git.example.com"
 	tutorialRepo     = "alice/fleet.git"
 	tutorialImageTag = "1.37"
@@ -35,13 +38,13 @@ func TestTutorial(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("on purpose: the tutorial's commands build packages for amd64")
 	}
-	blocks := readTutorial(t)
+	blocks := rig.Must[[]manual.Block](t)(manual.ReadTutorial("../../../docs/start/tutorial.md"))
 	tut := newTutorial(t)
 	defer tut.logStateOnFailure()
 
 	// Each check runs after the last block of the section with that heading.
 	checks := map[string]func(){
-		quickStartSection: func() {
+		manual.QuickStartSection: func() {
 			tut.checkDeployed()
 			tut.awaitResponses(tut.one, func() []string { return tut.responsesOf(tut.one, "Hello") })
 		},
@@ -54,9 +57,9 @@ func TestTutorial(t *testing.T) {
 	}
 	for i, b := range blocks {
 		tut.runBlock(b)
-		if last := i+1 == len(blocks) || blocks[i+1].section != b.section; last && checks[b.section] != nil {
-			checks[b.section]()
-			delete(checks, b.section)
+		if last := i+1 == len(blocks) || blocks[i+1].Section != b.Section; last && checks[b.Section] != nil {
+			checks[b.Section]()
+			delete(checks, b.Section)
 		}
 	}
 	for section := range checks {
@@ -122,28 +125,28 @@ func addComputer(all *machines) *machine {
 
 // runBlock runs a block on the machines that it is meant for, and compares its output with the
 // page's sample.
-func (tut *tutorial) runBlock(b block) {
+func (tut *tutorial) runBlock(b manual.Block) {
 	t := tut.t
 	t.Helper()
 	targets := map[string][]*machine{
 		"your computer": {tut.computer}, "node-1": {tut.one}, "node-2": {tut.two}, "both servers": {tut.one, tut.two},
 	}
-	for _, m := range targets[b.where] {
+	for _, m := range targets[b.Where] {
 		start := time.Now()
-		out, err := tut.runInTerminal(m, b.script)
-		t.Logf("tutorial.md:%d on %s, %s:\n%s---\n%s", b.line, m.name, time.Since(start).Round(time.Second), b.script, lastLines(out, 25))
+		out, err := tut.runInTerminal(m, b.Script)
+		t.Logf("tutorial.md:%d on %s, %s:\n%s---\n%s", b.Line, m.name, time.Since(start).Round(time.Second), b.Script, lastLines(out, 25))
 		if err != nil {
-			t.Fatalf("tutorial.md:%d failed on %s: %v", b.line, m.name, err)
+			t.Fatalf("tutorial.md:%d failed on %s: %v", b.Line, m.name, err)
 		}
-		if b.sample != "" && !strings.HasSuffix(withoutIDs(out), withoutIDs(b.sample)) {
-			t.Fatalf("the output of tutorial.md:%d does not end with %q", b.line, b.sample)
+		if b.Sample != "" && !strings.HasSuffix(withoutIDs(out), withoutIDs(b.Sample)) {
+			t.Fatalf("the output of tutorial.md:%d does not end with %q", b.Line, b.Sample)
 		}
 		// The reader adds the printed key as a read-only deploy key, on the git host's web page.
-		if strings.HasSuffix(b.script, "cat deploy_key.pub\n") {
+		if strings.HasSuffix(b.Script, "cat deploy_key.pub\n") {
 			tut.authorize(`restrict,command="git-upload-pack ` + tutorialRepo + `" ` + lastLines(out, 1))
 		}
 	}
-	if login := loginCommand.FindString(b.script); login != "" {
+	if login := loginCommand.FindString(b.Script); login != "" {
 		tut.login = login
 	}
 }

@@ -1,0 +1,3 @@
+// Package manual reads the commands of the tutorial, and limits the length of its quick start. Suite host
+// runs the commands.
+package manual
