@@ -93,6 +93,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.checkConflicts()
 	p.refuseEarlyPrivileges()
 	p.warnPolicyEffects()
+	p.warnOfMetadataAccess()
 	p.warnLogins()
 	p.plan.Warn(status.CodeRiskyField, ambiguousNames(p.old, p.next, p.removed)...)
 	p.warnLimits()
