@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/crypto/ssh/knownhosts"
+
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -52,6 +54,17 @@ func TestSSH(t *testing.T) {
 	t.Run("among other hosts", func(t *testing.T) {
 		c := sshConfig(t, server)
 		c.Repository.Credentials.KnownHosts = []byte("# hosts\n\nother.example.com " + decoy.Public + "\n" + server.KnownHosts)
+		wantFetch(t, openTestMirror(t, c), head)
+	})
+	t.Run("hashed", func(t *testing.T) {
+		c := sshConfig(t, server)
+		host, key, _ := strings.Cut(server.KnownHosts, " ")
+		c.Repository.Credentials.KnownHosts = []byte(strings.Join([]string{
+			knownhosts.HashHostname("other.example.com") + " " + decoy.Public,
+			"@cert-authority *.example.com " + decoy.Public,
+			"other.example.com,192.0.2.1 " + decoy.Public,
+			knownhosts.HashHostname(host) + " " + key,
+		}, "\n"))
 		wantFetch(t, openTestMirror(t, c), head)
 	})
 	t.Run("limit", func(t *testing.T) {

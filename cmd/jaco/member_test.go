@@ -141,6 +141,9 @@ func (m *fakeMember) Recipient(_ context.Context, unit string) (string, error) {
 
 // JoinCluster implements rpc.Joiner.
 func (m *fakeMember) JoinCluster(_ context.Context, r *rpc.JoinClusterRequest) (*rpc.JoinClusterResult, error) {
+	if r.Token.ID == "" && m.currentState() == "" {
+		return nil, rpc.ErrNotInitialized
+	}
 	if r.Server == "10.0.0.9:7000" {
 		return nil, fmt.Errorf("%s refused: %w: token %s was used by node node-2", r.Server, cluster.ErrToken, r.Token.ID)
 	}
