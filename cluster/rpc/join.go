@@ -35,7 +35,7 @@ type HelloResult struct {
 	Now time.Time
 	Way Way
 	// TokenHash, Members and Leader are set only on the server, for CheckAddress. Members omits the
-	// nodes that are down.
+	// nodes that are silent or stopping.
 	TokenHash [32]byte
 	Members   []MemberKey
 	Leader    string

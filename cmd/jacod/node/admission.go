@@ -37,7 +37,9 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 		return nil, errors.New("the node has not loaded the cluster state yet: try again, or use another node as --server")
 	}
 	leader, _ := m.consensus.Leader()
-	up := slices.DeleteFunc(slices.Clone(m.state.Read().Nodes()), func(n cluster.Node) bool { return n.State == cluster.NodeDown })
+	up := slices.DeleteFunc(slices.Clone(m.state.Read().Nodes()), func(n cluster.Node) bool {
+		return !n.State.Alive() || n.Cause == cluster.NodeStopping || n.Cause == cluster.NodeShutdown
+	})
 	return &rpc.HelloResult{
 		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint,
 		Branch: meta.Repo.Branch, Pool: edgestate.ReservedRangeOf(m.state.Read()), Now: m.clock(),

@@ -5,17 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// electionDelay is how long a pathCheck waits for a new leader, if it cannot reach the current one.
-const electionDelay = 3 * time.Second
+// failureDetectionDelay is how long a pathCheck waits before it repeats a failed test. By then, the cluster
+// has noticed a member that has just failed, even if that took an election.
+const failureDetectionDelay = 7 * time.Second
 
 // pathCheck tests the TCP connections between a joining machine and the cluster's members, in both
 // directions. It does not use up the token.
@@ -46,18 +49,21 @@ func (e *inboundError) Error() string {
 // outboundError means that the joining machine cannot connect to a member's advertised address.
 type outboundError struct {
 	member rpc.MemberKey
+	from   netip.Addr // the joining machine
 	cause  error
 }
 
 func (e *outboundError) Error() string {
+	_, port, _ := net.SplitHostPort(e.member.Address) // validated when the member joined
 	return fmt.Sprintf("this machine cannot connect to node %s at its advertised address %s (%v).\n"+
-		"A firewall may block that port. If this machine has no route to that address, "+
-		"change the address of %[1]s (docs/operate/machines.md#new-addresses).", e.member.Name, e.member.Address, e.cause)
+		"A firewall may block that port: on %[1]s, allow TCP port %[4]s from %[5]s, and WireGuard's UDP port too.\n"+
+		"If this machine has no route to that address, "+
+		"change the address of %[1]s (docs/operate/machines.md#new-addresses).", e.member.Name, e.member.Address, e.cause, port, e.from)
 }
 
-// run returns an error if a member cannot reach this machine, or if this machine cannot reach the
-// leader. Any other unreachable member causes only a warning, because it may have just failed. The
-// parameter way is the result of Hello, which is the only test that an older server supports.
+// run returns an error if a member cannot reach this machine, or if this machine cannot reach a
+// member that is up, because any member may become the leader. The parameter way is the result of
+// Hello, which is the only test that an older server supports.
 func (p pathCheck) run(ctx context.Context, way rpc.Way) (warnings []string, err error) {
 	first, err := p.ask(ctx, p.server, p.server)
 	switch {
@@ -69,20 +75,23 @@ func (p pathCheck) run(ctx context.Context, way rpc.Way) (warnings []string, err
 	case way.Unreached != "":
 		return nil, &inboundError{p.server, p.address, way.Unreached}
 	}
-	warnings, leaderErr, err := p.askMembers(ctx, first)
-	if err != nil || leaderErr == nil || !wait.Sleep(ctx, electionDelay) {
-		return warnings, cmp.Or(err, leaderErr)
+	warnings, outbound, err := p.askMembers(ctx, first)
+	if err != nil || outbound == nil {
+		return warnings, err
+	}
+	if !wait.Sleep(ctx, failureDetectionDelay) {
+		return nil, outbound
 	}
 	second, err := p.ask(ctx, p.server, p.server)
-	if err != nil || second.Leader == first.Leader {
-		return nil, cmp.Or(err, leaderErr)
+	if err != nil {
+		return nil, err
 	}
-	warnings, leaderErr, err = p.askMembers(ctx, second)
-	return warnings, cmp.Or(err, leaderErr)
+	warnings, outbound, err = p.askMembers(ctx, second)
+	return warnings, cmp.Or(err, outbound)
 }
 
 // askMembers runs the test with all members at once, at their advertised addresses.
-func (p pathCheck) askMembers(ctx context.Context, cluster rpc.AddressCheck) (warnings []string, leaderErr, inboundErr error) {
+func (p pathCheck) askMembers(ctx context.Context, cluster rpc.AddressCheck) (warnings []string, outboundErr, inboundErr error) {
 	members := slices.DeleteFunc(cluster.Members, func(m rpc.MemberKey) bool { // this machine replaces them
 		return m.Name == p.name || m.Address == p.address.String()
 	})
@@ -97,13 +106,13 @@ func (p pathCheck) askMembers(ctx context.Context, cluster rpc.AddressCheck) (wa
 		case err == nil:
 		case isInbound(err):
 			inboundErr = cmp.Or(inboundErr, err)
-		case members[i].Name == cluster.Leader:
-			leaderErr = &outboundError{members[i], err}
+		case members[i].Name == cluster.Leader || missedMember(err):
+			outboundErr = errors.Join(outboundErr, &outboundError{members[i], p.address.Addr(), err})
 		default:
-			warnings = append(warnings, (&outboundError{members[i], err}).Error())
+			warnings = append(warnings, fmt.Sprintf("node %s did not test the connection to this machine: %v", members[i].Name, err))
 		}
 	}
-	return warnings, leaderErr, inboundErr
+	return warnings, outboundErr, inboundErr
 }
 
 // ask connects to one member, which connects back. The parameter label names the member in errors.
@@ -115,6 +124,11 @@ func (p pathCheck) ask(ctx context.Context, label, address string) (rpc.AddressC
 		err = &inboundError{label, p.address, check.Unreached}
 	}
 	return check, err
+}
+
+// missedMember reports whether a connection to a member's address failed, or reached something else.
+func missedMember(err error) bool {
+	return errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrNotJaco) || errors.Is(err, identity.ErrForeignCluster)
 }
 
 func isInbound(err error) bool {
