@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,10 +140,11 @@ type Mesh struct {
 	newState      chan struct{}                   // wakes syncHost
 	newDNSState   chan struct{}                   // wakes syncDNS
 	repairResult  chan struct{}                   // wakes syncHost when a repair loop fails or recovers
-	newPeers      chan struct{}                   // wakes probeLoop when the peers change
+	newPeers      chan struct{}                   // wakes probeLoop when the peers or their readiness change
 	targets       atomic.Pointer[[]wireguard.Target]
 	newDown       chan struct{} // wakes probeLoop when the set of Down nodes changes
 	downNodes     atomic.Pointer[downNodes]
+	peerFailures  atomic.Pointer[map[string]PeerFailure]
 	routePorts    atomic.Pointer[firewall.Ports] // nil before the first SetRoutePorts
 	reportChanged wait.Signal
 
@@ -158,6 +160,7 @@ func New(deps Deps, config Config) *Mesh {
 		newDown: make(chan struct{}, 1),
 	}
 	m.downNodes.Store(&downNodes{})
+	m.peerFailures.Store(new(map[string]PeerFailure))
 	m.status = newStatus(config)
 	m.journal = newJournal(deps, config.Memory, m.publish)
 	m.wireguard = &reconciler[wireguard.Config]{name: "wireguard", timeout: kernelTimeout, set: m.setWireGuard, watch: deps.WireGuard.Watch}
@@ -220,6 +223,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 // engine.
 func (m *Mesh) syncDNS(ctx context.Context) {
 	var last *dns.Config
+	var notReady []string
 	timer := time.NewTimer(resyncInterval)
 	defer timer.Stop()
 	pause := listenPollInterval
@@ -229,7 +233,13 @@ func (m *Mesh) syncDNS(ctx context.Context) {
 			return
 		case <-m.newDNSState:
 			state := m.state.Load()
-			config := BuildDNS(state, m.config.Local)
+			if names := notReadyPeers(state); !slices.Equal(names, notReady) {
+				notReady = names
+				wait.Wake(m.newPeers)
+			}
+			local := m.config.Local
+			local.Failures = *m.peerFailures.Load()
+			config := BuildDNS(state, local)
 			if last == nil || !reflect.DeepEqual(*last, config) {
 				m.deps.DNS.Set(config)
 				last = &config

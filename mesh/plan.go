@@ -59,6 +59,8 @@ type Local struct {
 	Upstreams []netip.AddrPort
 	// Silent lists the Down nodes that also did not reply to probes over the mesh.
 	Silent []wireguard.Target
+	// Failures holds the peers that failed the last round of probes, by name.
+	Failures map[string]PeerFailure
 	// Displaced is set if the machine has lost the node's address; see Mesh.isDisplaced.
 	Displaced bool
 	// Released lists the subnets that this node's networks no longer have.
@@ -248,19 +250,23 @@ func BuildDNS(state *edgestate.State, local Local) dns.Config {
 			config.Listeners = append(config.Listeners, dns.Listener{Address: s.Prefix.Masked().Addr().Next(), Network: n.Name})
 		}
 	}
-	down := map[string]bool{}
+	nodes := map[string]nodeHealth{}
 	for i := range state.Nodes {
-		down[state.Nodes[i].Name] = state.Nodes[i].Down
+		n := &state.Nodes[i]
+		nodes[n.Name] = nodeHealth{down: n.Down, unreachable: isUnreachable(n, local.Failures[n.Name])}
 	}
 	for i := range state.Services {
-		addService(&config, &state.Services[i], state.Node, down)
+		addService(&config, &state.Services[i], state.Node, nodes)
 	}
 	return config
 }
 
+// nodeHealth holds the facts about a node that affect DNS answers.
+type nodeHealth struct{ down, unreachable bool }
+
 // addService adds a service to the DNS configuration, and adds the service's replicas on this node
-// as DNS clients. The map down holds true for each node that is Down.
-func addService(config *dns.Config, s *edgestate.Service, node string, down map[string]bool) {
+// as DNS clients.
+func addService(config *dns.Config, s *edgestate.Service, node string, nodes map[string]nodeHealth) {
 	service := dns.Service{Deployment: s.Deployment, Name: s.Name, Environment: s.Environment, EnvironmentAliases: s.EnvironmentAliases}
 	var networks []string
 	for _, at := range s.Networks {
@@ -276,7 +282,8 @@ func addService(config *dns.Config, s *edgestate.Service, node string, down map[
 		addresses := e.Addresses.All()
 		local := e.Node == node
 		service.Endpoints = append(service.Endpoints, dns.Endpoint{
-			Slot: e.Slot, Names: e.Names, Addresses: addresses, Ready: e.Ready, Running: e.Ready || !e.Stopping && !down[e.Node], Local: local,
+			Slot: e.Slot, Names: e.Names, Addresses: addresses, Local: local,
+			Ready: e.Ready, Running: e.Ready || !e.Stopping && !nodes[e.Node].down, Unreachable: nodes[e.Node].unreachable,
 		})
 		if !local {
 			continue

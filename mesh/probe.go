@@ -15,7 +15,7 @@ const (
 	// probeInterval is the time between two rounds of probes.
 	probeInterval = 30 * time.Second
 	// earlyProbeDelay is the delay before the next round of probes in two cases:
-	//   - The peers have changed. The delay gives new peers a moment to come up.
+	//   - The peers or their readiness have changed. The delay gives new peers a moment to come up.
 	//   - A large packet or a probe from a container was lost. The next round confirms the failure,
 	//     because a container may just have exited.
 	earlyProbeDelay = 2 * time.Second
@@ -143,6 +143,9 @@ func (h *probeHistory) forgetAbsences(targets, down []wireguard.Target) {
 		}
 	}
 	h.down = down
+	for _, t := range down { // status needs a recent result, so a Down node is probed in every round
+		delete(h.rotation.results, t)
+	}
 	for t, last := range h.rotation.results {
 		if !last.Answered && !slices.Contains(targets, t) {
 			h.tunnels.Forget(t.Name)
@@ -187,6 +190,7 @@ func (m *Mesh) probePeers(ctx context.Context, history *probeHistory, targets []
 		}
 		peers = append(peers, peer)
 	}
+	m.setPeerFailures(peers, &history.tunnels)
 	m.update(func(s *status) {
 		for i := range peers {
 			peers[i].Mode = string(s.mode)

@@ -61,6 +61,9 @@ type Node struct {
 	// Down is set if the node is unreachable (see cluster.Node.Unreachable). Once the node has also
 	// stopped responding in the mesh, the other nodes reject connections to its containers.
 	Down bool `json:"down,omitempty"`
+	// NotReady is set if the node is in that state, for example because its edge has stopped. The
+	// other nodes then test its tunnel at once.
+	NotReady bool `json:"not_ready,omitempty"`
 }
 
 // Network describes a network that has a slice (subnet) on this node.

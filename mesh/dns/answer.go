@@ -153,7 +153,7 @@ func (s *Server) choose(g *group, source netip.Addr) []endpoint {
 	if waits {
 		give(self)
 	}
-	parts := [2][]endpoint{g.local, g.remote}
+	parts := [2][]endpoint{g.local, g.preferredRemote()}
 	if !g.ready() {
 		parts = [2][]endpoint{g.waiting}
 	}

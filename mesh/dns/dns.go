@@ -106,6 +106,9 @@ type Endpoint struct {
 	Ready     bool                  // the replica accepts traffic
 	Running   bool                  // the container is running and not stopping; implied by Ready
 	Local     bool                  // the replica is on this node
+	// Unreachable is set if the mesh to the replica's node is broken. Answers then include the replica
+	// only if the name has no other ready replica.
+	Unreachable bool
 }
 
 // Options configures a Server. The zero value is valid.

@@ -75,6 +75,7 @@ type endpoint struct {
 	slot         int
 	name         string // "<slot>.<service>.<deployment>.", for SRV and PTR
 	lastAnswered *mark
+	unreachable  bool // see Endpoint.Unreachable
 }
 
 // newTable builds the lookup table for a Config, without retaining the Config. The parameter
@@ -199,7 +200,7 @@ func (n *network) endpoints(s *Service, name string, marking *marker) *group {
 		}
 		full := strconv.Itoa(e.Slot) + "." + s.Name + "." + s.Deployment + "."
 		n.owners[address] = full
-		switch at := (endpoint{address, e.Slot, full, marking.of(address)}); {
+		switch at := (endpoint{address, e.Slot, full, marking.of(address), e.Unreachable}); {
 		case !e.Ready && !e.Running:
 		case !e.Ready && e.Local:
 			g.waiting = slices.Insert(g.waiting, 0, at)
@@ -222,6 +223,18 @@ func (g *group) add(other *group) {
 
 // ready reports whether the group has a ready endpoint.
 func (g *group) ready() bool { return len(g.local)+len(g.remote) > 0 }
+
+// preferredRemote returns the ready remote endpoints. It omits the unreachable ones, unless no other endpoint is ready.
+func (g *group) preferredRemote() []endpoint {
+	unreachable := func(e endpoint) bool { return e.unreachable }
+	if !slices.ContainsFunc(g.remote, unreachable) {
+		return g.remote
+	}
+	if reachable := slices.DeleteFunc(slices.Clone(g.remote), unreachable); len(g.local)+len(reachable) > 0 {
+		return reachable
+	}
+	return g.remote
+}
 
 // slot returns the subset of the group that belongs to one slot.
 func (g *group) slot(slot int) *group {
