@@ -20,6 +20,7 @@ func addDataWaits(in Input, deployments []Deployment) {
 		}
 		if gate == nil {
 			witness = verified.NewWitness(in.Snapshot, in.View, in.Now)
+			witness.RunsWhileDown = func(n *cluster.Node) bool { return runsWhileDown(in, n) }
 			gate = verified.NewDataGate(witness, verified.DataState{
 				Statuses: in.Snapshot.DeploymentStatuses(), Replicas: in.Snapshot.Replicas(), Volumes: witness.Volumes, HostPaths: in.Snapshot.HostPaths(), Now: in.Now,
 			})

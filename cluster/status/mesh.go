@@ -55,8 +55,18 @@ func (s *Node) reviewProbes(in Input) {
 			p.Unreachable, p.LosesLarge, p.Reason = false, false, ""
 		case p.Unreachable && !p.TunnelWorks() && !isKnownToRun(in, p.Node):
 			p.Reason = fmt.Sprintf("%s; node %s may be switched off or disconnected", edgestate.NoPackets, p.Node)
+		case p.Unreachable && !p.TunnelWorks() && edgeOutage(in, p.Node) != "":
+			p.Reason = fmt.Sprintf("%s; node %s: %s", edgestate.NoPackets, p.Node, edgeOutage(in, p.Node))
 		}
 	}
+}
+
+// edgeOutage returns why a node's edge does not run WireGuard, or "".
+func edgeOutage(in Input, node string) string {
+	if mesh := meshOf(in, node); mesh != nil && mesh.Mode == "" {
+		return mesh.Firewall.Reason
+	}
+	return ""
 }
 
 // meshOf returns the newest mesh status of a node, or nil.
@@ -86,8 +96,7 @@ func probesPredateReturn(in Input, from, to string) bool {
 	if mesh == nil || a.State != cluster.NodeReady || b.State != cluster.NodeReady {
 		return false
 	}
-	last, _ := lastHeartbeat(in, from)
-	probed := time.Unix(mesh.PeersAt, 0).Add(-last.ClockOffset)
+	probed := probeTime(in, from, mesh)
 	predates := func(returned time.Time) bool {
 		return probed.Before(returned.Add(meshSettleDelay)) && in.Now.Sub(returned).Abs() < maxProbeAge
 	}

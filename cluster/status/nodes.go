@@ -62,8 +62,15 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	if removed || n.State == cluster.NodeDown {
 		impact = cluster.JoinReasons(removalImpact(in.View, uses.boundVolumes(n.Name)), hostPathImpact(in, n.Name))
 	}
+	down := downReason(n, replicas, removed, impact)
+	if s.Running = runsWhileDown(in, &n); s.Running && !removed {
+		down = cutOffSummary + ". " + controlPathOf(in, n.Name).advice()
+	}
 	var reasons causes
-	reasons.add(nodeCode(&n), stateReason(n, soft, downReason(n, replicas, removed, impact)))
+	reasons.add(nodeCode(&n), stateReason(n, soft, down))
+	if n.Name == in.Soft.Node && n.State == cluster.NodeSuspect && in.Soft.Leader != "" && in.Soft.FromLeader == nil {
+		reasons.add(CodeNodeSilent, cutOffSummary+". "+controlPathOf(in, n.Name).advice())
+	}
 	if delay := in.View.RescheduleDelay(n.Name); n.Cause == cluster.NodeSilent && replicas > 0 && delay > 0 {
 		reasons.add(CodeNodeSilent, fmt.Sprintf("traffic prefers other nodes, and its replicas are rescheduled after %s without a heartbeat (`reschedule.after` in cluster.yaml)", delay))
 	}
@@ -109,7 +116,9 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	if i := s.Ingress; i != nil && !i.Ready && n.State != cluster.NodeDown {
 		reasons.add(CodeIngressNotReady, "the ingress is not ready: "+i.Reason)
 	}
-	reasons.add(CodeHistoryGaps, historyReasons(in, &n, soft, removed))
+	if !s.Running || removed {
+		reasons.add(CodeHistoryGaps, historyReasons(in, &n, soft, removed))
+	}
 	reasons.add(CodeMeshBroken, brokenConnectionReasons(in, s)...)
 	s.Code, s.Reason = reasons.join()
 	return s

@@ -36,6 +36,9 @@ func (s *Status) drainProblem(d *Drain) *Problem {
 }
 
 func (s *Status) downProblem(n *Node) *Problem {
+	if n.Running {
+		return s.cutOffProblem(n)
+	}
 	p := &Problem{Summary: "the node is down", Running: "Running now: " + s.describeDeployments(), Steps: []Step{{Text: "Start the node."}}}
 	if n.HeartbeatAge != nil {
 		p.Summary += fmt.Sprintf("; its last heartbeat was %s ago", time.Duration(*n.HeartbeatAge)*time.Second)

@@ -302,9 +302,11 @@ type Node struct {
 	// Peers holds the results of the node's last round of mesh probes, and is empty before the
 	// first round. The answering node lists all its peers. Other nodes list at most
 	// edgestate.MaxReportedPeers peers, with priority given to broken connections.
-	Peers  []edgestate.PeerStatus `json:"peers"`
-	Reason string                 `json:"reason"`
-	Code   Code                   `json:"code,omitempty"`
+	Peers []edgestate.PeerStatus `json:"peers"`
+	// Running is true if the node is Down, although it answers this request or its tunnel works.
+	Running bool   `json:"running,omitempty"`
+	Reason  string `json:"reason"`
+	Code    Code   `json:"code,omitempty"`
 }
 
 // Amount is the used part and the total of one of a node's resources.

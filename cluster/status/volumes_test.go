@@ -163,7 +163,8 @@ func TestNodeWithVolumes(t *testing.T) {
 			if test.remove {
 				view.Cluster.Nodes = map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}
 			}
-			if diff := cmp.Diff(test.want, statusOf(r, view).Nodes[0].Reason); diff != "" {
+			st := Build(Input{Snapshot: r.State.Read(), View: view, Now: r.State.Read().Time(), Soft: Soft{Node: "node-2"}})
+			if diff := cmp.Diff(test.want, st.Nodes[0].Reason); diff != "" {
 				t.Errorf("reason (-want +got):\n%s", diff)
 			}
 		})

@@ -209,8 +209,15 @@ func faultToleranceWarning(in Input) string {
 	}
 	losing := "losing " + strings.Join(up, " or ") + " would stop all changes to the cluster"
 	if len(gone) > 0 {
-		return fmt.Sprintf("only %d of %d voters %s reachable: %s\nStart %s, or add a replacement node.",
-			len(up), count, cluster.OneOrMany(len(up), "is", "are"), losing, strings.Join(gone, " and "))
+		remedy := "Run `jaco status nodes` to see how to reconnect " + strings.Join(gone, " and ") + "."
+		off := slices.DeleteFunc(gone, func(name string) bool {
+			n, _ := in.Snapshot.Node(name)
+			return runsWhileDown(in, &n)
+		})
+		if len(off) > 0 {
+			remedy = "Start " + strings.Join(off, " and ") + ", or add a replacement node."
+		}
+		return fmt.Sprintf("only %d of %d voters %s reachable: %s\n%s", len(up), count, cluster.OneOrMany(len(up), "is", "are"), losing, remedy)
 	}
 	add := "Add two nodes to tolerate a failure."
 	switch missing := 3 - len(nodes); {

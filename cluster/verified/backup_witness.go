@@ -22,9 +22,11 @@ type Witness struct {
 	HostPaths []cluster.HostPath
 	// IsMember reports whether a node is in the cluster.
 	IsMember func(node string) bool
-	Cluster  cluster.Era
-	Format   uint32
-	Now      time.Time
+	// RunsWhileDown reports whether a Down node is known to be running. It may be nil.
+	RunsWhileDown func(node *cluster.Node) bool
+	Cluster       cluster.Era
+	Format        uint32
+	Now           time.Time
 	// Preview is set if View is that of a planned commit, under which no node can have read a target.
 	Preview bool
 	// reported accepts the backups that a node has reported. The voters do not list the backups of a member's volume.

@@ -17,6 +17,8 @@ func (w *Witness) Unavailable(c *cluster.Volume, members []cluster.Node) *Verdic
 		return &Verdict{DataLost, where + ", which is no longer a cluster member", w.lostRemedies(c)}
 	case w.View.Removes(c.Node, members):
 		return &Verdict{DataNodeRemoved, where + ", which cluster.yaml removes", w.removalRemedies(c, &members[at], members)}
+	case w.RunsWhileDown != nil && w.RunsWhileDown(&members[at]):
+		return &Verdict{DataNodeDown, where + ", which is running but does not reach the leader", manualStep("reconnect the node, as `jaco status nodes` describes")}
 	case members[at].State == cluster.NodeDown:
 		return &Verdict{DataNodeDown, where + ", which is down" + sinceText(members[at].Since), w.downRemedies(c)}
 	case c.State == cluster.VolumeMissing:
