@@ -160,11 +160,11 @@ func Err(findings []Finding) error {
 }
 
 // ForOthers summarizes the findings to report to the cluster, or returns "" if there are none. It
-// omits engine findings, because every node reports its engine's state separately.
+// omits findings about the engine and the address, because every node reports those separately and sooner.
 func ForOthers(findings []Finding) string {
 	var texts []string
 	for _, f := range findings {
-		if f.Check != "engine" && (f.Level == Fault || f.Others && f.Level != OK) {
+		if f.Check != "engine" && f.Check != "address" && (f.Level == Fault || f.Others && f.Level != OK) {
 			texts = append(texts, f.String())
 		}
 	}

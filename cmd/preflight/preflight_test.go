@@ -254,6 +254,7 @@ func TestForOthers(t *testing.T) {
 	host.Engine = func(context.Context, string) (Engine, error) { return Engine{}, fs.ErrPermission }
 	host.ClockSynced = func() (bool, error) { return false, nil }
 	node.Data = errors.New("written by jacod v9")
+	node.Known, node.Here = netip.MustParseAddr("10.0.0.9"), false // this finding would outlive the join that fixes it
 	const want = "written by jacod v9; ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow from 10.0.0.0/24 to any port 7000 proto tcp && ufw allow from 10.0.0.0/24 to any port 51820 proto udp"
 	if text := ForOthers(Run(t.Context(), host, node)); text != want {
 		t.Errorf("have %s\nwant %s", text, want)
