@@ -260,6 +260,8 @@ type AddressChange struct {
 	Cloned bool `json:"cloned,omitempty"`
 	// OriginalSilent is true if Cloned is set, but the other machine did not answer the latest check.
 	OriginalSilent bool `json:"original_silent,omitempty"`
+	// Superseded is true if Cloned is set, and the reporting machine ran the node before it migrated to Old.
+	Superseded bool `json:"superseded,omitempty"`
 	// Problem is why the leader has not switched to New. Only the leader sets it.
 	Problem string `json:"problem,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 // PeerAddresses handles the call with which members find each other after their addresses have changed.
 type PeerAddresses interface {
 	// ExchangeAddresses receives the address of the calling node, and returns the members' addresses by name.
+	// An empty address asks only for the address at which the cluster runs the calling node.
 	ExchangeAddresses(ctx context.Context, node, address string) map[string]string
 }
 

@@ -11,6 +11,12 @@ import (
 // endCopyWait makes a copy and the leader forget that the original has answered. The leader needs the pause.
 const endCopyWait = "systemctl stop jacod && sleep 40 && systemctl start jacod"
 
+const migrationGuide = "docs/operate/machines.md#migrate-a-machine"
+
+// copyLoss accompanies the advice that replaces an original with a copy that was made while the original ran.
+const copyLoss = "If the copy takes over, everything that the original wrote after its disks were copied is lost. " +
+	"To keep those writes, copy the disks again while both machines are off. See " + migrationGuide + "."
+
 // copyWarning accompanies the advice that lets a machine take over a node.
 const copyWarning = "Do not continue on a copy whose original will run again."
 
@@ -36,6 +42,10 @@ func addressWarnings(in Input) []string {
 
 // DescribeAddressChange returns a line that describes the change, and lines with the fix.
 func DescribeAddressChange(node string, c liveness.AddressChange) string {
+	if c.Superseded {
+		return fmt.Sprintf("two machines run as node %s: the cluster uses %s, and the node's former machine is at %s\n"+
+			"The former machine has outdated data. Switch it off, and make sure that it does not boot again. See %s.", node, c.Old, c.New, migrationGuide)
+	}
 	if c.Cloned {
 		other := "another address"
 		if c.New.IsValid() {
@@ -43,10 +53,10 @@ func DescribeAddressChange(node string, c liveness.AddressChange) string {
 		}
 		if c.OriginalSilent {
 			return fmt.Sprintf("the original machine of node %s no longer answers at %s, and its copy at %s waits\n"+
-				"The original may only be rebooting. If it stays off for good, run this on the copy:\n%s", node, c.Old, other, endCopyWait)
+				"%s\nThe original may only be rebooting. If it stays off for good, run this on the copy:\n%s", node, c.Old, other, copyLoss, endCopyWait)
 		}
 		return fmt.Sprintf("two machines run as node %s: the cluster uses %s, and a copy of that machine is at %s\n"+
-			"The copy gets no traffic and no replicas. Switch the copy off, or the original to migrate. See docs/operate/machines.md.", node, c.Old, other)
+			"The copy gets no traffic and no replicas. Switch the copy off, or the original to migrate.\n%s", node, c.Old, other, copyLoss)
 	}
 	if !c.New.IsValid() {
 		return fmt.Sprintf("the address of node %s has changed: the cluster uses %s, but the node no longer has that address\n"+

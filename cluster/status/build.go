@@ -64,6 +64,8 @@ type Soft struct {
 	// Unchecked is true if the answering node has had no leader since jacod started, and does not work without a
 	// leader either. Its state is then from before that start, and it has not compared the state with its containers.
 	Unchecked bool
+	// Unloaded is true if the answering node has not loaded the cluster state since jacod started.
+	Unloaded bool
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot
 	// supply this information, because the node cannot write the log either.
 	Fault string
@@ -143,6 +145,10 @@ func Build(in Input) *Status {
 	addUnchecked(in, status)
 	addProblems(in, status)
 	dropTraefikNotes(in.View, status.Deployments)
+	dropAssessments(in, status)
+	if own := in.Soft.AddressChange; own != nil && own.Superseded { // all other advice comes from an obsolete state
+		keepWarnings(&status.Cluster, CodeAddressChanged, CodeCutOff)
+	}
 	if meta := in.Snapshot.Meta(); meta != nil {
 		status.Cluster.ID, status.Cluster.Name, status.Cluster.Environments = meta.ID, meta.Name, meta.Environments
 	}

@@ -31,6 +31,7 @@ func TestMigration(t *testing.T) {
 				p.pass(time.Minute)
 				for _, m := range append(p.others(original), c) {
 					p.wantInStatus(m, "no longer answers", "Switch")
+					p.wantInStatus(m, "after its disks were copied is lost", "Switch")
 				}
 				printed := printedPause.FindStringSubmatch(strings.Join(c.node.Load().Status().Cluster.Warnings, "\n"))
 				if printed == nil {

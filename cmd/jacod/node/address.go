@@ -32,6 +32,9 @@ func (m *member) watchAddress(ctx context.Context) error {
 			m.logger.Debug("cannot check this node's address", "error", err)
 		} else {
 			m.checkCloned(ctx, change)
+			if change == nil {
+				change = m.addresses.checkSuperseded(ctx)
+			}
 			m.publishAddressChange(ctx, change)
 		}
 		if change == nil || !change.Cloned {
@@ -70,7 +73,7 @@ func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange
 func (m *member) markCloned(ctx context.Context, change *liveness.AddressChange) {
 	before := m.addressChange.Load()
 	answers := change.Left && m.verifyAddress(ctx, m.info.Node, change.Old) == nil
-	answered := change.Left && before != nil && before.Cloned
+	answered := change.Left && before != nil && before.Cloned && !before.Superseded
 	change.Cloned = (answers || answered) && !m.leadsAtOwnAddress(ctx)
 	change.OriginalSilent = change.Cloned && !answers
 }

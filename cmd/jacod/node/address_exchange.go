@@ -183,6 +183,9 @@ func (e *addressExchange) exchange(ctx context.Context, with rpc.MemberKey, own 
 
 // ExchangeAddresses implements rpc.PeerAddresses.
 func (e *addressExchange) ExchangeAddresses(ctx context.Context, node, address string) map[string]string {
+	if address == "" {
+		return e.confirmAddress(ctx, node)
+	}
 	e.learn(ctx, map[string]string{node: address})
 	addresses := map[string]string{}
 	for _, peer := range e.member.knownMembers() {

@@ -56,6 +56,8 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 	input.Soft.HasWebhookSecret = m.config.Webhook.SecretFile != ""
 	input.Soft.AddressChange = m.addressChange.Load()
 	input.Soft.Unchecked = leader == "" && !m.isCurrent() && !m.isolation.Alone()
+	_, listed := snapshot.Node(m.info.Node)
+	input.Soft.Unloaded = !listed && !m.isCurrent()
 	a.addProblems(&input.Soft)
 	input.Soft.Undecryptable = m.secrets.Undecryptable(snapshot, view)
 	if syncer := m.repo.Syncer(); syncer != nil {
