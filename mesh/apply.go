@@ -129,10 +129,17 @@ func (f *hostSync) skipUnchanged(state *edgestate.State) bool {
 	return true
 }
 
-// local returns the result of Mesh.local, with Displaced set.
+// SetKey replaces the private WireGuard key. The interface gets the key with the next Update.
+func (m *Mesh) SetKey(key wireguard.Key) {
+	m.update(func(s *status) { s.key, s.publicKey = key, key.Public() })
+}
+
+// local returns the result of Mesh.local, with Displaced and the current key.
 func (f *hostSync) local() Local {
 	local := f.Mesh.local()
-	local.Displaced = f.displaced
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	local.Displaced, local.Key = f.displaced, f.status.key
 	return local
 }
 

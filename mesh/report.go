@@ -24,6 +24,8 @@ type status struct {
 	firewallErr  string // last error from loading the firewall, or ""
 	bridgesErr   string // last error from setting up the bridges, or ""
 
+	key, publicKey wireguard.Key
+
 	mode       wireguard.Mode
 	mtu        int // MTU of the WireGuard interface
 	generation uint64
@@ -45,6 +47,7 @@ type status struct {
 
 func newStatus(config Config) status {
 	return status{
+		key: config.Local.Key, publicKey: config.PublicKey,
 		mode: config.Mode, generation: config.Memory.Generation,
 		waiting:      "jacod has not sent this node's network configuration yet",
 		wireguardErr: "wireguard: not set up yet", firewallErr: "not loaded yet",
@@ -76,7 +79,7 @@ func (m *Mesh) buildReport(listeners map[netip.Addr]string, events []edgestate.E
 		Version: m.config.Version, PID: m.config.PID,
 		Applied:   min(s.dnsIndex, s.hostIndex),
 		Names:     s.dnsIndex,
-		PublicKey: slices.Clone(m.config.PublicKey[:]), Port: uint16(m.config.Local.Port), Events: events,
+		PublicKey: slices.Clone(s.publicKey[:]), Port: uint16(m.config.Local.Port), Events: events,
 		MeshStatus: edgestate.MeshStatus{
 			Mode: string(s.mode), Peers: s.peers, PeersAt: s.peersAt,
 			Firewall: edgestate.FirewallStatus{

@@ -37,6 +37,7 @@ type process struct {
 	name    string // node name when the edge started
 	dataDir string
 	mesh    *mesh.Mesh
+	keys    keyRotator
 	store   *store
 	last    *edgestate.State // state in effect, or nil; used only by Feed after startup
 	logger  *slog.Logger
@@ -92,6 +93,7 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 		Local: local, PublicKey: key.Public(), Mode: likelyMode(local.Mode, local.Interface),
 		Version: config.Version, PID: os.Getpid(), Memory: store.memory(),
 	})
+	e.keys = keyRotator{directory: directory, setKey: e.mesh.SetKey}
 	if err := e.resume(ctx); err != nil {
 		return errors.Join(err, listener.Close())
 	}
@@ -145,6 +147,9 @@ func (e *process) resume(ctx context.Context) error {
 func (e *process) apply(ctx context.Context, state *edgestate.State) error {
 	if err := e.ingress.apply(ctx, state); err != nil {
 		return err
+	}
+	if err := e.keys.follow(state); err != nil { // the current key still works
+		e.logger.Warn("cannot bind the WireGuard key to this node's address", "error", err)
 	}
 	e.mesh.Update(state)
 	e.last = state

@@ -137,6 +137,7 @@ func newTestEdge(t *testing.T, directory string, at testIngress) *process {
 		Local:     mesh.Local{Interface: "jaco0", Key: wireguard.Key{1}, Port: 51820},
 		PublicKey: wireguard.Key{2}, Mode: wireguard.Userspace, Version: "v", PID: os.Getpid(), Memory: store.memory(),
 	})
+	e.keys = keyRotator{directory: directory, setKey: e.mesh.SetKey}
 	return e
 }
 
