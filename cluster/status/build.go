@@ -84,6 +84,8 @@ type Soft struct {
 	Undecryptable []string
 	// HasWebhookSecret is true if the answering node's jacod.yaml names a webhook secret.
 	HasWebhookSecret bool
+	// UnloadedConfig is the path of the answering node's jacod.yaml if the file has changed since jacod loaded it.
+	UnloadedConfig string
 	// RefusedCutOff is a warning that this node recently refused a notice that a disaster recovery
 	// had excluded it from the cluster, or "".
 	RefusedCutOff string
@@ -132,6 +134,8 @@ func Build(in Input) *Status {
 		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), []string{}
 		status.Cluster.addWarnings(clusterWarnings(in, status.Nodes))
 		if in.Soft.CutOff == "" {
+			status.Cluster.Warn(CodeDataLost, missingVolumeWarnings(in.View, status.Volumes)...)
+			status.Cluster.Warn(CodeIgnoredSetting, unloadedConfigWarning(&in.Soft))
 			status.Cluster.Warn(CodeNoStateBackup, stateBackupWarning(in.View, status.Backups))
 		}
 		status.Unprotected = unprotectedData(in, status.Volumes)

@@ -53,6 +53,9 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 		input.Soft.Voters[server.Name] = server.Voter
 	}
 	input.Soft.FromLeader = m.queryLeader(leader, query)
+	if source := m.config.Source; source.Changed() {
+		input.Soft.UnloadedConfig = source.File
+	}
 	input.Soft.HasWebhookSecret = m.config.Webhook.SecretFile != ""
 	input.Soft.AddressChange = m.addressChange.Load()
 	input.Soft.Unchecked = leader == "" && !m.isCurrent() && !m.isolation.Alone()
