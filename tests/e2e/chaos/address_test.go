@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"math/rand/v2"
+	"net/netip"
 	"os"
 	"regexp"
 	"strings"
@@ -22,14 +23,19 @@ var (
 func renumberAll(c *cluster, _ stage.Member, _ *rand.Rand) func(context.Context) error {
 	c.powerOff(c.Members()...)
 	for _, m := range c.Members() {
-		oldWebhook := m.WebhookAddress()
-		m.Node.Address = m.Node.SpareAddress()
-		c.observer.SetAddress(m.Name(), m.Node.Address)
-		settings := advertiseSetting.ReplaceAllString(string(rig.Must[[]byte](c.t)(os.ReadFile(m.ConfigFile))), "")
-		c.Check(os.WriteFile(m.ConfigFile, []byte(strings.ReplaceAll(settings, oldWebhook, m.WebhookAddress())), 0o600))
+		c.renumber(m, m.Node.SpareAddress())
 	}
 	c.Check(powerOn(c.t.Context(), c.Members()...))
 	return func(context.Context) error { return nil }
+}
+
+// renumber sets the address with which a node boots, and removes its advertise_address.
+func (c *cluster) renumber(m stage.Member, address netip.Addr) {
+	oldWebhook := m.WebhookAddress()
+	m.Node.Address = address
+	c.observer.SetAddress(m.Name(), address)
+	settings := advertiseSetting.ReplaceAllString(string(rig.Must[[]byte](c.t)(os.ReadFile(m.ConfigFile))), "")
+	c.Check(os.WriteFile(m.ConfigFile, []byte(strings.ReplaceAll(settings, oldWebhook, m.WebhookAddress())), 0o600))
 }
 
 // expectJoinHelps checks that every status prints a join command, and runs the command of m on every node.

@@ -19,6 +19,7 @@
 //	flipped-bit        one bit of an entry in a follower's raft.db is wrong after a power cut
 //	clone              a copy of the store's node boots at another address
 //	clone-follow       the same, with follow_address
+//	former-machine     the store's node migrates to another address, and then its former machine boots
 //	full-disk          a data disk is full, and later jacod's reserve is used up too
 //	hung-disk          a data disk is frozen
 //	read-only-disk     a data disk is read-only until the node reboots

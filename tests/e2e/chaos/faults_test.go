@@ -33,6 +33,7 @@ var faults = []*fault{
 	{name: "flipped-bit", target: restartableFollower, inject: flipBit, canBeSecond: true},
 	{name: "clone", target: storeNode, inject: bootClone(false), expect: expectCloneIsolated},
 	{name: "clone-follow", target: storeNode, inject: bootClone(true), expect: expectCloneIsolated},
+	{name: "former-machine", target: storeNode, inject: bootFormerMachine, expect: expectCloneIsolated},
 	{name: "full-disk", target: anyNode, inject: fillDisk, expect: expectFullDiskSurvived},
 	{name: "hung-disk", target: anyNode, inject: freezeDisk, expect: expectCause("disk does not respond"), needsLoop: true},
 	{name: "read-only-disk", target: restartableNode, inject: failDisk, expect: expectCause("read-only file system"), needsLoop: true},

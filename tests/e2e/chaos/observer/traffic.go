@@ -124,6 +124,17 @@ func (o *Observer) CheckServed(ingress, deployment string, since time.Time, n in
 	return nil
 }
 
+// CheckUninterrupted returns an error if a request for a deployment through an ingress has failed since a time.
+func (o *Observer) CheckUninterrupted(ingress, deployment string, since time.Time) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	r := route{ingress, deployment}
+	if t := o.traffic[r]; t == nil || len(t.streak) == 0 || t.streak[0].After(since) {
+		return fmt.Errorf("%s: a request has failed since %s", r, since.Format(time.TimeOnly))
+	}
+	return nil
+}
+
 // Requests returns the total numbers of served and failed requests to the nodes.
 func (o *Observer) Requests() (served, failed int) {
 	o.mu.Lock()
