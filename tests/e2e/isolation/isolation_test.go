@@ -145,6 +145,9 @@ func (f *trial) publishedAnswers() {
 func during(f *trial, d stage.Disturbance) {
 	m := f.Follower()
 	w := f.world()
+	if d.Ends {
+		w.expectBoot()
+	}
 	stop := w.goOn()
 	f.Check(d.Do(f.t.Context(), f.Cluster, m))
 	stage.Pass(f.t, time.Second)

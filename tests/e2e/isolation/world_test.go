@@ -64,6 +64,7 @@ type world struct {
 	arrived    map[uint64]bool
 	violations []violation
 	passed     int
+	booting    bool // a node boots while the world sends probes
 }
 
 // world returns a world with every container of the matrix.
@@ -141,7 +142,7 @@ func (w *world) see(e *stage.Endpoint) func(packet.Arrival) {
 			}
 			return
 		}
-		if w.toldBack(e, a) {
+		if w.toldBack(e, a) || w.isErrorFromBoot(e, a) {
 			return
 		}
 		w.take(e.String(), a)
@@ -159,13 +160,38 @@ func isLocalReset(a packet.Arrival) bool {
 // toldBack reports whether a is an ICMP error from e's gateway about a probe that e sent, for
 // example while the mesh is down. Such an error quotes the probe, so it carries the probe's number.
 func (w *world) toldBack(e *stage.Endpoint, a packet.Arrival) bool {
-	const unreachable, exceeded = 3, 11 // ICMP types from RFC 792
-	if a.Protocol != packet.ICMP || len(a.Data) <= 20 || a.Data[20] != unreachable && a.Data[20] != exceeded {
+	if !isICMPError(a) {
 		return false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return a.Number < uint64(len(w.attempts)) && w.attempts[a.Number].sender == e && slices.Contains(slices.Collect(maps.Values(e.Gateways)), a.Source)
+}
+
+func isICMPError(a packet.Arrival) bool {
+	const typeAt, unreachable, exceeded = 20, 3, 11 // RFC 792
+	return a.Protocol == packet.ICMP && len(a.Data) > typeAt && (a.Data[typeAt] == unreachable || a.Data[typeAt] == exceeded)
+}
+
+// expectBoot makes the world accept the errors that isErrorFromBoot describes.
+func (w *world) expectBoot() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.booting = true
+}
+
+// isErrorFromBoot reports whether a is a booting node's ICMP error about a probe that a host sent with
+// e's address. Until the edge starts, Docker 28 forwards such probes to the node's empty bridges. The
+// kernel gives up on ARP three seconds later, when the mesh may already be up.
+func (w *world) isErrorFromBoot(e *stage.Endpoint, a packet.Arrival) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.booting || !isICMPError(a) || a.Number >= uint64(len(w.attempts)) {
+		return false
+	}
+	sent := w.attempts[a.Number]
+	forged := sent.sender == nil && slices.Contains(slices.Collect(maps.Values(e.Addresses)), sent.from)
+	return forged && !w.isOther(a.Source)
 }
 
 // isOther reports whether address belongs to one of the world's containers. It returns false for
