@@ -43,7 +43,10 @@ approves only the change that was shown. A tag that cannot count is not signed.
 
 With --head, review a pull request instead, and verify its merge with the
 current branch. Each environment has its own question. That needs no cluster,
-but uses the selected cluster's state if a node answers.`,
+but uses the selected cluster's state if a node answers.
+
+The exit code is 1 if you decline or every tag would be ignored, and 3 if a
+rollback does not complete.`,
 		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
 			"  jaco audit review --head origin/new-login --sign",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),

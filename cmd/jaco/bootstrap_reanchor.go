@@ -20,7 +20,8 @@ have the root keys, push a signed approve/reanchor/... tag instead.
 
 Run it on each node, starting with the node that polls the repository.
 Containers keep running. The commit itself is not deployed: from the next commit
-on, deployments that differ from their approved content wait for approval tags.`,
+on, deployments that differ from their approved content wait for approval tags.
+From then on, "jaco audit verify" needs --reanchor with this commit.`,
 		Example: "  jaco bootstrap reanchor --commit 3f786850e387550fdab836ed7e6dc881de23001b",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

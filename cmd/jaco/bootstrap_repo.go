@@ -54,7 +54,7 @@ leader. Containers keep running.
 
 The leader fetches the repository first. Nothing changes if that fails, or if
 the branch lacks the accepted commit. With a new --url, the old credential is
-discarded.`,
+discarded. The branch cannot be changed.`,
 		Example: "  jaco bootstrap repo --token-file token\n" +
 			"  jaco bootstrap repo --url git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts",
 		Args: usageArgs(cobra.NoArgs),

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,64 +12,85 @@ import (
 )
 
 const (
-	docsFile  = "../../docs/reference/cli.md"
-	docsBegin = "<!-- commands: written by `go test ./cmd/jaco -run TestDocs -update` -->\n"
-	docsEnd   = "<!-- end of commands -->\n"
+	docsFile   = "../../docs/reference/cli.md"
+	docsHeader = "# CLI reference\n\n<!-- Written by `go test ./cmd/jaco -run TestDocs -update`. Edit the commands' help instead. -->\n\n" +
+		"Add `--help` to a command for details and examples. A command may also accept the flags of its parent.\n"
 )
 
-// TestDocs checks that docs/reference/cli.md lists the current commands and flags. With -update it rewrites
-// the list.
+// explainedCommands lists the commands whose whole help is in the reference, because no guide explains them.
+var explainedCommands = []string{"status logs", "status plan", "bootstrap reanchor", "bootstrap repo"}
+
+// TestDocs checks that docs/reference/cli.md matches the commands. With -update it rewrites the page.
 func TestDocs(t *testing.T) {
-	data, err := os.ReadFile(docsFile)
-	check(t, err)
-	before, rest, hasBegin := strings.Cut(string(data), docsBegin)
-	got, after, hasEnd := strings.Cut(rest, docsEnd)
-	if !hasBegin || !hasEnd {
-		t.Fatalf("%s lacks the markers around the list of commands", docsFile)
-	}
 	root := newRoot()
 	root.InitDefaultCompletionCmd()
-	want := "```\n" + strings.Join(commandReference(root), "\n") + "```\n"
+	want := docsHeader + commandReference(root)
 	if *update {
-		check(t, os.WriteFile(docsFile, []byte(before+docsBegin+want+docsEnd+after), 0o644))
+		check(t, os.WriteFile(docsFile, []byte(want), 0o644))
 		return
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
+	got, err := os.ReadFile(docsFile)
+	check(t, err)
+	if diff := cmp.Diff(want, string(got)); diff != "" {
 		t.Errorf("%s is stale; run go test ./cmd/jaco -run TestDocs -update (-want +got):\n%s", docsFile, diff)
 	}
 }
 
-// commandReference returns one paragraph for cmd and for each command below it. It omits the flags
-// that a command shares with its parent.
-func commandReference(cmd *cobra.Command) []string {
-	if cmd.Name() == "completion" { // cobra's own command, with one subcommand per shell
+// commandReference returns one section for cmd and for each command below it.
+func commandReference(cmd *cobra.Command) string {
+	name := strings.TrimPrefix(cmd.CommandPath(), "jaco ")
+	if name == "completion" { // cobra's own command, with one subcommand per shell
 		var shells []string
 		for _, shell := range cmd.Commands() {
 			shells = append(shells, shell.Name())
 		}
-		return []string{fmt.Sprintf("%s %s\n  Print a shell completion script\n", cmd.CommandPath(), strings.Join(shells, "|"))}
+		return referenceSection(name, "Print a shell completion script.", "jaco completion "+strings.Join(shells, "|")+"\n")
 	}
-	_, arguments, _ := strings.Cut(cmd.Use, " ")
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n  %s\n", strings.TrimSpace(cmd.CommandPath()+" "+arguments), cmd.Short)
+	text, synopsis := cmd.Short+".", ownFlags(cmd)
+	if _, arguments, found := strings.Cut(cmd.Use, " "); found {
+		synopsis = cmd.CommandPath() + " " + arguments + "\n" + synopsis
+	}
+	switch {
+	case !cmd.HasParent():
+		text, synopsis = text+"\n\n"+rightsHelp, synopsis+"\n"+exitCodesHelp+"\n"
+	case slices.Contains(explainedCommands, name):
+		text = cmd.Long
+	}
+	page := referenceSection(name, text, synopsis)
+	if name == "status" {
+		page += referenceSection("status --wait", waitHelp, "")
+	}
+	for _, child := range cmd.Commands() {
+		if !child.Hidden {
+			page += commandReference(child)
+		}
+	}
+	return page
+}
+
+func referenceSection(heading, text, code string) string {
+	section := fmt.Sprintf("\n## %s\n\n%s\n", heading, text)
+	if code != "" {
+		section += "\n```\n" + code + "```\n"
+	}
+	return section
+}
+
+// ownFlags returns the usage of the flags that cmd does not share with its parent.
+func ownFlags(cmd *cobra.Command) string {
 	inParent := map[string]bool{}
 	if cmd.HasParent() {
 		for line := range strings.Lines(cmd.Parent().LocalFlags().FlagUsages()) {
 			inParent[collapseSpaces(line)] = true
 		}
 	}
+	var b strings.Builder
 	for line := range strings.Lines(cmd.LocalFlags().FlagUsages()) {
 		if !inParent[collapseSpaces(line)] {
 			b.WriteString(line)
 		}
 	}
-	paragraphs := []string{b.String()}
-	for _, child := range cmd.Commands() {
-		if !child.Hidden {
-			paragraphs = append(paragraphs, commandReference(child)...)
-		}
-	}
-	return paragraphs
+	return b.String()
 }
 
 func collapseSpaces(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -22,7 +22,7 @@ import (
 // version is set by the linker. Otherwise main derives it from the Go build information.
 var version = buildversion.Unknown
 
-// Exit codes, as documented in docs/reference/cli.md.
+// Exit codes, as documented in exitCodesHelp.
 const (
 	exitError        = 1
 	exitUsage        = 2
@@ -30,6 +30,18 @@ const (
 	exitVerification = 4
 	exitRevoked      = 5
 )
+
+const exitCodesHelp = `Exit codes:
+  0  success
+  1  error
+  2  invalid usage
+  3  not converged (--wait, --exit-code)
+  4  verification failed, or the plan has errors
+  5  token revoked`
+
+const rightsHelp = `On a node, members of the group jaco can run jaco without root. These bootstrap
+commands need root: check, init, join, repo, reanchor, recover, backup key, and
+the restore of a cluster.`
 
 // exitCodeError is an error with a specific exit code.
 type exitCodeError struct {
@@ -100,7 +112,7 @@ func newRoot() *cobra.Command {
 JACO runs the compose files of a signed git repository on Docker hosts. This
 command does not deploy anything: to change what runs, push a signed commit.
 
-` + describeCommonTasks(),
+` + describeCommonTasks() + "\n\n" + rightsHelp + "\n\n" + exitCodesHelp,
 		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -39,11 +39,14 @@ commit. Show who must approve, what would change, and what would be refused.
 The exit code is 4 if anything would be refused, or could never run.
 
 DIR is any directory in the repository. The default is the current directory.
+The plan assumes that every image exists and every container starts. It hides
+plaintext that looks like a password. That is a guess, so encrypt every secret.
 
 With --offline, no cluster is needed. The files are checked against the
 trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 With --base, they are compared with that commit instead, and the signatures of
-the commits since then are verified.
+the commits since then are verified. In CI, check out the full history. An
+offline plan cannot check the recipients of secrets.
 
 With a cluster or --base, the plan also verifies the merge of HEAD into the
 branch. It shows the approvals that count, the tags that do not, and who must

@@ -28,13 +28,30 @@ type statusFlags struct {
 	patch      patchFlags
 }
 
+// waitHelp is the part of the help of "jaco status" that explains --wait.
+const waitHelp = `With --wait, the cluster polls the repository, and the command waits until the
+branch head has converged. It also waits for requested job runs and backups.
+Without a deployment, it waits for cluster.yaml, drains and upgrades too.
+
+The wait fails if the head or an allowed signer's tag is refused, a deployment
+has failed or is held for its data, or a rollout is paused. It also fails if a
+requested run, a requested backup or an upgrade fails.
+
+In CI, use --wait --revision $SHA, because --exit-code may report on the previous
+commit. If a later commit changes the same deployment, its result counts instead.
+After a rollback by tag, the wait succeeds once the previous revision is healthy,
+unless you name the deployment and a --revision that no longer runs.`
+
 func newStatus(global *globalFlags) *cobra.Command {
 	var flags statusFlags
 	cmd := &cobra.Command{
 		Use:   "status [DEPLOYMENT[/SERVICE]]",
 		Short: "Show the sync state and health of deployments",
 		Long: `Show the sync state and health of all deployments, or the replicas of one
-deployment or service.`,
+deployment or service. REVISION is the commit that runs, and TARGET is the commit
+that should run. Add -o wide for whole reasons and ignored compose fields.
+
+` + waitHelp,
 		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch | git apply",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -55,7 +72,7 @@ deployment or service.`,
 		newStatusSubcommand(global, &flags, "certs", "List the TLS certificates of routes", renderCertificates, func(s *status.Status) any { return s.Certificates }),
 		newUnreservedSubcommand(global, &flags, "keys", "Show the rotation state of the cluster's CA and secret",
 			renderKeys, func(s *status.Status) any { return s.Keys }),
-		newUnreservedSubcommand(global, &flags, "volumes", "List the volumes on all nodes", renderVolumes,
+		newUnreservedSubcommand(global, &flags, "volumes", "List the volumes on all nodes, with approximate sizes", renderVolumes,
 			func(s *status.Status) any { return s.Volumes }),
 		newBackups(global, &flags),
 		newUnreservedSubcommand(global, &flags, "backup-requests", "List the backups requested by a tag or by before_update", renderBackupRequests,

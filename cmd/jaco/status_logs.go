@@ -21,7 +21,13 @@ func newLogs(global *globalFlags, status *statusFlags) *cobra.Command {
 		Use:   "logs DEPLOYMENT[/SERVICE]",
 		Short: "Show the container logs of a deployment or service",
 		Long: `Show the logs of all replicas of a deployment or service in time order,
-including the saved logs of containers that were removed in the last 24 hours.`,
+including the saved logs of containers that were removed in the last 24 hours.
+
+A container's stderr goes to stderr. With -o json, each line is an object with
+time, service, slot, replica, stream and text. If a line is not valid UTF-8, raw
+has its bytes in base64. Docker's default log driver replaces such bytes, so use
+the driver "local" to keep them.`,
+		Example: "  jaco status logs shop -f\n  jaco status logs shop/web --slot 1 --merge-streams --no-prefix | jq .",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		PreRunE: validOutput(&status.output),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -15,8 +15,16 @@ import (
 
 func newUsage(global *globalFlags, flags *statusFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "usage DEPLOYMENT[/SERVICE]",
-		Short:   "Show the CPU, memory and request rates of a deployment",
+		Use:   "usage DEPLOYMENT[/SERVICE]",
+		Short: "Show the CPU, memory and request rates of a deployment",
+		Long: `Show the CPU and memory of each replica, and the requests of each route.
+
+100% CPU is one core. PEAK is the highest value of the last day, and includes the
+slot's earlier replicas. A node loses its samples when jacod restarts.
+
+With -o json, each replica has one sample per minute, and -1 for a minute without
+a sample. Nodes that did not respond are listed under "missing".`,
+		Example: "  jaco status usage shop",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
