@@ -8,7 +8,7 @@ import (
 // Under RulesChanges, an approval states "this unit, from content A to content B". A unit whose
 // content on the branch is not approved stores the list of changes that lead there from its approved
 // content. The content is approved once each change has its approvals, or once the signers of all
-// changes are enough for the whole difference. docs/approve/approvals.md has the rules.
+// changes are enough for the whole difference. docs/reference/approval-rules.md has the rules.
 
 // Change leads a unit from the content of the previous change, or from its approved content, to
 // other content. It is the effect of one mainline commit, or of several that one tag approved.

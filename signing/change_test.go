@@ -21,7 +21,7 @@ func TestCommitDoesNotApproveWaitingLines(t *testing.T) {
 	}
 }
 
-// TestDocumentedExample follows the table in docs/approve/approvals.md.
+// TestDocumentedExample follows the table in docs/reference/approval-rules.md.
 func TestDocumentedExample(t *testing.T) {
 	b := newBranch(t)
 	b.add("alice", edits{shopFile: "B"})

@@ -41,7 +41,7 @@
 //
 // # Approval rules
 //
-// The numbers are those of docs/approve/approvals.md. guards_test.go tests single conditions.
+// The numbers are those of docs/reference/approval-rules.md. guards_test.go tests single conditions.
 //
 // Rule 1: each change needs its own approvals.
 //   - Code: step.trackChanges, ChangePart.approvedUnder, Trust.satisfied, step.conclude

@@ -40,7 +40,7 @@ func TestPackageDocIsCurrent(t *testing.T) {
 	if items := strings.Count(doc, "- Code") + strings.Count(doc, "- Tests"); len(lists) != items {
 		t.Errorf("only %d of the %d items for code and tests are lists of names", len(lists), items)
 	}
-	manual, err := os.ReadFile("../docs/approve/approvals.md")
+	manual, err := os.ReadFile("../docs/reference/approval-rules.md")
 	if err != nil {
 		t.Fatal(err)
 	}

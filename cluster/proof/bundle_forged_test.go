@@ -16,7 +16,7 @@ import (
 
 // TestWhatAMemberCanForge modifies a bundle at random and signs it again with a member's key. The
 // bundle must either fail verification, or report only properly signed commits as accepted. The
-// rest of a bundle depends on trust in that member; see docs/security/trust-model.md.
+// rest of a bundle depends on trust in that member; see docs/reference/trust-model.md.
 func TestWhatAMemberCanForge(t *testing.T) {
 	r := newSignedRig(t)
 	signed := []signing.Hash{r.State.Read().Meta().Anchor}

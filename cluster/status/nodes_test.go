@@ -288,7 +288,7 @@ func TestStatusWarnings(t *testing.T) {
 			[]string{"node n3 has stopped following the cluster state: claim 3 contradicts the checkpoint"}},
 		{"misled", "n1 n2 n3", Soft{Node: "n3", Quorum: true, Misled: "claim 4 refused (unsigned): no signature", Voters: set("n1", "n2", "n3")},
 			[]string{"node n3 refused data from a leader: claim 4 refused (unsigned): no signature\n" +
-				"That leader may be compromised. Run `jaco audit --type leader-misbehaviour` to find it, then replace it. See docs/security/trust-model.md."}},
+				"That leader may be compromised. Run `jaco audit --type leader-misbehaviour` to find it, then replace it. See docs/reference/trust-model.md."}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := clustertest.NewRig(t)

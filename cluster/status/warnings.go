@@ -26,7 +26,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	}
 	if in.Soft.Misled != "" {
 		out.add(CodeLeaderRefused, fmt.Sprintf("node %s refused data from a leader: %s\n"+
-			"That leader may be compromised. Run `jaco audit --type %s` to find it, then replace it. See docs/security/trust-model.md.",
+			"That leader may be compromised. Run `jaco audit --type %s` to find it, then replace it. See docs/reference/trust-model.md.",
 			in.Soft.Node, in.Soft.Misled, cluster.EventLeaderMisbehaviour))
 	}
 	out.add(CodeNoRecentCommit, freshnessWarning(in))
@@ -281,7 +281,7 @@ func quotaWarnings(leader *liveness.LeaderStatus) []string {
 	var out []string
 	for _, node := range slices.Sorted(maps.Keys(leader.OverQuota)) {
 		out = append(out, fmt.Sprintf("node %[1]s exceeded its quota for %[2]s entries in the log, so its reports are delayed\n"+
-			"Run `jaco audit --actor node:%[1]s` to see what it writes, and remove the node if it is compromised. See docs/security/trust-model.md#quotas.",
+			"Run `jaco audit --actor node:%[1]s` to see what it writes, and remove the node if it is compromised. See docs/reference/trust-model.md#quotas.",
 			node, leader.OverQuota[node]))
 	}
 	return out

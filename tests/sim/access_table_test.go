@@ -12,7 +12,7 @@ type access struct {
 	// reaches the log, so prefer one that the state then refuses.
 	request string
 	senders senders
-	// gain is what a dishonest sender achieves. Keep docs/security/trust-model.md in line with it.
+	// gain is what a dishonest sender achieves. Keep docs/reference/trust-model.md in line with it.
 	gain string
 }
 
