@@ -19,7 +19,7 @@ import (
 	testissuer "github.com/jaco-sh/jaco/tests/harness/rig/issuer"
 )
 
-// startOAuth2Proxy runs oauth2-proxy with the flags from docs/network/logins.md. It returns the replica and a
+// startOAuth2Proxy runs oauth2-proxy with the flags from docs/network/forward-auth.md. It returns the replica and a
 // function that stops it.
 func startOAuth2Proxy(t *testing.T, provider *testissuer.Mock) (Backend, func()) {
 	program, err := exec.LookPath("oauth2-proxy")

@@ -12,7 +12,7 @@
 //     replica and address, so it survives table swaps.
 //   - A request that no replica has received waits while the service's replicas are being replaced; see
 //     hold.go.
-//   - A service receives a request unchanged, apart from the headers listed in docs/network/ingress.md.
+//   - A service receives a request unchanged, apart from the headers listed in docs/reference/http-rules.md.
 //     The client must therefore pass the allow list of every route that the service could take the
 //     path for; see path_readings.go.
 //   - Only the Caddy modules imported in modules.go are linked. Caddy's state is global to the

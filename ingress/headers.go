@@ -11,7 +11,7 @@ import (
 )
 
 // forwardingHeaders are the headers in which a proxy describes the original request. Only a trusted
-// proxy may send them. A final * matches any suffix. docs/network/ingress.md has the same list.
+// proxy may send them. A final * matches any suffix. docs/reference/http-rules.md has the same list.
 var forwardingHeaders = []string{
 	"Forwarded", "Forwarded-For", "X-Forwarded", "X-Forwarded-*",
 	"X-Real-IP", "Client-IP", "X-Client-IP", "X-Cluster-Client-IP", "True-Client-IP",

@@ -8,7 +8,7 @@ import (
 )
 
 // forward passes a request to Caddy's proxy, and undoes the changes that the proxy and net/http make to
-// the response. docs/network/ingress.md lists the remaining differences.
+// the response. docs/reference/http-rules.md lists the remaining differences.
 func (h *handler) forward(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler, x *exchange) error {
 	header := w.Header()
 	delete(header, "Server")

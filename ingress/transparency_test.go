@@ -52,7 +52,7 @@ type comparison struct {
 	stripped        string
 }
 
-// permittedDifferences has one entry for each row of the table in docs/network/ingress.md. Each function
+// permittedDifferences has one entry for each row of the table in docs/reference/http-rules.md. Each function
 // changes a comparison so that the permitted difference disappears.
 var permittedDifferences = []struct {
 	headers []string
@@ -114,10 +114,10 @@ var permittedDifferences = []struct {
 	}},
 }
 
-// The tables in docs/network/ingress.md have exactly the rows of permittedDifferences and
+// The tables in docs/reference/http-rules.md have exactly the rows of permittedDifferences and
 // permittedResponseDifferences.
 func TestPermittedDifferencesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/network/ingress.md")
+	page, err := os.ReadFile("../docs/reference/http-rules.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestPermittedDifferencesAreDocumented(t *testing.T) {
 			documented = append(documented, strings.TrimSpace(strings.Split(row, "|")[1]))
 		}
 		if !slices.Equal(documented, permitted) {
-			t.Errorf("docs/network/ingress.md has the rows:\n%s\nwant:\n%s", strings.Join(documented, "\n"), strings.Join(permitted, "\n"))
+			t.Errorf("docs/reference/http-rules.md has the rows:\n%s\nwant:\n%s", strings.Join(documented, "\n"), strings.Join(permitted, "\n"))
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestExtractOneFile(t *testing.T) {
 		t.Skip("on purpose: -short; building kopia's CLI takes minutes, and make test-all runs this test")
 	}
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/restore-rules.md")
+	page, err := os.ReadFile("../../docs/reference/data-rules.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Read a backup without JACO\n")
 	section, _, _ = strings.Cut(section, "\n## ")
