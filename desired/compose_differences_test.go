@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestCorrectedResults checks each result that differs under Options.Legacy. docs/operate/upgrade-notes.md lists them.
+// TestCorrectedResults checks each result that differs under Options.Legacy. CHANGELOG.md lists them.
 func TestCorrectedResults(t *testing.T) {
 	const routed = "routes: [{domain: shop.example.com, service: web, port: 80}]"
 	web := func(d *Deployment) *Container { return &d.Service("web").Container }

@@ -11,7 +11,7 @@ import (
 
 // TestBrokenTunnelIsReportedSoon breaks a tunnel just after a round of probes, which is the worst case.
 func TestBrokenTunnelIsReportedSoon(t *testing.T) {
-	// Of the minute in docs/operate/failures.md, the rest is for two rounds of real probes and a heartbeat.
+	// Status must report a broken tunnel within a minute. The rest is for two rounds of real probes and a heartbeat.
 	const limit = 44 * time.Second
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		working := Probe{Answered: true, MTU: 1420}

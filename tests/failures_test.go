@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const failuresPage = "docs/operate/failures.md"
+const failuresPage = "docs/reference/failures.md"
 
 var (
 	// blockStart separates the headings, paragraphs and bullets of a page.

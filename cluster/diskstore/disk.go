@@ -91,7 +91,7 @@ func checkKeys(bucket *bbolt.Bucket) error {
 // DamageAdvice is the remedy for a damaged file in the data directory. It does not suggest an old copy of
 // the directory, because a voter with an old copy could vote twice in one election.
 const DamageAdvice = "move the data directory away; then join the node again with a new token or, " +
-	"if it is the cluster's only voter, run jaco bootstrap restore (see docs/operate/failures.md)"
+	"if it is the cluster's only voter, run jaco bootstrap restore (see docs/reference/failures.md)"
 
 // IsDiskFault reports whether an error means that a disk is full, read-only or failing. The operation may
 // succeed later.

@@ -317,7 +317,7 @@ func divergenceWarnings(in Input) (out []string) {
 		return out
 	}
 	return []string{fmt.Sprintf("the cluster state of node %s differs from that of %s, and no majority of the voters shows which is right\n"+
-		"Start any voter that is down. Otherwise see \"The state of two nodes differs\" in docs/operate/failures.md.", in.Soft.Node, strings.Join(others, ", "))}
+		"Start any voter that is down. Otherwise see \"The state of two nodes differs\" in docs/reference/failures.md.", in.Soft.Node, strings.Join(others, ", "))}
 }
 
 // metricsWarnings returns a warning if a deployment has the privilege "metrics" although the metrics

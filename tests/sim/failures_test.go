@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
-// The tests in this file check statements of docs/operate/failures.md.
+// The tests in this file check single failures. See docs/reference/failures.md.
 
 // playOnce runs a scenario with one seed on a converged cluster. Unlike playStalls, it does not require the
 // cluster to converge afterwards.
