@@ -152,15 +152,20 @@ func (s *step) trackChanges(unit unitReader, state *unitState, now unitContent, 
 		state.changed, state.clean = s.commit.ID, state.cleanSince()
 	}
 	// The first commit's signer has approved the anchor's files only together with that commit.
-	isFirstCommit := rv.anchor && len(rv.units) == 0
-	if isFirstCommit && len(list.changes) == 2 && len(list.changes[0].Parts[0].Signers) > 0 {
+	approvesAnchor := rv.isNewCluster() && len(list.changes) == 2 && len(list.changes[0].Parts[0].Signers) > 0
+	if approvesAnchor {
 		list.join(0, 2, list.parts())
 	}
-	if state.changes, state.proposed = list.changes, nil; len(list.changes) == 0 {
+	state.proposed = nil
+	state.changes = list.changes
+	if len(list.changes) == 0 {
 		state.changes = nil
 	}
 	return nil
 }
+
+// isNewCluster reports whether the accepted commit is the anchor, and no unit has a state yet.
+func (rv *rangeVerifier) isNewCluster() bool { return rv.anchor && len(rv.units) == 0 }
 
 // addUnverifiedChange adds a change that no verified commit made. It leads to the unit's content in
 // the accepted commit. That content comes from an anchor, or a new policy has changed which files
@@ -170,7 +175,9 @@ func (s *step) trackChanges(unit unitReader, state *unitState, now unitContent, 
 func (s *step) addUnverifiedChange(unit unitReader, list *changeList, content unitContent) error {
 	rv := s.verifier
 	part := ChangePart{Commit: rv.commit, Ignored: IgnoredUnknown}
-	if first := s.mainline(); rv.anchor && len(rv.units) == 0 && first != nil && rv.isMeantForBranch(first.commit) {
+	first := s.mainline()
+	isFirstCommit := first != nil && rv.isNewCluster()
+	if isFirstCommit && rv.isMeantForBranch(first.commit) {
 		changes, complete, err := unit.compare([]unitContent{content, {}}, same)
 		if err != nil {
 			return err
@@ -255,8 +262,11 @@ func (rv *rangeVerifier) adoptPending() error {
 			}
 		}
 		for _, a := range state.vouched[part.Paths[0]].signers {
-			counts := a.Commit == since && a.Tree.IsZero() && part.Ignored == "" || !a.Tree.IsZero() && len(state.proposed) == 0
-			if counts && !slices.ContainsFunc(part.Paths, func(path string) bool { return !slices.Contains(state.vouched[path].signers, a) }) {
+			isCommitSignature := a.Tree.IsZero()
+			signedWholeChange := isCommitSignature && a.Commit == since && part.Ignored == ""
+			approvedOnBranch := !isCommitSignature && len(state.proposed) == 0
+			omits := func(path string) bool { return !slices.Contains(state.vouched[path].signers, a) }
+			if (signedWholeChange || approvedOnBranch) && !slices.ContainsFunc(part.Paths, omits) {
 				part.Signers = append(part.Signers, a)
 			}
 		}

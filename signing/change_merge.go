@@ -244,7 +244,9 @@ func (s *step) mergesOwnWork() (bool, error) {
 		if err != nil {
 			return false, sourceErrorOf(err)
 		}
-		if who, _ := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now); !who.sameKey(merger) || len(c.Parents) == 0 || rv.predatesReanchor(c.Committer) {
+		who, _ := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now)
+		signedByMerger := who.sameKey(merger) && !rv.predatesReanchor(c.Committer)
+		if !signedByMerger || len(c.Parents) == 0 {
 			return false, nil
 		}
 		id = c.Parents[0]
@@ -274,11 +276,15 @@ func (rv *rangeVerifier) isMeantForOtherBranch(c *Commit) bool {
 func (s *step) targetingMerger() string {
 	rv := s.verifier
 	merger, err := rv.signer(s.commit.ID)
-	if err != nil || !rv.targetsBranch(s.commit) || rv.predatesReanchor(s.commit.Committer) ||
-		rv.trust.Signers[rv.trust.owners[merger.Key]].Class != Person {
-		return ""
+	switch {
+	case err != nil:
+	case !rv.targetsBranch(s.commit):
+	case rv.predatesReanchor(s.commit.Committer):
+	case rv.trust.Signers[rv.trust.owners[merger.Key]].Class != Person:
+	default:
+		return merger.Signer
 	}
-	return merger.Signer
+	return ""
 }
 
 // wasMergedElsewhere reports whether a merge has git's default subject for a merge into another
@@ -286,7 +292,11 @@ func (s *step) targetingMerger() string {
 // because whoever pushes decides which of them the cluster accepts first.
 func (rv *rangeVerifier) wasMergedElsewhere(merge *Commit) bool {
 	found := mergeDestination.FindStringSubmatch(merge.Subject())
-	return found != nil && found[1] != rv.opts.Branch && found[1] != "HEAD" && !rv.targetsBranch(merge)
+	if found == nil {
+		return false
+	}
+	namesOtherBranch := found[1] != rv.opts.Branch && found[1] != "HEAD"
+	return namesOtherBranch && !rv.targetsBranch(merge)
 }
 
 var mergeDestination = regexp.MustCompile(`^Merge (?:remote-tracking branch|branch|branches|commit|tag) '.* into (\S+)$`)

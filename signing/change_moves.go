@@ -82,7 +82,9 @@ func (r unitReader) followsRename(c *Commit) (bool, error) {
 		return slices.ContainsFunc(contents[1:], func(c unitContent) bool { return c.tree.IsZero() || c.environment != contents[0].environment }), nil
 	}
 	edited, complete, err := r.compare(contents, func(versions []version) bool {
-		return inherited(versions) || versions[0].id.IsZero() || versions[0].mode != ModeTree && !slices.Contains(versions[1:], version{})
+		deleted := versions[0].id.IsZero()
+		fileInAllParents := versions[0].mode != ModeTree && !slices.Contains(versions[1:], version{})
+		return inherited(versions) || deleted || fileInAllParents
 	})
 	return len(edited) > 0 || !complete, err
 }
@@ -90,9 +92,16 @@ func (r unitReader) followsRename(c *Commit) (bool, error) {
 // Implies reports whether every set of approvals that is enough for the path "from" is also
 // enough for the path "to".
 func (t *Trust) Implies(from, to string) bool {
-	return t.rule(from) != nil && t.rule(from) == t.rule(to) || t.needed(from) >= t.needed(to) && !slices.ContainsFunc(t.Signers, func(s Signer) bool {
-		return t.mayApprove(from, s.Name) && !t.mayApprove(to, s.Name) || t.setsImageTags(from, s.Name) && !t.setsImageTags(to, s.Name)
-	})
+	sameRule := t.rule(from) != nil && t.rule(from) == t.rule(to)
+	if sameRule {
+		return true
+	}
+	countsOnlyForSource := func(s Signer) bool {
+		approves := t.mayApprove(from, s.Name) && !t.mayApprove(to, s.Name)
+		setsTags := t.setsImageTags(from, s.Name) && !t.setsImageTags(to, s.Name)
+		return approves || setsTags
+	}
+	return t.needed(from) >= t.needed(to) && !slices.ContainsFunc(t.Signers, countsOnlyForSource)
 }
 
 // MayApprove reports whether the rule for a path counts the approvals of the named signer.
@@ -307,9 +316,13 @@ func (s *step) isApprovedSource(source unitReader, e *edit) (bool, error) {
 	list := s.verifier.units[source.site.unit].changeList()
 	for _, commit := range before {
 		content, err := source.contentAt(commit)
-		own := content == list.newest() && slices.ContainsFunc(list.commonSigners(), e.who.sameKey)
-		if err != nil || content.tree.IsZero() || content != list.approved && !own {
+		if err != nil || content.tree.IsZero() {
 			return false, err
+		}
+		approved := content == list.approved
+		own := content == list.newest() && slices.ContainsFunc(list.commonSigners(), e.who.sameKey)
+		if !approved && !own {
+			return false, nil
 		}
 	}
 	return len(before) > 0, nil

@@ -172,7 +172,8 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	}
 	shown := changes
 	switched, err := unit.switchesFiles(commits, contents)
-	if err != nil || complete && len(changes) == 0 && !switched {
+	changesNothing := complete && len(changes) == 0 && !switched
+	if err != nil || changesNothing {
 		return nil, err
 	}
 	if switched && s.verifier.rules.exemptsOwnLines {
@@ -291,10 +292,7 @@ func groupParts(shares []*share) []ChangePart {
 	var parts []ChangePart
 	for _, made := range shares {
 		p := made.part
-		at := slices.IndexFunc(parts, func(other ChangePart) bool {
-			return p.Ignored == "" && other.Ignored == "" && len(p.Paths) > 0 && len(other.Paths) > 0 &&
-				p.Moves == other.Moves && p.Renames == other.Renames && p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
-		})
+		at := slices.IndexFunc(parts, p.canJoin)
 		if at < 0 {
 			parts = append(parts, p)
 			continue
@@ -304,4 +302,13 @@ func groupParts(shares []*share) []ChangePart {
 		parts[at].Paths = slices.Compact(paths)
 	}
 	return parts
+}
+
+// canJoin reports whether one part with the paths of both parts would need the same approvals.
+func (p ChangePart) canJoin(other ChangePart) bool {
+	bothCount := p.Ignored == "" && other.Ignored == ""
+	pathsKnown := len(p.Paths) > 0 && len(other.Paths) > 0
+	sameMoves := p.Moves == other.Moves && p.Renames == other.Renames
+	sameKeys := p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
+	return bothCount && pathsKnown && sameMoves && sameKeys
 }

@@ -215,7 +215,8 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (Ignored, error) {
 		}
 	}
 	why, err := m.resolveExact(s, named)
-	if why != "" && err == nil && !onLine && m.combines() {
+	inexact := why != "" && err == nil
+	if inexact && !onLine && m.combines() {
 		return m.resolveCombined(s, named)
 	}
 	return why, err

@@ -64,7 +64,8 @@ func (m *tagMatcher) resolveCombined(s *statement, head Hash) (Ignored, error) {
 			bases = mergeBases
 		}
 		seen, err := m.heads.contentsAt(bases...)
-		if err != nil || len(seen) == 0 || slices.ContainsFunc(seen, func(c unitContent) bool { return c != p.from }) {
+		sawProposal := len(seen) > 0 && !slices.ContainsFunc(seen, func(c unitContent) bool { return c != p.from })
+		if err != nil || !sawProposal {
 			return IgnoredBase, err
 		}
 	}
@@ -121,7 +122,9 @@ func (m *tagMatcher) authorOf(s statement, head Hash) (author Approval, err erro
 			return Approval{}, err
 		}
 		who := m.commitSigner(c)
-		if author = cmp.Or(author, who); who.Signer == "" || !who.sameKey(author) {
+		author = cmp.Or(author, who)
+		signedByAuthor := who.Signer != "" && who.sameKey(author)
+		if !signedByAuthor {
 			return Approval{}, nil
 		}
 		if followsMerge := len(merges) > 0; followsMerge { // the commit could move a file that the merge has added elsewhere
@@ -139,9 +142,13 @@ func (m *tagMatcher) authorOf(s statement, head Hash) (author Approval, err erro
 func (rv *rangeVerifier) approvingSigner(c *Commit, trust *Trust) Approval {
 	who, err := trust.signature(c.Payload, c.Signature, rv.opts.Now)
 	switch {
-	case err != nil, trust.isForge(who.Signer), rv.predatesReanchor(c.Committer), !rv.isMeantForBranch(c):
-		return Approval{}
+	case err != nil:
+	case trust.isForge(who.Signer):
+	case rv.predatesReanchor(c.Committer):
+	case !rv.isMeantForBranch(c):
+	default:
+		who.Commit = c.ID
+		return who
 	}
-	who.Commit = c.ID
-	return who
+	return Approval{}
 }

@@ -95,7 +95,9 @@ func (p Position) Resolve(name string) (unit string, found bool) {
 		return "", false
 	}
 	actualFolder, actual := p.Locate(unit)
-	if actualFolder != folder || environment == "" && p.Units[unit].Environment != "" || environment != "" && environment != actual {
+	omitsEnvironment := environment == "" && p.Units[unit].Environment != ""
+	namesOtherEnvironment := environment != "" && environment != actual
+	if actualFolder != folder || omitsEnvironment || namesOtherEnvironment {
 		return "", false
 	}
 	return unit, true

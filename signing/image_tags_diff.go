@@ -86,7 +86,9 @@ func onlyImageTagsDiffer(old, next string) bool {
 	for stack := [][2]*yaml.Node{{before, after}}; len(stack) > 0; {
 		a, b := stack[len(stack)-1][0], stack[len(stack)-1][1]
 		stack = stack[:len(stack)-1]
-		if a.Kind != b.Kind || a.Style != b.Style || a.Tag != b.Tag || a.Anchor != b.Anchor || len(a.Content) != len(b.Content) {
+		sameType := a.Kind == b.Kind && a.Tag == b.Tag
+		sameNotation := a.Style == b.Style && a.Anchor == b.Anchor
+		if !sameType || !sameNotation || len(a.Content) != len(b.Content) {
 			return false
 		}
 		if a.Value != b.Value {

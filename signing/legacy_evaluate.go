@@ -198,8 +198,10 @@ func (s *legacyStep) editedSections(held vouches, own surface, bases []surface, 
 		signers := rv.trust.vouchers(who)
 		for _, base := range before {
 			was, waiting := base.at(path), state.vouched[path]
-			if was != approved.at(path) && !slices.ContainsFunc(held.of(path, was), isSigner) &&
-				(waiting.content != was || !slices.ContainsFunc(waiting.signers, isSigner)) {
+			baseApproved := was == approved.at(path)
+			signedInStep := slices.ContainsFunc(held.of(path, was), isSigner)
+			signedEarlier := waiting.content == was && slices.ContainsFunc(waiting.signers, isSigner)
+			if !baseApproved && !signedInStep && !signedEarlier {
 				signers = nil
 			}
 		}

@@ -109,7 +109,9 @@ func (s *legacyStep) blockedProposals(at site, state unitState) proposalSet {
 	folder := at.path()
 	kept := proposalSet{}
 	for path, p := range s.proposalsOf(state) {
-		if path == folder || path == deployDir && at.unit != ClusterUnit || strings.HasPrefix(path, folder+"/") {
+		inFolder := path == folder || strings.HasPrefix(path, folder+"/")
+		containsFolder := path == deployDir && at.unit != ClusterUnit
+		if inFolder || containsFolder {
 			kept[path] = p
 		}
 	}
@@ -139,10 +141,11 @@ func (s *legacyStep) addUntrackedPaths(at site, state unitState, differing []dif
 	for _, d := range differing {
 		pending, isPending := state.vouched[d.path]
 		written := slices.ContainsFunc(s.vouches[s.commit.ID][d.path], func(v vouch) bool { return v.content == d.now })
+		alreadyWaits := isPending && pending.content == d.now
 		switch {
 		case isSectionPath(d.path) && whole:
 			added = append(added, Proposal{Path: clusterFile, Edited: true})
-		case whole, !isSectionPath(d.path) && !written && (!isPending || pending.content != d.now):
+		case whole, !isSectionPath(d.path) && !written && !alreadyWaits:
 			added = append(added, Proposal{Path: d.path, Content: d.now.id, Edited: true})
 		}
 	}

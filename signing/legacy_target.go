@@ -79,7 +79,12 @@ func (s *legacyStep) targetedByTag(n commitChange, at site) (bool, error) {
 			continue
 		}
 		who, valid := o.signer(rv, rv.trust)
-		if valid && (c.area == areaTrust && rv.trust.isRoot(who.Signer) || c.area != areaTrust && rv.trust.In(at.environment).mayApprove(c.path, who.Signer)) {
+		if !valid {
+			continue
+		}
+		approvesPolicy := c.area == areaTrust && rv.trust.isRoot(who.Signer)
+		approvesFile := c.area != areaTrust && rv.trust.In(at.environment).mayApprove(c.path, who.Signer)
+		if approvesPolicy || approvesFile {
 			s.countTag(o)
 			return true, nil
 		}

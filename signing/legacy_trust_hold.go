@@ -61,8 +61,12 @@ func (rv *rangeVerifier) collectTrustApprovals(s *legacyStep) error {
 		offers = slices.Concat(offers, mergeTags(c))
 	}
 	for _, o := range offers {
-		if o.scope == TrustUnit && (o.tag.Object == c.ID || o.mergetag && h.segment[o.tag.Object]) &&
-			h.add(rv, o.tag.Payload, o.tag.Signature) && !o.mergetag {
+		namesChange := o.tag.Object == c.ID || o.mergetag && h.segment[o.tag.Object]
+		if o.scope != TrustUnit || !namesChange {
+			continue
+		}
+		added := h.add(rv, o.tag.Payload, o.tag.Signature)
+		if added && !o.mergetag {
 			h.counted[o.id] = true
 		}
 	}

@@ -177,9 +177,10 @@ func (h *history) guessDropped(before, commit Hash) (func(*Signer, Key) bool, er
 	was, now := squeeze(texts[0]), squeeze(texts[1])
 	return func(s *Signer, key Key) bool {
 		entry, fingerprint := entryOf(texts[0], s.Name), squeeze(strings.TrimPrefix(key.Fingerprint, "SHA256:"))
-		return strings.Count(now, fingerprint) > strings.Count(was, fingerprint) ||
-			entry != entryOf(texts[1], s.Name) ||
-			slices.ContainsFunc(changes, func(c change) bool { return c.path != trustFile && strings.Contains(entry, c.path) })
+		addsFingerprint := strings.Count(now, fingerprint) > strings.Count(was, fingerprint)
+		editsEntry := entry != entryOf(texts[1], s.Name)
+		isSignersKeyFile := func(c change) bool { return c.path != trustFile && strings.Contains(entry, c.path) }
+		return addsFingerprint || editsEntry || slices.ContainsFunc(changes, isSignersKeyFile)
 	}, nil
 }
 

@@ -157,7 +157,9 @@ func (h *history) eachClusterDifference(read SectionReader, approved Hash, here 
 		return blockCause{}, err
 	}
 	changed := after.changedFrom(before)
-	if len(changed) == 0 || before.problem != "" || after.problem != "" || !maps.Equal(before.others, after.others) {
+	bothValid := before.problem == "" && after.problem == ""
+	onlySectionsDiffer := bothValid && len(changed) > 0 && maps.Equal(before.others, after.others)
+	if !onlySectionsDiffer {
 		if err := visit(clusterFile, here); err != nil {
 			return blockCause{}, err
 		}

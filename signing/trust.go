@@ -258,12 +258,17 @@ func signatureRefusal(err error) error {
 }
 
 // stillValid reports whether an earlier approval still counts. Its key must still belong to the
-// same signer. The key must not be suspended, or be revoked in trust.yaml or by its own OpenPGP key
-// block.
+// same signer, and be neither revoked nor suspended.
 func (t *Trust) stillValid(a Approval) bool {
 	at, listed := t.owners[a.Key]
-	_, revoked := t.revoked[a.Key]
-	return listed && !revoked && !t.selfRevoked[a.Key] && !t.suspended[a.Key] && t.Signers[at].Name == a.Signer
+	sameOwner := listed && t.Signers[at].Name == a.Signer
+	return sameOwner && !t.isRevokedOrSuspended(a.Key)
+}
+
+// isRevokedOrSuspended reports whether a key is suspended, or revoked in trust.yaml or by its own OpenPGP key block.
+func (t *Trust) isRevokedOrSuspended(fingerprint string) bool {
+	_, revoked := t.revoked[fingerprint]
+	return revoked || t.selfRevoked[fingerprint] || t.suspended[fingerprint]
 }
 
 // rule returns the last rule that matches the path, or nil. For a guarded section of cluster.yaml
@@ -329,11 +334,12 @@ func (t *Trust) usable(s *Signer, now time.Time) bool {
 // usableKey reports whether a key of the signer can sign at the given time. The signer must not have
 // expired, and the key must be neither revoked nor suspended, and be within its validity period.
 func (t *Trust) usableKey(s *Signer, fingerprint string, now time.Time) bool {
-	_, revoked := t.revoked[fingerprint]
-	return s.validAt(now) && !revoked && !t.selfRevoked[fingerprint] && !t.suspended[fingerprint] &&
-		slices.ContainsFunc(s.Keys, func(k Key) bool {
-			return k.Fingerprint == fingerprint && k.checkTime(now) == nil && !k.openPGPExpired(now)
-		})
+	if !s.validAt(now) || t.isRevokedOrSuspended(fingerprint) {
+		return false
+	}
+	return slices.ContainsFunc(s.Keys, func(k Key) bool {
+		return k.Fingerprint == fingerprint && k.checkTime(now) == nil && !k.openPGPExpired(now)
+	})
 }
 
 // usableRoot returns the root signers who can sign now, sorted.

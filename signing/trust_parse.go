@@ -274,7 +274,8 @@ func (r *trustReader) keyEntry(n *yaml.Node, value, signer string) ([]Key, error
 // escape that directory.
 func (r *trustReader) keyFile(n *yaml.Node, name string) ([]byte, error) {
 	ext := path.Ext(name)
-	if path.Clean(name) != name || (ext != ".asc" && ext != ".pub" && !isAllowedSigners(name)) {
+	isKeyFile := ext == ".asc" || ext == ".pub" || isAllowedSigners(name)
+	if path.Clean(name) != name || !isKeyFile {
 		return nil, trustError(n.Line, "key file %q: expected keys/NAME.asc, keys/NAME.pub or keys/allowed_signers", clip([]byte(name)))
 	}
 	if data, read := r.files[name]; read {

@@ -80,7 +80,11 @@ func (s *step) trustAfter() *Trust {
 // revisit evaluates the accepted commit again, to apply approval tags that were pushed after the
 // commit was accepted. A tag can approve a pending unit, or reapprove an outdated or suspect unit.
 func (rv *rangeVerifier) revisit() error {
-	if rv.anchor || len(rv.tags.ids) == 0 || !rv.opts.Guards(rv.trust) && !rv.anyWaiting() {
+	if rv.anchor || len(rv.tags.ids) == 0 {
+		return nil
+	}
+	allowsReapprovals := rv.opts.Guards(rv.trust)
+	if !allowsReapprovals && !rv.anyWaiting() {
 		return nil
 	}
 	c, err := rv.history.commit(rv.commit)
@@ -184,9 +188,12 @@ func (s *step) affectedUnits(edited []string) ([]string, error) {
 // mayApprovePending reports whether the step brings a new policy or an approval that could approve
 // a pending unit. Approvals of earlier commits were already considered in their own steps.
 func (s *step) mayApprovePending(unit site) (bool, error) {
-	if s.trust != nil || s.revisit ||
-		slices.ContainsFunc(s.trailers, func(c trailerApproval) bool { return unit.inScope(c.unit) }) ||
-		slices.ContainsFunc(s.mergeTags, func(o *tagOffer) bool { return unit.inScope(o.scope) }) {
+	if s.trust != nil || s.revisit {
+		return true, nil
+	}
+	hasTrailer := slices.ContainsFunc(s.trailers, func(c trailerApproval) bool { return unit.inScope(c.unit) })
+	hasMergeTag := slices.ContainsFunc(s.mergeTags, func(o *tagOffer) bool { return unit.inScope(o.scope) })
+	if hasTrailer || hasMergeTag {
 		return true, nil
 	}
 	return s.verifier.tags.anyPointsTo(s.verifier.history, unit, s.members)
@@ -239,7 +246,9 @@ func (h *history) entryVersion(s surface, name string) (version, error) {
 // deployable returns v if v has the right type for the unit: a regular file for cluster.yaml, and a
 // tree for a deployment. Otherwise it returns the zero version.
 func (v version) deployable(unit string) version {
-	if unit == ClusterUnit && isFile(v.mode) || unit != ClusterUnit && v.mode == ModeTree {
+	isClusterFile := unit == ClusterUnit && isFile(v.mode)
+	isDeploymentFolder := unit != ClusterUnit && v.mode == ModeTree
+	if isClusterFile || isDeploymentFolder {
 		return v
 	}
 	return version{}

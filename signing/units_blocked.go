@@ -179,7 +179,8 @@ func (s *step) block(at site, state unitState, here version, cause blockCause) *
 	was := state.blocked.cause(at.unit)
 	// If the content is unchanged, the parse error is the same problem, even if another JACO
 	// version worded the error differently.
-	if was == cause || was.kind == cause.kind && cause.detail != "" && s.keepsContent(at, here) {
+	mayBeReworded := was.kind == cause.kind && cause.detail != ""
+	if was == cause || mayBeReworded && s.keepsContent(at, here) {
 		blocked.Since = state.blocked.Since
 	}
 	return blocked
