@@ -59,20 +59,30 @@ func TestTrailerOfAnotherAuthorGrantsNothing(t *testing.T) {
 }
 
 // carol edits cluster.yaml while clusters/prod.yaml replaces it, so no commit's change of the unit has her lines.
+// Under RulesChanges, only the function unexplained finds them. Under later rules, hiddenShareOf finds them first.
 func TestMergeDoesNotApproveLinesThatNoCommitShows(t *testing.T) {
 	const own = "clusters/prod.yaml"
-	for hidden, want := range map[string]string{"backup: evil\n": ClusterUnit + "?", "": ""} {
-		t.Run(hidden, func(t *testing.T) {
+	for name, c := range map[string]struct {
+		rules        Rules
+		hidden, want string
+	}{
+		"hidden lines, RulesChanges":     {RulesChanges, "backup: evil\n", ClusterUnit + "?"},
+		"hidden lines, RulesRelease5":    {RulesRelease5, "backup: evil\n", ClusterUnit + "?"},
+		"no hidden lines, RulesChanges":  {RulesChanges, "", ""},
+		"no hidden lines, RulesRelease5": {RulesRelease5, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
 			b := newBranch(t, `  - {paths: [cluster.yaml], signers: [alice]}`, "environments: [prod]", "cluster_sections: {backup: {signers: [alice]}}")
+			b.rules = c.rules
 			b.at.Environments = []string{"prod"}
 			base := b.add("alice", edits{clusterFile: "sync: 1\n", own: "sync: 1\n"})
-			side := b.commit("carol", "Side", edits{clusterFile: "sync: 1\n" + hidden}, base)
+			side := b.commit("carol", "Side", edits{clusterFile: "sync: 1\n" + c.hidden}, base)
 			b.want("")
 			b.approve("alice", "cluster@prod", b.add("alice", edits{own: gone}))
 			b.want("")
 			side = b.merge("carol", "Update", nil, base, side, b.tip)
-			b.mergeIn("hub", b.tip, b.commit("alice", "Edit", edits{clusterFile: "sync: 2\n" + hidden}, side), nil)
-			b.want(want)
+			b.mergeIn("hub", b.tip, b.commit("alice", "Edit", edits{clusterFile: "sync: 2\n" + c.hidden}, side), nil)
+			b.want(c.want)
 		})
 	}
 }
