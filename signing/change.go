@@ -47,7 +47,8 @@ type ChangePart struct {
 	Moves bool `json:"moves,omitempty"`
 	// Renames is the unit that the files came from, if the commit removed that unit and no other files.
 	Renames string `json:"renames,omitempty"`
-	// Ignored is set if the commit has no signature that counts for another reason.
+	// Ignored is the reason why the commit's signature does not approve the part. It is empty if the
+	// signature counts, or if the only reason is that a forge signed the commit.
 	Ignored Ignored `json:"ignored,omitempty"`
 }
 

@@ -212,8 +212,9 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	return made, err
 }
 
-// hiddenShareOf is shareOf for a commit without changes of its own. A merged merge can still change the cluster's
-// settings: one side edits cluster.yaml while clusters/ENVIRONMENT.yaml hides it, and the other side deletes that file.
+// hiddenShareOf returns an unapproved share for a merge on a side branch that changes the cluster's settings
+// without a change of its own. That happens if one side edits cluster.yaml while clusters/ENVIRONMENT.yaml
+// replaces it, and the other side deletes that file. For any other commit, the result is nil.
 func (s *step) hiddenShareOf(e *edit, unit unitReader) (*share, error) {
 	isMergedMerge := len(e.commit.Parents) > 1 && e != s.mainline()
 	if !s.verifier.rules.findsHiddenClusterEdits || !isMergedMerge || unit.site.unit != ClusterUnit {

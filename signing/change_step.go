@@ -16,8 +16,8 @@ type edit struct {
 	who     Approval
 	forge   bool    // who is a forge
 	ignored Ignored // why the signature counts for no unit, or ""
-	// targetedBy is set if the commit meets require_target only through the merge of this person. The
-	// signature then counts only for the files that this person may approve.
+	// targetedBy names the person whose merge meets require_target on behalf of the commit. The commit's
+	// signature then counts only for the files that this person may approve. It is "" if the commit needs no such merge.
 	targetedBy string
 	// changes is keyed by the path of an entry of deployments/, or by clusterFile, or by trustFile for all
 	// trust files.

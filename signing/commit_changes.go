@@ -13,8 +13,9 @@ type change struct {
 	unit string // "" if the path belongs to no unit
 	now  version
 	was  version // in the first of the compared commits that has the path
-	// added is set if the path exists, and one of the compared commits lacks it. In a merge, git applies
-	// one side's edit of a file under the name that the other side has given it.
+	// added marks a path that may be the destination of a moved file: it exists in the commit, but not in
+	// every compared commit. For a merge, it is enough that one side lacks the path, because git applies
+	// that side's edits of a file under the new name that the other side gave it.
 	added bool
 }
 

@@ -23,7 +23,8 @@ type Position struct {
 	// NotBefore is the date of the signature that completed the last reanchor, in Unix seconds. Commits and tags
 	// with an earlier date do not count, because they may have counted in the abandoned history.
 	NotBefore int64 `json:"not_before,omitempty"`
-	// Policy is set if the trust files of Commit are not simply in force.
+	// Policy describes a change of the trust files that has not taken effect, and the suspended keys. It is nil
+	// if the trust files of Commit are in force and no key is suspended.
 	Policy *WaitingPolicy `json:"policy,omitempty"`
 }
 

@@ -60,17 +60,19 @@ type View struct {
 	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
 	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
 	Holders map[string]string
-	// CurrentHolders is like Holders, but also considers the running revisions.
+	// CurrentHolders maps the same volumes to the deployment that holds their data now. Unlike Holders, it also
+	// considers the running revisions.
 	CurrentHolders map[string]string
-	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment has neither
-	// taken back nor a privilege for. The agent refuses to use them as unnamed volumes.
+	// Withheld maps each volume that its original deployment may no longer use to the deployment that holds it.
+	// A volume leaves the map if the original deployment takes it back, or is granted its privilege. The agent
+	// refuses to mount a withheld volume as another deployment's unnamed volume.
 	Withheld map[string]string
 	// Released lists the domains and ports that deployments have recently stopped declaring.
 	Released []desired.Released
 	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster superseded as it
 	// caught up with the branch. Those revisions may have run before the recovery.
 	Skipped []SkippedVolume
-	// PastChoices is empty unless the cluster was recovered.
+	// PastChoices lists the copies of data that replaced revisions selected. Only a recovered cluster records them.
 	PastChoices PastChoices
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
@@ -222,7 +224,7 @@ type Accepted struct {
 	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
 	// describe the last revision that does.
 	Invalid *Invalid
-	// Unstarted belongs to that newer revision.
+	// Unstarted describes the approved changes that have not run, because that newer revision is invalid.
 	Unstarted Unstarted
 	// Leaving is set if the branch no longer has the deployment. Removed is also set once that removal is
 	// approved; see View.WithoutRemoved.
@@ -230,7 +232,8 @@ type Accepted struct {
 	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
 	// cluster accepted that restore. Later backups cannot be restored. The key is the Docker name.
 	RestoreLimits map[string]time.Time
-	// PathDates is nil for revisions that were accepted before signing.RulesChanges.
+	// PathDates holds the date of the first revision that mounted each host path. It is nil for revisions that
+	// were accepted before signing.RulesChanges.
 	PathDates PathDates
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. The other retained revisions are linked in
