@@ -39,9 +39,9 @@ func TestQuickStartLength(t *testing.T) {
 	}
 	page := func(commands, installation string) []manual.Block {
 		return []manual.Block{
+			{Section: manual.InstallSection, Script: installation},
 			{Section: manual.QuickStartSection, Script: commands},
 			{Section: manual.QuickStartSection, Script: "curl https://" + manual.Domain + "\n", Sample: "Hello\n"},
-			{Section: manual.InstallSection, Script: installation},
 		}
 	}
 	const install = "apt-get update\n"
@@ -57,7 +57,8 @@ func TestQuickStartLength(t *testing.T) {
 		"a script by its path":       page("./setup\n", install),
 		"a remote command":           page("ssh root@node-1 ls\n", install),
 		"a step in the installation": page("ls\n", install+"ssh-keygen\n"),
-		"no response":                page("ls\n", install)[:1],
+		"no response":                page("ls\n", install)[:2],
+		"no installation":            page("ls\n", install)[1:],
 	} {
 		if manual.CheckQuickStart(blocks) == nil {
 			t.Errorf("%s: the page was accepted", name)

@@ -10,7 +10,7 @@ import (
 )
 
 // plain normalizes a request in place for comparison. It unifies equivalent notations, and removes
-// the intended differences that docs/start/migrate.md lists. beside is the host directory that holds the
+// the intended differences that docs/reference/compose.md lists. beside is the host directory that holds the
 // files next to the compose file.
 func plain(r request, beside string) request {
 	host := r["HostConfig"].(map[string]any)

@@ -29,8 +29,7 @@ var (
 	hiddenSteps = regexp.MustCompile("[;&|`(]|<<|^(sh|bash|make|source|eval|xargs|sudo|env|\\S*[./]\\S*)( |$)|^ssh .*@\\S+ ")
 )
 
-// ReadTutorial returns the blocks of the tutorial at path, in the order in which a reader runs them. It fails
-// if the quick start has too many commands.
+// ReadTutorial returns the blocks of the tutorial at path. It fails if the quick start has too many commands.
 func ReadTutorial(path string) ([]Block, error) {
 	page, err := os.ReadFile(path)
 	if err != nil {
@@ -43,9 +42,7 @@ func ReadTutorial(path string) ([]Block, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	isInstall := func(b Block) bool { return b.Section == InstallSection }
-	install := slices.DeleteFunc(slices.Clone(blocks), func(b Block) bool { return !isInstall(b) })
-	return slices.Concat(install, slices.DeleteFunc(blocks, isInstall)), nil
+	return blocks, nil
 }
 
 // commands returns the block's commands, with continuation lines joined.
@@ -55,8 +52,9 @@ func (b Block) commands() []string {
 
 // CheckQuickStart counts the commands up to the first HTTPS response, apart from the installation.
 func CheckQuickStart(blocks []Block) error {
-	if blocks[0].Section != QuickStartSection {
-		return errors.New("the tutorial does not begin with the quick start")
+	afterInstall := slices.IndexFunc(blocks, func(b Block) bool { return b.Section != InstallSection })
+	if afterInstall < 1 || blocks[afterInstall].Section != QuickStartSection {
+		return errors.New("the tutorial does not begin with the installation, followed by the quick start")
 	}
 	count, responded := 0, false
 	for _, b := range blocks {
