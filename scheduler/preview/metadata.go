@@ -72,30 +72,34 @@ func (p *planner) warnOfMetadataAccess() {
 	maps.Copy(deployments, p.next)
 	settings := p.clusterSettings()
 	before, after := newMetadataAccess(p.old, settings, p.Trust, p.position()), newMetadataAccess(deployments, settings, policy, p.after)
+	after.warnOfLosses(p.plan, before, p.displayName)
+}
+
+// warnOfLosses adds a warning to the plan for the deployments that have less access than before. The function
+// displayName returns a deployment's name as users write it.
+func (a metadataAccess) warnOfLosses(plan *Plan, before metadataAccess, displayName func(string) string) {
+	list := func(deployments []string) string {
+		names := make([]string, len(deployments))
+		for i, name := range deployments {
+			names[i] = displayName(name)
+		}
+		return strings.Join(names, ", ")
+	}
 	var unprivileged []string
-	for _, name := range slices.Sorted(maps.Keys(deployments)) {
-		for _, network := range after.lostNetworks(before, name) {
-			blockers := after.blockers[network]
+	for _, name := range slices.Sorted(maps.Keys(a.networks)) {
+		for _, network := range a.lostNetworks(before, name) {
+			blockers := a.blockers[network]
 			if slices.Contains(blockers, name) {
 				unprivileged = append(unprivileged, name)
 				break
 			}
-			p.plan.Warnf(status.CodeTrustChange, "%s will lose access to the cloud's metadata service through network %s, because %s %s also on that network "+
+			plan.Warnf(status.CodeTrustChange, "%s will lose access to the cloud's metadata service through network %s, because %s %s also on that network "+
 				"without the privilege %s (docs/approve/privileges.md)",
-				p.displayName(name), network, p.displayNames(blockers), cluster.OneOrMany(len(blockers), "is", "are"), desired.PrivilegeCloudMetadata)
+				displayName(name), network, list(blockers), cluster.OneOrMany(len(blockers), "is", "are"), desired.PrivilegeCloudMetadata)
 		}
 	}
 	if len(unprivileged) > 0 {
-		p.plan.Warnf(status.CodeTrustChange, "%s will lose access to the cloud's metadata service at once, also in running containers; "+
-			"if a deployment uses the node's instance role, grant it the privilege %s in trust.yaml", p.displayNames(unprivileged), desired.PrivilegeCloudMetadata)
+		plan.Warnf(status.CodeTrustChange, "%s will lose access to the cloud's metadata service at once, also in running containers; "+
+			"if a deployment uses the node's instance role, grant it the privilege %s in trust.yaml", list(unprivileged), desired.PrivilegeCloudMetadata)
 	}
-}
-
-// displayNames returns a complete list of the names, as users write them.
-func (p *planner) displayNames(deployments []string) string {
-	names := make([]string, len(deployments))
-	for i, name := range deployments {
-		names[i] = p.displayName(name)
-	}
-	return strings.Join(names, ", ")
 }
