@@ -1,8 +1,10 @@
 # Fields that no other valid example in the repository uses; see TestSchemasAgreeWithParsers.
 notifications:
-  statuses: {forge: github, repository: acme/fleet, token: forge-token, insecure: false}
+  statuses: {forge: github, repository: acme/fleet, token: forge-token, insecure: false,
+    api: "https://git.example.com/api/v1", link: "https://status.example.com"}
   channels:
     ops: {type: slack, url_secret: ops-url, insecure: false}
+    pager: {type: webhook, url: "https://pager.example.com/jaco", secret: pager-secret}
 upgrade:
   version: v1.5.0
   url: https://example.com/jacod-{arch}
@@ -29,6 +31,8 @@ backup:
         host_key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6
 oidc: {issuer: "https://id.example.com", client_id: jaco, client_secret: oidc, scopes: [email, roles], groups_claim: roles, dashboard_users: {groups: [ops], emails: ["*@example.com"]},
   dashboard_readers: [{groups: [qa], emails: [qa@example.com], deployments: ["*@staging"], logs: true}]}
-ingress: {webhook_secret: webhook}
+ingress:
+  webhook_secret: webhook
+  acme: {ca: "https://ca.example.com/acme/directory", eab: {key_id: kid-1, mac_key: acme-mac}}
 dashboard: {domain: status.example.com, login: oidc}
 metrics: {enabled: true, port: 7081}
