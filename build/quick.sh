@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs the short unit tests of the packages that differ from a base commit, and of the packages that
-# import them. The base is the first argument, or else the upstream branch, or else HEAD.
+# Runs the short unit tests of the packages that differ from a base commit. If they pass, it runs
+# the tests of the packages that import them. The base is the first argument, or else the upstream
+# branch, or else HEAD.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,6 +30,12 @@ if [ -z "$packages" ]; then
 	echo "quick: no unit test depends on the changes since $base"
 	exit 0
 fi
-# Many tests mostly wait, so several packages share each CPU.
-# shellcheck disable=SC2086 # import paths have no spaces
-JACO_QUICK=1 exec go test -vet=off -short -p $((3 * $(getconf _NPROCESSORS_ONLN))) $packages
+
+first=$(grep -xF "$changed" <<<"$packages" || true)
+dependants=$(grep -vxF "$changed" <<<"$packages" || true)
+for group in "$first" "$dependants"; do
+	[ -n "$group" ] || continue
+	# Many tests mostly wait, so several packages share each CPU.
+	# shellcheck disable=SC2086 # import paths have no spaces
+	JACO_QUICK=1 go test -vet=off -short -p $((3 * $(getconf _NPROCESSORS_ONLN))) $group
+done
