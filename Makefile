@@ -1,7 +1,5 @@
 # JACO, GitOps edition.
 
-VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
-LDFLAGS  := -s -w -X main.version=$(VERSION)
 # "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
 # and MORE in full. Tests that -short skips call stage.Full.
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
@@ -22,11 +20,15 @@ export CGO_ENABLED ?= 0
 
 .PHONY: build
 build: ## Build the static jaco and jacod binaries into bin/
-	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/jaco ./cmd/jacod
+	version=$$(build/version.sh) && $(GO) build -trimpath -ldflags "-s -w -X main.version=$$version" -o bin/ ./cmd/jaco ./cmd/jacod
 
 .PHONY: packages
 packages: ## Build the release files into dist/ (ARCHES=amd64 builds only the Linux files of one architecture)
-	build/package.sh $(VERSION) $(ARCHES)
+	build/package.sh $(ARCHES)
+
+.PHONY: reproducible
+reproducible: ## Build the release files of the last commit twice, and compare them (ARCHES=amd64 builds fewer)
+	build/reproducible.sh $(ARCHES)
 
 .PHONY: release
 release: packages ## Build the packages and sign their checksums (KEY=file, an SSH key listed in build/release_signers)
@@ -34,10 +36,10 @@ release: packages ## Build the packages and sign their checksums (KEY=file, an S
 
 .PHONY: image
 image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushes it for amd64 and arm64)
-	docker buildx build $(if $(PUSH),--platform linux/amd64 --platform linux/arm64 --push,--load) -f build/image/Dockerfile -t $(IMAGE):$(VERSION) dist
+	docker buildx build $(if $(PUSH),--platform linux/amd64 --platform linux/arm64 --push,--load) -f build/image/Dockerfile -t $(IMAGE):$$(build/version.sh) dist
 
 .PHONY: quick
-quick: ## Run the unit tests of the changed packages and their dependants; needs no root (BASE=commit)
+quick: ## Run the unit tests of the changed packages, then of their dependants; needs no root (BASE=commit)
 	build/quick.sh $(BASE)
 
 .PHONY: test
@@ -99,8 +101,12 @@ check: ## Check formatting, vet, lint, the architecture rules and generated code
 	build/check.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint, pinned in build/tools/lint.mod
-	$(GO) tool -modfile=build/tools/lint.mod golangci-lint run ./...
+lint: ## Run golangci-lint, pinned in build/tools/lint/go.mod
+	$(GO) tool -modfile=build/tools/lint/go.mod golangci-lint run ./...
+
+.PHONY: vulncheck
+vulncheck: ## Report known vulnerabilities in the code that jaco and jacod call; needs vuln.go.dev
+	$(GO) tool -modfile=build/tools/vuln/go.mod govulncheck ./cmd/jaco ./cmd/jacod
 
 .PHONY: generate
 generate: ## Regenerate the code below proto/ with pinned tools

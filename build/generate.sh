@@ -5,7 +5,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-buf=(go tool -modfile=build/tools/buf.mod buf)
+buf=(go tool -modfile=build/tools/buf/go.mod buf)
 "${buf[@]}" lint --config build/tools/buf.yaml .
 rm -f proto/jaco/v1/*.pb.go
 "${buf[@]}" generate --config build/tools/buf.yaml --template build/tools/buf.gen.yaml .

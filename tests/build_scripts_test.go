@@ -28,25 +28,6 @@ func runBuildScript(t *testing.T, dir, command string, env ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-func TestPackageVersion(t *testing.T) {
-	for _, test := range []struct{ tag, version, deb, apk string }{
-		{"other", "46b3b30b", "0.0.0+git20260102030405", "0.0.0_git20260102030405"},
-		{"v1.2.3", "v1.2.3", "1.2.3", "1.2.3"},
-		{"v1.2.3", "v1.2.3-dirty", "1.2.3+git20260102030405", "1.2.3_git20260102030405"},
-		{"v1.2.3-rc.1", "v1.2.3-rc.1", "1.2.3-rc.1", "1.2.3_rc1"},
-		{"v1.2.3-rc1", "v1.2.3-rc1-dirty", "1.2.3-rc1+git20260102030405", "1.2.3_rc1_git20260102030405"},
-	} {
-		got := runBuildScript(t, t.TempDir(), `git init -q -b main
-			git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m first
-			git tag "$TAG"
-			for format in deb apk; do "$BUILD/package/version.sh" "$VERSION" $format; done`,
-			"TAG="+test.tag, "VERSION="+test.version, "GIT_COMMITTER_DATE=2026-01-02T03:04:05Z")
-		if want := test.deb + "\n" + test.apk; got != want {
-			t.Errorf("%s: got %q, want %q", test.version, got, want)
-		}
-	}
-}
-
 // TestDebianMirror gives apt the sources and package lists of several kinds of machine. Nothing is
 // downloaded.
 func TestDebianMirror(t *testing.T) {

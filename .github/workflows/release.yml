@@ -14,6 +14,8 @@ jobs:
         with:
           fetch-depth: 0 # suites build older versions
           persist-credentials: false
+      # This fails if the tag differs from the file VERSION, or has no section in CHANGELOG.md.
+      - run: build/notes.sh "$GITHUB_REF_NAME"
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: go.mod
@@ -43,6 +45,7 @@ jobs:
       - env:
           RELEASE_KEY: ${{ secrets.RELEASE_KEY }}
         run: |
+          test "$(build/version.sh)" = "$GITHUB_REF_NAME"
           install -m 600 /dev/stdin "$RUNNER_TEMP/key" <<<"$RELEASE_KEY"
           make release KEY="$RUNNER_TEMP/key"
           rm "$RUNNER_TEMP/key"
@@ -53,7 +56,9 @@ jobs:
           sudo apt-get install -y qemu-user-static # runs apt in the arm64 image
           docker buildx create --use
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          make image PUSH=1 IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}" VERSION="$GITHUB_REF_NAME"
+          make image PUSH=1 IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
       - env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*
+        run: |
+          build/notes.sh "$GITHUB_REF_NAME" >"$RUNNER_TEMP/notes.md"
+          gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file "$RUNNER_TEMP/notes.md" dist/*

@@ -66,7 +66,7 @@ func freeAddress(t testing.TB) string {
 // tool builds a program that is pinned in build/tools, and returns its path.
 func tool(t testing.TB, module, name string) string {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), "go", "tool", "-n", "-modfile=build/tools/"+module+".mod", name)
+	command := exec.CommandContext(t.Context(), "go", "tool", "-n", "-modfile=build/tools/"+module+"/go.mod", name)
 	command.Dir, command.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
 	program, err := command.Output()
 	must(t, err)

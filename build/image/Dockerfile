@@ -1,6 +1,5 @@
 # The jaco CLI for CI jobs. The build context is dist/; see docs/develop/release.md.
-ARG BASE=debian:trixie-slim
-FROM $BASE
+FROM debian:13-slim
 
 # A CI runner may check out the repository as another user than the job's user. git would refuse
 # that checkout, and "jaco status plan" could not compare the files with HEAD or verify commits.
@@ -11,6 +10,7 @@ RUN apt-get update \
 
 ARG TARGETARCH
 COPY jaco-linux-$TARGETARCH /usr/local/bin/jaco
+COPY LICENSE THIRD_PARTY_NOTICES.txt /usr/share/doc/jaco/
 
 LABEL org.opencontainers.image.source=https://github.com/jaco-sh/jaco \
       org.opencontainers.image.description="The JACO CLI, with git and ssh" \

@@ -23,6 +23,7 @@ contents:
   - {src: completions/_jaco, dst: /usr/share/zsh/site-functions/_jaco, packager: rpm, file_info: {mode: 0644}}
   - {src: completions/_jaco, dst: /usr/share/zsh/site-functions/_jaco, packager: apk, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/jaco/copyright, file_info: {mode: 0644}}
+  - {src: THIRD_PARTY_NOTICES.txt, dst: /usr/share/doc/jaco/THIRD_PARTY_NOTICES.txt, file_info: {mode: 0644}}
   - {src: units/jacod.service, dst: /usr/lib/systemd/system/jacod.service, packager: deb, file_info: {mode: 0644}}
   - {src: units/jacod-edge.service, dst: /usr/lib/systemd/system/jacod-edge.service, packager: deb, file_info: {mode: 0644}}
   - {src: units/jacod.service, dst: /usr/lib/systemd/system/jacod.service, packager: rpm, file_info: {mode: 0644}}
@@ -39,5 +40,7 @@ overrides:
   apk:
     depends: [docker]
     scripts: {preinstall: scripts/before.sh, postinstall: scripts/after-openrc.sh, preremove: scripts/removing-openrc.sh}
+rpm:
+  buildhost: localhost # the default is the machine's name, which would make builds differ
 apk:
   scripts: {preupgrade: scripts/before.sh, postupgrade: scripts/after-openrc.sh}

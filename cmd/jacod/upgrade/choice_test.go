@@ -17,6 +17,10 @@ func TestOlder(t *testing.T) {
 		{"v1.5.0", "v1.5.0-3-g0a1b2c3", true},
 		{"v1.5.0-3-g0a1b2c3", "v1.5.0", false},
 		{"v1.5.0-3-g0a1b2c3-dirty", "v1.5.1", true},
+		{"v1.4.0", "v1.5.0-pre.20260102030405.gffffffff", true},
+		{"v1.5.0-pre.20260102030405.gffffffff", "v1.5.0-pre.20260102030406.g00000000.dirty", true},
+		{"v1.5.0-pre.20260102030405.g0a1b2c3d", "v1.5.0-rc.1", true},
+		{"v1.5.0", "v1.5.0-pre.20260102030405.g0a1b2c3d", false},
 		{"0a1b2c3", "v1.5.0", false},
 		{"v1.5.0", "devel", false},
 	} {

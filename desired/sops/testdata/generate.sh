@@ -11,7 +11,7 @@ cd "$(dirname "$0")"
 root=$(git rev-parse --show-toplevel)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-(cd "$root" && go build -modfile=build/tools/sops.mod -o "$work/sops" github.com/getsops/sops/v3/cmd/sops)
+(cd "$root" && go build -modfile=build/tools/sops/go.mod -o "$work/sops" github.com/getsops/sops/v3/cmd/sops)
 
 export SOPS_AGE_KEY_FILE=$PWD/identity.txt
 ours=$(sed -n 's/^# recipient: //p' identity.txt)

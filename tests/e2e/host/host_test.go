@@ -92,6 +92,8 @@ func (h *hosts) installed() {
 		for _, command := range without(t, documented(t, "../../..", "docs/start/install.md", "## Install"), "make packages") {
 			m.run("cd && " + command)
 		}
+		m.checkPackageVersion()
+		m.checkNotices()
 		for _, f := range m.findings() {
 			// The test network has no time server, and init picks an address pool automatically.
 			if f.Command != "" && f.Check != "clock" && f.Check != "pool" {

@@ -29,7 +29,7 @@ func ServeS3(ctx context.Context, s *Space) (*S3, error) {
 	if err != nil {
 		return nil, err
 	}
-	command := exec.CommandContext(ctx, "go", "tool", "-n", "-modfile=build/tools/s3.mod", "versitygw")
+	command := exec.CommandContext(ctx, "go", "tool", "-n", "-modfile=build/tools/s3/go.mod", "versitygw")
 	command.Dir, command.Env = root, append(os.Environ(), "CGO_ENABLED=0")
 	program, err := command.Output()
 	if err != nil {

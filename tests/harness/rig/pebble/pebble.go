@@ -34,7 +34,7 @@ type Start func(ctx context.Context, name, path string, args, env []string) (log
 func Programs(ctx context.Context, root string) (map[string]string, error) {
 	out := map[string]string{}
 	for _, name := range []string{"pebble", "pebble-challtestsrv"} {
-		cmd := exec.CommandContext(ctx, "go", "tool", "-n", "-modfile=build/tools/pebble.mod", name)
+		cmd := exec.CommandContext(ctx, "go", "tool", "-n", "-modfile=build/tools/pebble/go.mod", name)
 		// Disable cgo, so that runs with the race detector reuse the cached binaries.
 		cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
 		var failed bytes.Buffer
