@@ -1,0 +1,37 @@
+# Checks that take too long for every commit.
+name: weekly
+on:
+  schedule:
+    - cron: "43 3 * * 6"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  test-all:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # suites build older versions
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version-file: go.mod
+      # build/deps.sh installs Docker Compose, Traefik and sops with micromamba.
+      - run: |
+          "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/micromamba" --override-channels -c conda-forge micromamba
+          sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
+      # The suites make network namespaces and start container engines.
+      - run: JACO_REQUIRE_RIG=1 build/sudo.sh make test-all
+  reproducible:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version-file: go.mod
+      - run: make reproducible
