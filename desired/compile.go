@@ -94,6 +94,8 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
 	}
+	b.secretChecks = &secretChecker{report: b, tree: tree, expander: c.expander, unset: c.unset, legacy: c.legacy}
+	b.routeSecrets = routeSecretChecker{declared: b.project.Secrets, prefix: c.prefix, read: b.secretSource}
 	d := b.deployment()
 	if c.budget.exceeded() {
 		return nil, errOverBudget
@@ -215,6 +217,9 @@ type builder struct {
 	mounted    int
 	// mountBackups is keyed by the name of the mount's volume, or by its HostPathName.
 	mountBackups map[string]mountBackup
+
+	secretChecks *secretChecker
+	routeSecrets routeSecretChecker
 }
 
 // failf reports a problem at a field of the compose file. The parameter steps is the field's path,
@@ -251,8 +256,8 @@ func (b *builder) deployment() *Deployment {
 	b.replaceOtherProxies(d)
 	for i := range d.Services {
 		s := &d.Services[i]
-		separateSecretFields(b, s.Name, &s.Container)
-		b.limitSecrets(s.Name, &s.Container)
+		separateSecretFields(b.secretChecks, s.Name, &s.Container)
+		b.secretChecks.limitSecrets(s.Name, &s.Container)
 		s.SpecHash = specHash(d, &s.Container)
 	}
 	b.checkFixedAddresses(d)

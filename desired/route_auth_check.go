@@ -1,11 +1,7 @@
 package desired
 
 import (
-	"cmp"
-	"slices"
 	"strings"
-
-	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // privilegeAuth, followed by SERVICE.DEPLOYMENT, allows forward auth by another deployment's service.
@@ -16,33 +12,10 @@ func (b *builder) checkRouteAuth(d *Deployment, r *overlayRoute, rep *report) {
 	switch {
 	case r.Auth == nil:
 	case r.Auth.Basic != "":
-		b.addPasswordFile(d, r, rep)
+		b.routeSecrets.addPasswordFile(d, r, rep)
 	case r.Auth.Forward != nil:
 		b.resolveAuthService(d, r, rep)
 	}
-}
-
-// addPasswordFile validates the htpasswd secret that a route names, and adds it to d.PasswordFiles.
-func (b *builder) addPasswordFile(d *Deployment, r *overlayRoute, rep *report) {
-	at, line, name := join(r.name, "auth.basic"), r.lines["auth"], r.Auth.Basic
-	if d.PasswordFile(name) != nil {
-		return
-	}
-	if _, ok := b.project.Secrets[name]; !ok {
-		// The value is not quoted, because it may be a password.
-		rep.addf(line, at, "the compose file declares no such secret; write the name of a secret that holds an encrypted htpasswd file")
-		return
-	}
-	file, parsed, ok := b.secretSource(name, []string{"secrets", name})
-	if !ok {
-		return // reported where the secret is declared
-	}
-	if parsed.Format() != sops.Binary {
-		rep.addf(line, at, "%s is not a password file: expected a *.sops.txt with the output of htpasswd -B", quoted(strings.TrimPrefix(file.Path, b.prefix+"/")))
-		return
-	}
-	d.PasswordFiles = append(d.PasswordFiles, RouteSecret{Name: name, File: file})
-	slices.SortFunc(d.PasswordFiles, func(x, y RouteSecret) int { return cmp.Compare(x.Name, y.Name) })
 }
 
 // resolveAuthService checks the service of a route's forward auth. A name that is not a service of d

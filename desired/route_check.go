@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // routes checks the routes in jaco.yaml against each other and against the deployment's services,
@@ -22,7 +20,7 @@ func (b *builder) routes(d *Deployment) []Route {
 			checkReachable(d, r.Service, place{line: r.lines["service"], name: join(r.name, "service")}, rep)
 			b.checkRouteAuth(d, r, rep)
 			b.checkRoutePort(r, rep)
-			b.routeSecret(d, r, rep)
+			b.routeSecrets.addCertificate(d, r, rep)
 		}
 		b.needWildcard(r)
 		if other := held[r.Key()]; other != nil {
@@ -88,33 +86,6 @@ func (b *builder) checkRoutePort(r *overlayRoute, rep *report) {
 			return
 		}
 	}
-}
-
-// routeSecret validates the certificate secret that a route names, and adds it to d.RouteSecrets.
-func (b *builder) routeSecret(d *Deployment, r *overlayRoute, rep *report) {
-	if r.TLS.Mode != TLSSecret || d.RouteSecret(r.TLS.Secret) != nil {
-		return
-	}
-	at, line, name := join(r.name, "tls"), r.lines["tls"], r.TLS.Secret
-	if _, ok := b.project.Secrets[name]; !ok {
-		rep.addf(line, at, "%s is not one of auto, internal, off, and the compose file declares no such secret", quoted(name))
-		return
-	}
-	file, parsed, ok := b.secretSource(name, []string{"secrets", name})
-	if !ok {
-		return // reported where the secret is declared
-	}
-	keys := []string{}
-	if f := parsed.Format(); f == sops.YAML || f == sops.JSON {
-		keys = slices.Sorted(slices.Values(parsed.Keys()))
-	}
-	if !slices.Equal(keys, []string{SecretCertificate, SecretKey}) {
-		rep.addf(line, at, "%s is not a certificate file: expected a *.sops.yaml or *.sops.json with the keys %s and %s, each in PEM",
-			quoted(strings.TrimPrefix(file.Path, b.prefix+"/")), SecretCertificate, SecretKey)
-		return
-	}
-	d.RouteSecrets = append(d.RouteSecrets, RouteSecret{Name: name, File: file})
-	slices.SortFunc(d.RouteSecrets, func(x, y RouteSecret) int { return cmp.Compare(x.Name, y.Name) })
 }
 
 // needWildcard records that a wildcard route with tls: auto needs the privilege for its domain.

@@ -129,13 +129,13 @@ func LabelAllowsSecret(key string) bool {
 
 // secretSeparator moves the encrypted variables of one service's commands and labels to Container.SecretFields.
 type secretSeparator struct {
-	b       *builder
+	checks  *secretChecker
 	service string
 }
 
 // separateSecretFields sets SecretFields and SecretSources. Call it once the container's labels are final.
-func separateSecretFields(b *builder, service string, c *Container) {
-	s, f := secretSeparator{b, service}, &c.SecretFields
+func separateSecretFields(checks *secretChecker, service string, c *Container) {
+	s, f := secretSeparator{checks, service}, &c.SecretFields
 	c.Command, f.Command = s.shellCommand(c.Command, "command")
 	c.Entrypoint, f.Entrypoint = s.shellCommand(c.Entrypoint, "entrypoint")
 	if f.Entrypoint.InFirstWord {
@@ -159,7 +159,7 @@ func separateSecretFields(b *builder, service string, c *Container) {
 			used = append(used, value.variables()...)
 		}
 	}
-	c.SecretSources = b.expander.secrets.filesOf(used)
+	c.SecretSources = checks.expander.secrets.filesOf(used)
 }
 
 // steps returns the path of a field of the service.
@@ -168,17 +168,17 @@ func (s secretSeparator) steps(field ...string) []string {
 }
 
 func (s secretSeparator) refuseProgram(field ...string) {
-	s.b.failf(s.steps(field...), "the name of the program contains an encrypted variable, but approvers must see what runs; use the variable only in arguments")
+	s.checks.report.failf(s.steps(field...), "the name of the program contains an encrypted variable, but approvers must see what runs; use the variable only in arguments")
 }
 
 func (s secretSeparator) needPrivilege(field ...string) {
-	s.b.need(PrivilegeCommandSecrets, "an encrypted variable in a command or label is hidden from approvers, but exposed by Docker", s.steps(field...)...)
+	s.checks.report.need(PrivilegeCommandSecrets, "an encrypted variable in a command or label is hidden from approvers, but exposed by Docker", s.steps(field...)...)
 }
 
 // checkDisabledHealthcheck requires the privilege even for a test that never runs. Nodes that cannot read log
 // format 15 refuse an encrypted variable there, and all nodes must agree during an upgrade.
 func (s secretSeparator) checkDisabledHealthcheck() {
-	test := s.b.tree.child("services").child(s.service).child("healthcheck").child("test")
+	test := s.checks.tree.child("services").child(s.service).child("healthcheck").child("test")
 	if test != nil && slices.ContainsFunc(listOf(test).items, func(word *value) bool { return hasPlaceholder(word.text) }) {
 		s.needPrivilege("healthcheck", "test")
 	}
@@ -187,7 +187,7 @@ func (s secretSeparator) checkDisabledHealthcheck() {
 // shellCommand is like command, for a field whose string form Compose splits into words.
 func (s secretSeparator) shellCommand(words []string, field string) ([]string, SecretCommand) {
 	line := ""
-	if written := s.b.tree.child("services").child(s.service).child(field); written != nil && written.shape == scalar {
+	if written := s.checks.tree.child("services").child(s.service).child(field); written != nil && written.shape == scalar {
 		line = written.text
 	}
 	return s.command(words, line, field)
@@ -201,9 +201,9 @@ func (s secretSeparator) command(words []string, line string, field ...string) (
 	}
 	s.needPrivilege(field...)
 	secret.InFirstWord = len(words) == 0 || hasPlaceholder(words[0])
-	secret.Line = s.b.secretText(line, s.steps(field...)...)
+	secret.Line = s.checks.secretText(line, s.steps(field...)...)
 	for _, word := range words {
-		text := s.b.secretText(word, s.steps(field...)...)
+		text := s.checks.secretText(word, s.steps(field...)...)
 		if line == "" {
 			secret.Words = append(secret.Words, text)
 		}
@@ -220,16 +220,16 @@ func (s secretSeparator) labels(labels map[string]string) (secret map[string]Sec
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		switch {
 		case hasPlaceholder(key):
-			s.b.failf(s.steps("labels"), "the name %s contains an encrypted variable; use it only in values", quoted(s.b.expander.display(key)))
+			s.checks.report.failf(s.steps("labels"), "the name %s contains an encrypted variable; use it only in values", quoted(s.checks.expander.display(key)))
 		case !hasPlaceholder(labels[key]):
 		case !LabelAllowsSecret(key):
-			s.b.refuseSecret(labels[key], s.steps("labels", key)...)
+			s.checks.refuseSecret(labels[key], s.steps("labels", key)...)
 		default:
 			if secret == nil {
 				secret = map[string]SecretText{}
 				s.needPrivilege("labels", key)
 			}
-			secret[key] = s.b.secretText(labels[key], s.steps("labels", key)...)
+			secret[key] = s.checks.secretText(labels[key], s.steps("labels", key)...)
 			labels[key] = secret[key].String()
 		}
 	}

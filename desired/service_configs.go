@@ -31,7 +31,7 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 			}
 		case declared.Environment != "":
 			file.Data, source = b.variable(declared.Environment, append(at, "environment")), "environment"
-			b.refuseSecret(file.Data, append(at, "environment")...)
+			b.secretChecks.refuseSecret(file.Data, append(at, "environment")...)
 		case declared.Content != "" || b.has(append(at, "content")):
 			file.Data = declared.Content
 		default:

@@ -15,8 +15,6 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
-
-	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // reservedLabelPrefix starts the labels by which JACO identifies its containers.
@@ -75,7 +73,7 @@ func (b *builder) container(svc types.ServiceConfig, over *overlayService) Conta
 	c.Environment, c.SecretEnvironment = b.environment(svc)
 	b.configs(svc, &c.Mounts)
 	c.Secrets = b.secrets(svc, &c.Mounts)
-	b.separateSecretValues(svc.Name, &c)
+	b.secretChecks.separateSecretValues(svc.Name, &c)
 	slices.SortFunc(c.Mounts, func(a, b Mount) int { return cmp.Compare(a.Target, b.Target) })
 	if svc.StopGracePeriod != nil {
 		c.StopGrace = time.Duration(*svc.StopGracePeriod)
@@ -140,16 +138,13 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 		secret.drop(name)
 		v, ok := own[name]
 		if len(encrypted) > 0 {
-			b.checkHiddenSecret(svc.Name, name, ok, encrypted)
-		}
-		if _, inFile := env[name]; !ok && secretguess.IsRequiredName(name) && len(b.expander.secrets.sources) > 0 {
-			b.failf([]string{"services", svc.Name, "environment", name}, "has no value; add the secret to the encrypted file, or remove this entry")
-		} else if !ok && (inFile || isSecretName(name)) {
-			b.warnf([]string{"services", svc.Name, "environment", name}, "has no value, because no file for ${VAR} sets it")
+			b.secretChecks.checkHiddenSecret(svc.Name, name, ok, encrypted)
 		}
 		if ok {
 			env[name] = v
 		} else {
+			_, inFile := env[name]
+			b.secretChecks.checkMissingValue(svc.Name, name, inFile)
 			delete(env, name)
 		}
 	}
@@ -376,7 +371,7 @@ func (b *builder) hooks(service, field string, hooks []types.ServiceHook) []Hook
 			if err := envNameError(name); err != nil {
 				b.failf(append(slices.Clone(at), "environment"), "%s: %s", quoted(name), err)
 			}
-			b.refuseSecret(value, append(slices.Clone(at), "environment", name)...)
+			b.secretChecks.refuseSecret(value, append(slices.Clone(at), "environment", name)...)
 			if ok && hook.Environment == nil {
 				hook.Environment = map[string]string{}
 			}

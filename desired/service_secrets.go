@@ -36,7 +36,7 @@ func (b *builder) secrets(svc types.ServiceConfig, mounts *[]Mount) []Secret {
 		data, source, ok := b.plaintextSecret(config.Source)
 		switch {
 		case ok && hasPlaceholder(data) && b.project.Secrets[config.Source].Environment != "":
-			secret.Value = new(b.secretText(data, "secrets", config.Source, "environment"))
+			secret.Value = new(b.secretChecks.secretText(data, "secrets", config.Source, "environment"))
 		case ok:
 			file.Data = data
 			b.mountFile(mounts, source, target, file, steps)
@@ -155,21 +155,6 @@ func (s *secretNames) drop(name string) {
 		}
 	}
 	s.files = slices.DeleteFunc(s.files, func(f SecretEnvironment) bool { return len(f.Names) == 0 })
-}
-
-// limitSecrets enforces MaxSecretBytes, which bounds how much a node decrypts for one replica.
-func (b *builder) limitSecrets(service string, c *Container) {
-	total := 0
-	for _, s := range c.Secrets {
-		total += len(s.File.Data)
-	}
-	for _, s := range slices.Concat(c.SecretEnvironment, c.SecretSources) {
-		total += len(s.File.Data)
-	}
-	b.checkServiceLimit(secretsLimit, service, total)
-	if total > MaxSecretBytes {
-		b.failf([]string{"services", service}, "%d bytes of encrypted files, more than the limit of %d per service", total, MaxSecretBytes)
-	}
 }
 
 // secretFieldsOf returns the canonical fields of a secret. It hashes the ciphertext, because a hash

@@ -383,7 +383,7 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 // largestTypes records the method counts of the largest types, so that their growth is a decision.
 var largestTypes = map[string]int{
 	"scheduler.pass":            160,
-	"desired.builder":           151,
+	"desired.builder":           144,
 	"cluster.Snapshot":          132,
 	"cmd/jacod/node.member":     123,
 	"cluster/verifier.Verifier": 96,
