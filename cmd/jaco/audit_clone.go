@@ -1,14 +1,13 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -25,24 +24,24 @@ func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 	c := &clone{dir: dir, branchCommits: map[string]bool{}, tags: map[string]string{}}
 	var refs []string
 	for _, ref := range []string{"refs/remotes/origin/" + branch, "refs/heads/" + branch} {
-		if _, err := c.git(ctx, "rev-parse", "--verify", "--quiet", "--end-of-options", ref+"^{commit}"); err == nil {
+		if _, err := localgit.Output(ctx, c.dir, "rev-parse", "--verify", "--quiet", "--end-of-options", ref+"^{commit}"); err == nil {
 			refs = append(refs, ref)
 		}
 	}
 	if len(refs) == 0 {
-		if _, err := c.git(ctx, "rev-parse", "--git-dir"); err != nil {
+		if _, err := localgit.Output(ctx, c.dir, "rev-parse", "--git-dir"); err != nil {
 			return nil, fmt.Errorf("--repo %s: %w", dir, err)
 		}
 		return nil, withHint(fmt.Errorf("--repo %s: the clone has no branch %s", dir, branch), "Run `git fetch` in the clone.")
 	}
-	chain, err := c.git(ctx, append([]string{"rev-list", "--end-of-options"}, refs...)...)
+	chain, err := localgit.Output(ctx, c.dir, append([]string{"rev-list", "--end-of-options"}, refs...)...)
 	if err != nil {
 		return nil, fmt.Errorf("--repo %s: %w", dir, err)
 	}
 	for id := range strings.FieldsSeq(chain) {
 		c.branchCommits[id] = true
 	}
-	tags, err := c.git(ctx, "for-each-ref", "--format=%(objectname) %(refname:lstrip=2)", "refs/tags/approve/")
+	tags, err := localgit.Output(ctx, c.dir, "for-each-ref", "--format=%(objectname) %(refname:lstrip=2)", "refs/tags/approve/")
 	if err != nil {
 		return nil, fmt.Errorf("--repo %s: %w", dir, err)
 	}
@@ -53,21 +52,6 @@ func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 	return c, nil
 }
 
-// git runs a git command in the clone and returns its standard output.
-func (c *clone) git(ctx context.Context, arguments ...string) (string, error) {
-	command := exec.CommandContext(ctx, "git", append([]string{"-C", c.dir}, arguments...)...)
-	var stderr bytes.Buffer
-	command.Stderr = &stderr
-	out, err := command.Output()
-	if errors.Is(err, exec.ErrNotFound) {
-		return "", errors.New("git must be installed to read a clone")
-	}
-	if err != nil {
-		return "", fmt.Errorf("git %s: %w: %s", arguments[0], err, strings.TrimSpace(stderr.String()))
-	}
-	return string(out), nil
-}
-
 // compare checks that the clone contains the commits and tags that an audit log reports as
 // accepted. It returns the mismatches. A tag that is merely missing from the clone yields a warning
 // instead.
@@ -76,7 +60,7 @@ func (c *clone) compare(ctx context.Context, report *proof.BundleReport, claims 
 		if c.branchCommits[id.String()] {
 			return
 		}
-		if _, err := c.git(ctx, "cat-file", "-e", id.String()+"^{commit}"); err != nil {
+		if _, err := localgit.Output(ctx, c.dir, "cat-file", "-e", id.String()+"^{commit}"); err != nil {
 			mismatches = append(mismatches,
 				fmt.Sprintf("%s %s is not in the clone\n  Run `git fetch`. If the commit is still missing, it was never pushed or the history was rewritten.", what, id))
 			return

@@ -1,21 +1,20 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // reviewClone is the reviewer's clone of the fleet repository.
 type reviewClone struct {
-	*gitHead
+	*localgit.Head
 	dir     string
 	stderr  io.Writer // receives git's messages
 	fetched bool
@@ -33,7 +32,7 @@ func (c *reviewClone) Object(id signing.Hash) (signing.Object, error) {
 	if object, found := c.objects[id]; found {
 		return object, nil
 	}
-	object, err := c.gitHead.Object(id)
+	object, err := c.Head.Object(id)
 	if err == nil && len(object.Data) <= maxCachedObject {
 		if c.objects == nil {
 			c.objects = make(map[signing.Hash]signing.Object)
@@ -44,22 +43,17 @@ func (c *reviewClone) Object(id signing.Hash) (signing.Object, error) {
 }
 
 func openReviewClone(ctx context.Context, dir string, stderr io.Writer) (*reviewClone, error) {
-	head, err := openHead(ctx, dir)
-	if errors.Is(err, errNoHead) {
+	head, err := localgit.OpenHead(ctx, dir)
+	if errors.Is(err, localgit.ErrNoHead) {
 		return nil, withHint(fmt.Errorf("directory %s is not in a git repository, or git is not installed", dir),
 			"Run the command in your clone of the fleet repository, or pass --repo DIRECTORY.")
 	}
-	return &reviewClone{gitHead: head, dir: dir, stderr: stderr}, err
+	return &reviewClone{Head: head, dir: dir, stderr: stderr}, err
 }
 
 // git runs a git command that may talk to the user.
 func (c *reviewClone) git(ctx context.Context, arguments ...string) error {
-	command := exec.CommandContext(ctx, "git", append([]string{"-C", c.dir}, arguments...)...)
-	command.Stdout, command.Stderr = c.stderr, c.stderr
-	if err := command.Run(); err != nil {
-		return fmt.Errorf("git %s: %w", arguments[0], err)
-	}
-	return nil
+	return localgit.Run(ctx, c.dir, c.stderr, arguments...)
 }
 
 // commit parses a commit's full hash, and fetches from origin if the clone does not have that commit.
@@ -82,7 +76,7 @@ func (c *reviewClone) commit(ctx context.Context, hash string) (signing.Hash, er
 
 // output runs a git command that does not talk to the user, and returns its output without surrounding space.
 func (c *reviewClone) output(ctx context.Context, arguments ...string) (string, error) {
-	out, err := (&clone{dir: c.dir}).git(ctx, arguments...)
+	out, err := localgit.Output(ctx, c.dir, arguments...)
 	return strings.TrimSpace(out), err
 }
 
@@ -105,7 +99,7 @@ func (c *reviewClone) branch(ctx context.Context, argument string) (tip branchTi
 	if argument == "" {
 		candidates = []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main"}
 	}
-	at := slices.IndexFunc(candidates, func(name string) bool { tip.commit, err = resolveCommit(ctx, c.dir, name); return err == nil })
+	at := slices.IndexFunc(candidates, func(name string) bool { tip.commit, err = localgit.ResolveCommit(ctx, c.dir, name); return err == nil })
 	if at < 0 {
 		return tip, withHint(fmt.Errorf("the clone has no branch %s", candidates[0]),
 			"Pass the deployed branch with --base, such as --base refs/remotes/origin/master.")
@@ -126,10 +120,10 @@ func (c *reviewClone) branch(ctx context.Context, argument string) (tip branchTi
 
 // fork resolves a revision, and returns it with its merge base with a branch.
 func (c *reviewClone) fork(ctx context.Context, tip branchTip, revision string) (base, head signing.Hash, err error) {
-	if head, err = resolveCommit(ctx, c.dir, revision); err != nil {
+	if head, err = localgit.ResolveCommit(ctx, c.dir, revision); err != nil {
 		return base, head, withHint(fmt.Errorf("--head: the clone has no commit %s", revision), "Fetch the pull request's branch first.")
 	}
-	if base, err = gitHash(ctx, c.dir, "merge-base", tip.commit.String(), head.String()); err != nil {
+	if base, err = localgit.ReadID(ctx, c.dir, "merge-base", tip.commit.String(), head.String()); err != nil {
 		return base, head, withHint(fmt.Errorf("%s and %s have no common history in this clone", tip.revision, revision), "Run `git fetch --unshallow`.")
 	}
 	return base, head, nil
@@ -138,14 +132,8 @@ func (c *reviewClone) fork(ctx context.Context, tip branchTip, revision string) 
 // mergedTree returns the tree that a forge would get by merging head into tip, and whether it has conflicts.
 func (c *reviewClone) mergedTree(ctx context.Context, tip, head signing.Hash, upToDate bool) (tree signing.Hash, conflicts bool, err error) {
 	if upToDate {
-		tree, err = gitHash(ctx, c.dir, "rev-parse", head.String()+"^{tree}")
+		tree, err = localgit.ReadID(ctx, c.dir, "rev-parse", head.String()+"^{tree}")
 		return tree, false, err
 	}
-	out, err := exec.CommandContext(ctx, "git", "-C", c.dir, "merge-tree", "--write-tree", "--no-messages", tip.String(), head.String()).Output()
-	first, _, _ := strings.Cut(string(out), "\n")
-	tree, errParse := signing.ParseHash(first)
-	if errParse != nil {
-		return tree, false, fmt.Errorf("git merge-tree: %w", cmp.Or(err, errParse))
-	}
-	return tree, err != nil, nil // git exits with 1 after a conflict
+	return localgit.MergeTree(ctx, c.dir, tip, head)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -90,7 +91,7 @@ func (r *clusterReviewer) findRelease(ctx context.Context, d *status.Deployment,
 	if i := slices.IndexFunc(releases, func(o status.Release) bool { return strings.HasPrefix(o.Revision, revision) }); i >= 0 {
 		return releases[i], nil
 	}
-	commit, err := resolveCommit(ctx, r.repo.dir, revision)
+	commit, err := localgit.ResolveCommit(ctx, r.repo.dir, revision)
 	if err != nil {
 		return status.Release{}, fmt.Errorf("--to: the clone has no commit %s", revision)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -113,7 +114,7 @@ func (c *reviewClone) push(ctx context.Context, tags []reviewTag, check func(ids
 			return nil, withHint(err, cmp.Or(c.blockingTagHint(ctx, tags), "Set gpg.format to ssh and user.signingkey to your key, with `git config`."))
 		}
 		refs = append(refs, "refs/tags/"+tag.name)
-		id, err := gitHash(ctx, c.dir, "rev-parse", "--verify", "refs/tags/"+tag.name)
+		id, err := localgit.ReadID(ctx, c.dir, "rev-parse", "--verify", "refs/tags/"+tag.name)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -92,14 +93,14 @@ func TestReviewOfPullRequest(t *testing.T) {
 		"NOT SIGNED", "api  image: shop:1.4 → 1.5", `+first\x1b[8mconcealed\rthird`, "!\x1b", "error: nothing was signed")
 	wantParts(t, p.jaco(t, "y\n", "audit review shop@staging --head HEAD --sign"), "Pushed the tag approve/shop@staging/", "!shop@prod")
 
-	head := rig.Must[*gitHead](t)(openHead(t.Context(), p.Dir))
+	head := rig.Must[*localgit.Head](t)(localgit.OpenHead(t.Context(), p.Dir))
 	defer head.Close()
 	tag := rig.Must[signing.Hash](t)(signing.ParseHash(strings.Fields(rig.Must[string](t)(p.Git(t.Context(), "ls-remote", "--refs", "--tags", "origin")))[0]))
 	from, _, err := signing.Anchor(head, p.anchor)
 	check(t, err)
 	from.Environments = []string{"prod", "staging"}
 	options := cluster.VerifyOptions(signing.RulesChanges, time.Now(), "main", []signing.Hash{tag})
-	if verdict := rig.Must[*signing.Verdict](t)(signing.Verify(head, from, head.commit, options)); len(verdict.Pending) != 1 || verdict.Pending[0].Unit != "shop" {
+	if verdict := rig.Must[*signing.Verdict](t)(signing.Verify(head, from, head.Commit, options)); len(verdict.Pending) != 1 || verdict.Pending[0].Unit != "shop" {
 		t.Errorf("only production should wait: %+v", verdict.Pending)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 )
 
 // freeScriptName returns the name for the cutover's script. The script of an earlier import is kept while the clone has
@@ -37,11 +37,11 @@ func freeScriptName(clone fs.FS) string {
 
 // excludeCutoverScript keeps git from adding the script to a commit. It does nothing outside of a repository.
 func excludeCutoverScript(ctx context.Context, dir string) error {
-	out, err := exec.CommandContext(ctx, "git", "-C", dir, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude").Output()
+	out, err := localgit.Output(ctx, dir, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude")
 	if err != nil {
 		return nil //nolint:nilerr // the folder is not a clone
 	}
-	file, line := strings.TrimSpace(string(out)), "\n/cutover*.sh\n"
+	file, line := strings.TrimSpace(out), "\n/cutover*.sh\n"
 	patterns, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = os.MkdirAll(filepath.Dir(file), 0o755)

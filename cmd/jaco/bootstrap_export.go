@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackexport"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -109,7 +110,7 @@ func exportClone(ctx context.Context, clone string, st *status.Status) (*stackex
 		return nil, withHint(errors.New("nothing was exported, because your token shows only some deployments, and no host paths"),
 			"Use a read token for the whole cluster, or run this command on a node.")
 	}
-	head, err := openHead(ctx, clone)
+	head, err := localgit.OpenHead(ctx, clone)
 	if err != nil {
 		return nil, withHint(err, "Run this command in a clone of the fleet repository.")
 	}
@@ -120,7 +121,7 @@ func exportClone(ctx context.Context, clone string, st *status.Status) (*stackex
 		if err != nil {
 			return nil, fmt.Errorf("the cluster reports the invalid revision %q; check `jaco status`", revision)
 		}
-		tree, err := gitHash(ctx, clone, "rev-parse", "--verify", "--quiet", commit.String()+"^{tree}")
+		tree, err := localgit.ReadID(ctx, clone, "rev-parse", "--verify", "--quiet", commit.String()+"^{tree}")
 		if err != nil {
 			return nil, fmt.Errorf("this clone lacks commit %s; run `git fetch` in a full clone of the fleet repository", commit.Short())
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 )
 
 func newRestoreVolumes(global *globalFlags) *cobra.Command {
@@ -141,8 +141,10 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 
 // checkCloneIsCurrent returns an error if a clone has commits, but not the accepted commit.
 func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) error {
-	if _, err := gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "HEAD"); err == nil &&
-		exec.CommandContext(ctx, "git", "-C", dir, "merge-base", "--is-ancestor", "--end-of-options", sync.Accepted, "HEAD").Run() != nil {
+	if _, err := localgit.ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "HEAD"); err != nil {
+		return nil //nolint:nilerr // the clone has no commits
+	}
+	if _, err := localgit.Output(ctx, dir, "merge-base", "--is-ancestor", "--end-of-options", sync.Accepted, "HEAD"); err != nil {
 		return withHint(fmt.Errorf("the clone in %s lacks the cluster's accepted commit %s, so nothing was changed", dir, shortID(sync.Accepted)),
 			fmt.Sprintf("Check out the branch %s, and run git pull.", sanitize(sync.Branch)))
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -39,7 +40,7 @@ func openPolicyEdit(ctx context.Context, dir string) (*policyEdit, error) {
 	if p.dir, err = repo.output(ctx, "rev-parse", "--show-toplevel"); err != nil {
 		return nil, err
 	}
-	if _, err := gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "@{upstream}"); err == nil {
+	if _, err := localgit.ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "@{upstream}"); err == nil {
 		if _, err := repo.output(ctx, "merge-base", "--is-ancestor", "@{upstream}", "HEAD"); err != nil {
 			return nil, refuseEdit("the clone is behind its upstream branch", "Run git pull, and then this command again.")
 		}
@@ -50,7 +51,7 @@ func openPolicyEdit(ctx context.Context, dir string) (*policyEdit, error) {
 	if p.before, p.keyFiles, err = p.parse(p.text); err != nil {
 		return nil, refuseEdit(err.Error(), "Fix trust.yaml, and run the command again.")
 	}
-	if p.committed, err = signing.LoadTrust(repo, repo.gitHead.commit); err != nil {
+	if p.committed, err = signing.LoadTrust(repo, repo.Commit); err != nil {
 		p.committed = p.before
 	}
 	p.after = p.before

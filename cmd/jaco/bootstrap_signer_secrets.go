@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -73,7 +74,7 @@ const (
 
 // openSecretsEdit reads the encrypted files that git tracks.
 func openSecretsEdit(ctx context.Context, dir string) (*secretsEdit, error) {
-	names, err := (&clone{dir: dir}).git(ctx, "ls-files", "-z")
+	names, err := localgit.Output(ctx, dir, "ls-files", "-z")
 	if err != nil {
 		return nil, err
 	}

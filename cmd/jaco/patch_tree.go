@@ -14,6 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/diff"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -45,7 +46,7 @@ func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
 		if err != nil {
 			return fmt.Errorf("the cluster names no valid commit: %w", err)
 		}
-		if head, err := gitHash(ctx, t.dir, "rev-parse", "HEAD"); err != nil || !repo.contains(ctx, head, id) {
+		if head, err := localgit.ReadID(ctx, t.dir, "rev-parse", "HEAD"); err != nil || !repo.contains(ctx, head, id) {
 			return withHint(fmt.Errorf("no patch: this clone is behind the cluster: HEAD does not contain commit %s", id.Short()),
 				"Run `git pull`, or merge the cluster's branch into yours, and try again.")
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -85,12 +86,12 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 // raiseTrustVersion raises the version if the trust files differ from the policy in force, and their version is not higher.
 // The parameter inForce is the hash of a commit in the clone.
 func raiseTrustVersion(ctx context.Context, tree *patchTree, inForce string) (steps []string, err error) {
-	head, err := openHead(ctx, tree.dir)
+	head, err := localgit.OpenHead(ctx, tree.dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, head.Close()) }()
-	base, err := gitHash(ctx, tree.dir, "rev-parse", "--verify", "--quiet", inForce+":./")
+	base, err := localgit.ReadID(ctx, tree.dir, "rev-parse", "--verify", "--quiet", inForce+":./")
 	if err != nil {
 		return nil, err
 	}

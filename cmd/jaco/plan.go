@@ -15,6 +15,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -196,8 +197,8 @@ func planOffline(ctx context.Context, dir string, files []preview.File, environm
 		return nil, err
 	}
 	in := preview.Input{Tree: tree, Environments: environments, Now: time.Now()}
-	head, err := openHead(ctx, dir)
-	if errors.Is(err, errNoHead) && base == "" {
+	head, err := localgit.OpenHead(ctx, dir)
+	if errors.Is(err, localgit.ErrNoHead) && base == "" {
 		return planFirstCommit(ctx, in, "there is no git commit to compare with")
 	}
 	if err != nil {
@@ -205,12 +206,12 @@ func planOffline(ctx context.Context, dir string, files []preview.File, environm
 	}
 	defer func() { err = errors.Join(err, head.Close()) }()
 	if base != "" {
-		return planSince(ctx, &reviewClone{gitHead: head, dir: dir}, in, base)
+		return planSince(ctx, &reviewClone{Head: head, dir: dir}, in, base)
 	}
-	if in.Trust, err = signing.LoadTreeTrust(head, head.tree); err != nil {
+	if in.Trust, err = signing.LoadTreeTrust(head, head.Tree); err != nil {
 		return planFirstCommit(ctx, in, "the HEAD commit has no valid trust.yaml")
 	}
-	in.Accepted, in.Against, in.Base = head, head.commit, head.tree
+	in.Accepted, in.Against, in.Base = head, head.Commit, head.Tree
 	return preview.ComputeOffline(ctx, in)
 }
 

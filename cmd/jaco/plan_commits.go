@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -26,7 +27,7 @@ func verifyCommits(ctx context.Context, repo *reviewClone, plan *preview.Plan, s
 		}
 	}
 	// Start at the merge base, because the branch may have forked before the accepted commit.
-	base, err := gitHash(ctx, repo.dir, "merge-base", plan.Against.String(), "HEAD")
+	base, err := localgit.ReadID(ctx, repo.dir, "merge-base", plan.Against.String(), "HEAD")
 	if err != nil {
 		unverified("this clone has no history between HEAD and commit %s, which cluster %s has accepted\n"+
 			"Check that this is the right cluster (jaco bootstrap context ls), and run `git fetch`.\n"+
@@ -86,7 +87,7 @@ func usablePolicy(ctx context.Context, repo *reviewClone, commit signing.Hash) (
 // would be refused, or nil. It also returns the trust policy at base. Only defects of a commit
 // itself count, such as a bad signature, because the plan already checks the changed files.
 func verifyCommitRange(ctx context.Context, repo *reviewClone, base signing.Hash, now time.Time) (*signing.Refusal, *signing.Trust, error) {
-	tree, err := gitHash(ctx, repo.dir, "rev-parse", base.String()+"^{tree}")
+	tree, err := localgit.ReadID(ctx, repo.dir, "rev-parse", base.String()+"^{tree}")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,7 +102,7 @@ func verifyCommitRange(ctx context.Context, repo *reviewClone, base signing.Hash
 	if from.Units, err = signing.UnitsOfTree(repo, tree); err != nil {
 		return nil, nil, fmt.Errorf("read commit %s: %w", base.Short(), err)
 	}
-	verdict, err := signing.Verify(repo, from, repo.gitHead.commit, signing.Options{Now: now})
+	verdict, err := signing.Verify(repo, from, repo.Commit, signing.Options{Now: now})
 	if err != nil {
 		return nil, nil, fmt.Errorf("verify the commits since %s: %w", base.Short(), err)
 	}
@@ -110,7 +111,7 @@ func verifyCommitRange(ctx context.Context, repo *reviewClone, base signing.Hash
 	}
 	switch verdict.Refusal.Reason {
 	case signing.ReasonTrust, signing.ReasonTrustPending, signing.ReasonNoTarget, signing.ReasonRewritten, signing.ReasonNoRule, signing.ReasonFoxtrot:
-		refusal, err := firstUnsigned(ctx, repo.dir, repo.gitHead, base, trust, now) // the verification has stopped early
+		refusal, err := firstUnsigned(ctx, repo.dir, repo.Head, base, trust, now) // the verification has stopped early
 		return refusal, trust, err
 	case signing.ReasonUnsigned, signing.ReasonUnknownSigner, signing.ReasonBadSignature, signing.ReasonRevoked, signing.ReasonExpired,
 		signing.ReasonMalformed, signing.ReasonMerge, signing.ReasonTooLarge, signing.ReasonTampered:
@@ -119,8 +120,8 @@ func verifyCommitRange(ctx context.Context, repo *reviewClone, base signing.Hash
 }
 
 // firstUnsigned returns a refusal for the oldest commit since base whose signature does not count, or nil.
-func firstUnsigned(ctx context.Context, dir string, head *gitHead, base signing.Hash, trust *signing.Trust, now time.Time) (*signing.Refusal, error) {
-	ids, err := (&clone{dir: dir}).git(ctx, "rev-list", "--reverse", base.String()+".."+head.commit.String())
+func firstUnsigned(ctx context.Context, dir string, head *localgit.Head, base signing.Hash, trust *signing.Trust, now time.Time) (*signing.Refusal, error) {
+	ids, err := localgit.Output(ctx, dir, "rev-list", "--reverse", base.String()+".."+head.Commit.String())
 	if err != nil {
 		return nil, err
 	}

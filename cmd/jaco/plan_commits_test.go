@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -13,7 +14,7 @@ import (
 // warning instead of a refusal, because the signers may have changed since.
 func TestCommitsOfAnOlderPolicy(t *testing.T) {
 	s := newSignedCluster(t)
-	accepted := rig.Must[signing.Hash](t)(gitHash(t.Context(), s.repo.Dir, "rev-parse", "HEAD"))
+	accepted := rig.Must[signing.Hash](t)(localgit.ReadID(t.Context(), s.repo.Dir, "rev-parse", "HEAD"))
 	rig.Must[string](t)(s.repo.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
 	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), s.repo.Dir, nil))
 	defer repo.Close()

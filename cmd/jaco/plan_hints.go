@@ -2,21 +2,19 @@ package main
 
 import (
 	"context"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
 // unreadFiles returns warnings about files in the working tree that docker compose would read, but that
 // the cluster never gets: ignored files of a changed deployment, and compose files outside of deployments/.
 func unreadFiles(ctx context.Context, dir string, files []preview.File, plan *preview.Plan) (warnings []string) {
-	out, _ := exec.CommandContext(ctx, "git", "-C", dir, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory", "--", "deployments").
-		Output() // empty outside of a repository
-	for name := range strings.SplitSeq(string(out), "\x00") {
+	for _, name := range localgit.IgnoredFiles(ctx, dir, "deployments") {
 		folder, _, _ := strings.Cut(strings.TrimPrefix(name, "deployments/"), "/")
 		concerned := slices.ContainsFunc(plan.Units, func(u preview.Unit) bool { return strings.HasPrefix(u.Unit+"--", folder+"--") }) ||
 			slices.ContainsFunc(plan.Refused, func(r preview.Refusal) bool { return strings.HasPrefix(r.File, "deployments/"+folder+"/") })

@@ -2,18 +2,15 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -21,21 +18,14 @@ import (
 // repository.
 var gitModes = map[string]preview.Mode{"100644": preview.Plain, "100755": preview.Executable, "120000": preview.Symlink}
 
-// scratchIndex runs git on a temporary copy of a repository's index. New objects go to a temporary
-// directory too, so the repository does not change.
-type scratchIndex struct {
-	dir string
-	env []string
-}
-
 // readStaged reads the files below the top-level paths as "git add --all" would stage them. A
 // commit can differ from the files on disk: git converts line endings, skips ignored files, and
 // keeps executable bits and symbolic links that the file system cannot store.
 //
 // It returns false if git is not installed, or sees none of the paths.
 func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool, err error) {
-	index := scratchIndex{dir: t.dir}
-	visible, listErr := index.run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
+	index := localgit.ScratchIndex{Dir: t.dir}
+	visible, listErr := index.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
 	if listErr != nil || visible == "" {
 		return false, ctx.Err()
 	}
@@ -48,17 +38,17 @@ func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool,
 		return false, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	if err := index.moveTo(ctx, temp); err != nil {
+	if err := index.MoveTo(ctx, temp); err != nil {
 		return false, err
 	}
-	if _, err := index.run(ctx, append([]string{"add", "--all", "--"}, tops...)...); err != nil {
+	if _, err := index.Run(ctx, append([]string{"add", "--all", "--"}, tops...)...); err != nil {
 		return false, err
 	}
-	entries, err := index.run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, tops...)...)
+	entries, err := index.Run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, tops...)...)
 	if err != nil {
 		return false, err
 	}
-	if err := index.refuseHidingAttributes(ctx, tops); err != nil {
+	if err := refuseHidingAttributes(ctx, index, tops); err != nil {
 		return false, err
 	}
 	return true, t.readEntries(ctx, index, entries)
@@ -66,18 +56,16 @@ func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool,
 
 // refuseHidingAttributes returns an error if git shows a file differently from what a commit contains. Anyone who can
 // push can add a .gitattributes file, because it needs no approval.
-func (s *scratchIndex) refuseHidingAttributes(ctx context.Context, tops []string) error {
-	paths, err := s.run(ctx, append([]string{"ls-files", "-z", "--"}, tops...)...)
+func refuseHidingAttributes(ctx context.Context, index localgit.ScratchIndex, tops []string) error {
+	paths, err := index.Run(ctx, append([]string{"ls-files", "-z", "--"}, tops...)...)
 	if err != nil {
 		return err
 	}
-	cmd := s.command(ctx, "check-attr", "-z", "--stdin", "ident", "working-tree-encoding")
-	cmd.Stdin = strings.NewReader(paths)
-	out, err := cmd.Output()
+	out, err := index.Attributes(ctx, paths, "ident", "working-tree-encoding")
 	if err != nil {
-		return fmt.Errorf("git check-attr: %w", err)
+		return err
 	}
-	for fields := range slices.Chunk(strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"), 3) { // path, attribute, value
+	for fields := range slices.Chunk(strings.Split(strings.TrimSuffix(out, "\x00"), "\x00"), 3) { // path, attribute, value
 		if len(fields) == 3 && fields[2] != "unspecified" && fields[2] != "unset" && preview.Relevant(fields[0]) {
 			return fmt.Errorf("%q has the git attribute %s, which can hide parts of the file from you and from the plan: "+
 				"remove the attribute from .gitattributes, and check the file with `git show HEAD:FILE`", fields[0], fields[1])
@@ -87,7 +75,7 @@ func (s *scratchIndex) refuseHidingAttributes(ctx context.Context, tops []string
 }
 
 // readEntries reads the files in the output of "git ls-files -z --stage".
-func (t *treeReader) readEntries(ctx context.Context, index scratchIndex, entries string) error {
+func (t *treeReader) readEntries(ctx context.Context, index localgit.ScratchIndex, entries string) error {
 	var files []preview.File
 	var ids strings.Builder
 	for entry := range strings.FieldsFuncSeq(entries, func(r rune) bool { return r == 0 }) {
@@ -106,23 +94,7 @@ func (t *treeReader) readEntries(ctx context.Context, index scratchIndex, entrie
 		files = append(files, preview.File{Path: path, Mode: gitModes[mode]})
 		ids.WriteString(id + "\n")
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	cmd := index.command(ctx, "cat-file", "--batch")
-	cmd.Stdin = strings.NewReader(ids.String())
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		return fmt.Errorf("run git cat-file: %w", err)
-	}
-	if err := t.readBlobs(bufio.NewReader(out), files); err != nil {
-		cancel()
-		_ = cmd.Wait() // reports only that git was killed
-		return err
-	}
-	return cmd.Wait()
+	return index.ReadObjects(ctx, ids.String(), func(out *bufio.Reader) error { return t.readBlobs(out, files) })
 }
 
 // readBlobs reads the content of each file from the output of "git cat-file --batch".
@@ -144,69 +116,4 @@ func (t *treeReader) readBlobs(out *bufio.Reader, files []preview.File) error {
 		t.files = append(t.files, f)
 	}
 	return nil
-}
-
-// moveTo makes later commands use an index and an object directory in temp.
-func (s *scratchIndex) moveTo(ctx context.Context, temp string) error {
-	realIndex, err := s.gitPath(ctx, "index")
-	if err != nil {
-		return err
-	}
-	realObjects, err := s.gitPath(ctx, "objects")
-	if err != nil {
-		return err
-	}
-	index, objects := filepath.Join(temp, "index"), filepath.Join(temp, "objects")
-	s.env = []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + objects}
-	if err := os.MkdirAll(filepath.Join(objects, "info"), 0o700); err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(objects, "info", "alternates"), []byte(filepath.ToSlash(realObjects)+"\n"), 0o600); err != nil {
-		return err
-	}
-	info, err := os.Stat(realIndex)
-	if errors.Is(err, fs.ErrNotExist) { // nothing was ever staged
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	data, err := os.ReadFile(realIndex)
-	if err != nil {
-		return err
-	}
-	// Git needs the index's modification time to detect files that changed in the same instant.
-	return errors.Join(os.WriteFile(index, data, 0o600), os.Chtimes(index, info.ModTime(), info.ModTime()))
-}
-
-// gitPath returns the absolute path of a file in the repository's git directory.
-func (s *scratchIndex) gitPath(ctx context.Context, name string) (string, error) {
-	out, err := s.run(ctx, "rev-parse", "--git-path", name)
-	if err != nil {
-		return "", err
-	}
-	path := strings.TrimSuffix(out, "\n")
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(s.dir, path)
-	}
-	return filepath.Abs(path)
-}
-
-func (s *scratchIndex) command(ctx context.Context, args ...string) *exec.Cmd {
-	// A split index would write its shared part into the repository.
-	cmd := exec.CommandContext(ctx, "git", append([]string{"-C", s.dir, "-c", "core.splitIndex=false"}, args...)...)
-	cmd.Env = append(os.Environ(), s.env...)
-	return cmd
-}
-
-// run runs git and returns its standard output.
-func (s *scratchIndex) run(ctx context.Context, args ...string) (string, error) {
-	var stderr bytes.Buffer
-	cmd := s.command(ctx, args...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", errors.Join(ctx.Err(), fmt.Errorf("git %s: %w: %s", args[0], err, bytes.TrimSpace(stderr.Bytes())))
-	}
-	return string(out), nil
 }

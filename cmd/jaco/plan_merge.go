@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -23,14 +24,14 @@ func readMerge(ctx context.Context, dir string, accepted signing.Hash) (_ []prev
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	index := scratchIndex{dir: dir}
-	if err := index.moveTo(ctx, temp); err != nil {
+	index := localgit.ScratchIndex{Dir: dir}
+	if err := index.MoveTo(ctx, temp); err != nil {
 		return nil, err
 	}
-	if _, err := index.run(ctx, "read-tree", tree.String()); err != nil {
+	if _, err := index.Run(ctx, "read-tree", tree.String()); err != nil {
 		return nil, err
 	}
-	entries, err := index.run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, fleetPaths()...)...)
+	entries, err := index.Run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, fleetPaths()...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func readMerge(ctx context.Context, dir string, accepted signing.Hash) (_ []prev
 
 // cleanMerge returns the tree for readMerge, and whether there is one.
 func cleanMerge(ctx context.Context, repo *reviewClone, accepted signing.Hash) (signing.Hash, bool) {
-	head, err := gitHash(ctx, repo.dir, "rev-parse", "HEAD")
+	head, err := localgit.ReadID(ctx, repo.dir, "rev-parse", "HEAD")
 	if err != nil || accepted.IsZero() || repo.contains(ctx, head, accepted) || repo.contains(ctx, accepted, head) {
 		return signing.Hash{}, false
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -17,7 +18,7 @@ import (
 
 // addOldValues replaces the values that a node has withheld from a plan with those in the clone. A value stays
 // withheld if the clone does not have its commit.
-func addOldValues(head *gitHead, plan *preview.Plan) {
+func addOldValues(head *localgit.Head, plan *preview.Plan) {
 	trust, err := signing.LoadTrust(head, plan.Against)
 	for i := 0; err == nil && i < len(plan.Deployments); i++ {
 		d := &plan.Deployments[i]
@@ -70,8 +71,8 @@ func showConfig(out io.Writer, files []preview.File, name string) error {
 // addCloneDetails adds the details that only the clone has: withheld values, the commits' signatures, and the approvals
 // after a merge. With --base, a signature that cannot be verified is an error.
 func (p *clonePlan) addCloneDetails(ctx context.Context, global *globalFlags, dir string, how planFlags) (err error) {
-	head, err := openHead(ctx, dir)
-	if errors.Is(err, errNoHead) {
+	head, err := localgit.OpenHead(ctx, dir)
+	if errors.Is(err, localgit.ErrNoHead) {
 		return nil
 	}
 	if err != nil {
@@ -79,13 +80,13 @@ func (p *clonePlan) addCloneDetails(ctx context.Context, global *globalFlags, di
 	}
 	defer func() { err = errors.Join(err, head.Close()) }()
 	addOldValues(head, p.Plan)
-	repo, strict := &reviewClone{gitHead: head, dir: dir}, how.base != ""
+	repo, strict := &reviewClone{Head: head, dir: dir}, how.base != ""
 	if !p.Offline || strict {
-		top, err := gitHash(ctx, dir, "rev-parse", "HEAD^{tree}")
+		top, err := localgit.ReadID(ctx, dir, "rev-parse", "HEAD^{tree}")
 		if err != nil {
 			return err
 		}
-		if isRepositoryRoot := top == head.tree; isRepositoryRoot && !p.Against.IsZero() {
+		if isRepositoryRoot := top == head.Tree; isRepositoryRoot && !p.Against.IsZero() {
 			verifyCommits(ctx, repo, p.Plan, strict)
 			if err := p.addApprovals(ctx, global, repo, how); err != nil {
 				p.Warn(status.CodePlanIncomplete, "the approvals after a merge are unknown: "+err.Error())

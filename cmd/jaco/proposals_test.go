@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -17,7 +18,7 @@ func TestUnsignedCommitsCanBeSquashed(t *testing.T) {
 	hub := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "hub", "ed25519"))
 	policy := strings.Replace(trustText, "\nsigners:\n", "\nsigners:\n  hub: {class: forge, commits: propose, keys: [keys/hub.pub]}\n", 1)
 	rig.Must[string](t)(s.repo.CommitFiles(t.Context(), map[string]string{"trust.yaml": policy, "keys/hub.pub": hub.Public}, rig.CommitOptions{Message: "trust"}))
-	plan := &preview.Plan{Against: rig.Must[signing.Hash](t)(gitHash(t.Context(), s.repo.Dir, "rev-parse", "HEAD")), TrustVersion: 1}
+	plan := &preview.Plan{Against: rig.Must[signing.Hash](t)(localgit.ReadID(t.Context(), s.repo.Dir, "rev-parse", "HEAD")), TrustVersion: 1}
 	rig.Must[string](t)(s.repo.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
 	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), s.repo.Dir, nil))
 	defer repo.Close()

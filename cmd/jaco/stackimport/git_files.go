@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -22,21 +22,18 @@ const ignoredByGit = "ignored"
 
 // readGit lists the files below dir. The result is empty if dir is not in a repository.
 func readGit(ctx context.Context, dir string) gitFiles {
-	out, err := exec.CommandContext(ctx, "git", "-C", dir, "ls-tree", "-r", "-z", "HEAD").Output()
+	out, err := localgit.Output(ctx, dir, "ls-tree", "-r", "-z", "HEAD")
 	if err != nil {
 		return nil
 	}
 	files := gitFiles{}
-	for entry := range strings.SplitSeq(string(out), "\x00") {
+	for entry := range strings.SplitSeq(out, "\x00") {
 		if header, name, ok := strings.Cut(entry, "\t"); ok {
 			files[filepath.Join(dir, name)] = header[strings.LastIndexByte(header, ' ')+1:]
 		}
 	}
-	out, _ = exec.CommandContext(ctx, "git", "-C", dir, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory").Output()
-	for name := range strings.SplitSeq(string(out), "\x00") {
-		if name != "" {
-			files[filepath.Join(dir, name)] = ignoredByGit
-		}
+	for _, name := range localgit.IgnoredFiles(ctx, dir) {
+		files[filepath.Join(dir, name)] = ignoredByGit
 	}
 	return files
 }
@@ -70,11 +67,8 @@ var ignorePattern = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\
 // Unignore returns a .gitignore for each deployment that has a file that git would ignore in the given clone.
 // Without it, git add would leave out a file such as .env, and the variables would get their defaults.
 func Unignore(ctx context.Context, clone string, files map[string]File) map[string]File {
-	cmd := exec.CommandContext(ctx, "git", "-C", clone, "check-ignore", "-z", "--stdin")
-	cmd.Stdin = strings.NewReader(strings.Join(slices.Sorted(maps.Keys(files)), "\x00"))
-	out, _ := cmd.Output() // it fails if no file is ignored
 	added := map[string]File{}
-	for name := range strings.SplitSeq(string(out), "\x00") {
+	for _, name := range localgit.WouldIgnore(ctx, clone, slices.Sorted(maps.Keys(files))) {
 		steps := strings.Split(name, "/")
 		for end := 3; end <= len(steps); end++ { // git does not look into an ignored folder
 			list := path.Join(steps[0], steps[1], ".gitignore")

@@ -1,4 +1,4 @@
-package main
+package localgit
 
 import (
 	"bufio"
@@ -14,35 +14,35 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// errNoHead means that git cannot resolve HEAD for a directory.
-var errNoHead = errors.New("no git repository with a commit")
+// ErrNoHead means that git cannot resolve HEAD for a directory.
+var ErrNoHead = errors.New("no git repository with a commit")
 
-// gitHead reads the git objects of a working tree's repository through "git cat-file". It does not
+// Head reads the git objects of a working tree's repository through "git cat-file". It does not
 // check objects against their hashes; its callers do.
-type gitHead struct {
-	commit signing.Hash
-	tree   signing.Hash // the directory's tree, which may be a subtree of the commit
+type Head struct {
+	Commit signing.Hash
+	Tree   signing.Hash // the directory's tree, which may be a subtree of the commit
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	out    *bufio.Reader
 }
 
-var _ signing.Source = (*gitHead)(nil)
+var _ signing.Source = (*Head)(nil)
 
-// openHead opens the HEAD commit of the repository that contains dir. It returns errNoHead if git
+// OpenHead opens the HEAD commit of the repository that contains dir. It returns ErrNoHead if git
 // is not installed, HEAD does not exist, or dir is not part of HEAD.
-func openHead(ctx context.Context, dir string) (*gitHead, error) {
-	h := &gitHead{}
+func OpenHead(ctx context.Context, dir string) (*Head, error) {
+	h := &Head{}
 	for _, want := range []struct {
 		what string
 		to   *signing.Hash
-	}{{"HEAD^{commit}", &h.commit}, {"HEAD:./", &h.tree}} {
+	}{{"HEAD^{commit}", &h.Commit}, {"HEAD:./", &h.Tree}} {
 		var err error
-		if *want.to, err = gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", want.what); err != nil {
-			return nil, errNoHead
+		if *want.to, err = ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", want.what); err != nil {
+			return nil, ErrNoHead
 		}
 	}
-	h.cmd = exec.CommandContext(ctx, "git", "-C", dir, "cat-file", "--batch")
+	h.cmd = command(ctx, dir, "cat-file", "--batch")
 	var err error
 	if h.in, err = h.cmd.StdinPipe(); err != nil {
 		return nil, err
@@ -58,37 +58,13 @@ func openHead(ctx context.Context, dir string) (*gitHead, error) {
 	return h, nil
 }
 
-// gitHash runs a git command in dir and parses its output as one object ID.
-func gitHash(ctx context.Context, dir string, args ...string) (signing.Hash, error) {
-	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", dir}, args...)...).Output()
-	if err != nil {
-		return signing.Hash{}, fmt.Errorf("git %s: %w", strings.Join(args, " "), err)
-	}
-	return signing.ParseHash(strings.TrimSpace(string(out)))
-}
-
-// resolveCommit returns the commit that a user's argument names. Unlike git, it prefers a branch to a tag of the same
-// name, because anyone who can push may create a tag named origin/main.
-func resolveCommit(ctx context.Context, dir, revision string) (id signing.Hash, err error) {
-	prefixes := []string{"refs/remotes/", "refs/heads/", ""}
-	if _, err := signing.ParseHash(revision); err == nil || revision == "HEAD" || strings.HasPrefix(revision, "refs/") {
-		prefixes = []string{""}
-	}
-	for _, prefix := range prefixes {
-		if id, err = gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "--end-of-options", prefix+revision+"^{commit}"); err == nil {
-			break
-		}
-	}
-	return id, err
-}
-
 // Close stops the git process and waits for it to exit.
-func (h *gitHead) Close() error {
+func (h *Head) Close() error {
 	return errors.Join(h.in.Close(), h.cmd.Wait())
 }
 
 // Object implements signing.Source.
-func (h *gitHead) Object(id signing.Hash) (signing.Object, error) {
+func (h *Head) Object(id signing.Hash) (signing.Object, error) {
 	if _, err := fmt.Fprintln(h.in, id); err != nil {
 		return signing.Object{}, fmt.Errorf("request object %s from git: %w", id.Short(), err)
 	}
