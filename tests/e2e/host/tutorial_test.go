@@ -115,7 +115,9 @@ func (tut *tutorial) authorize(line string) {
 func addComputer(all *machines) *machine {
 	t := all.t
 	t.Helper()
-	run(t, nil, "go", "-C", "../../..", "tool", "-n", "-modfile=build/tools/nfpm.mod", "nfpm") // downloads the packaging tool
+	// Download the tools that make packages needs.
+	run(t, nil, "go", "-C", "../../..", "tool", "-n", "-modfile=build/tools/nfpm/go.mod", "nfpm")
+	run(t, nil, "go", "-C", "../../..", "tool", "-n", "-modfile=build/tools/licenses/go.mod", "go-licenses")
 	root, modules, cache := run(t, nil, "go", "env", "GOROOT"), run(t, nil, "go", "env", "GOMODCACHE"), run(t, nil, "go", "env", "GOCACHE")
 	m := all.addNamed("computer", "--bind-ro="+root, "--bind-ro="+modules, "--bind="+cache)
 	m.write("root/.config/go/env", fmt.Sprintf("GOMODCACHE=%s\nGOCACHE=%s\nGOPROXY=off\n", modules, cache))
