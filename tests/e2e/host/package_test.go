@@ -4,9 +4,11 @@ import (
 	"debug/buildinfo"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
+	"testing"
 )
 
 // checkPackageVersion checks that the installed binaries print the checkout's version, and that dpkg
@@ -39,33 +41,27 @@ func (m *machine) checkNotices() {
 	const name = "THIRD_PARTY_NOTICES.txt"
 	const path = "usr/share/doc/jaco/" + name
 	notices := m.run("cat /" + path)
+	directories := moduleDirectories(t)
 	for _, program := range []string{"jaco", "jacod"} {
 		info, err := buildinfo.ReadFile(filepath.Join(m.root, "usr/bin", program))
 		if err != nil || len(info.Deps) == 0 {
 			t.Fatalf("cannot list the modules of %s: %v", program, err)
 		}
-		headings := []string{"Go " + info.GoVersion + ": LICENSE"}
-		var modules []string
+		if !strings.Contains(notices, "\n==== Go "+info.GoVersion+": LICENSE") {
+			t.Errorf("the notices lack the licence of %s", info.GoVersion)
+		}
 		for _, module := range info.Deps {
-			modules = append(modules, module.Path)
-		}
-		directories := strings.Split(run(t, nil, "go", append([]string{"list", "-m", "-f", "{{.Dir}}"}, modules...)...), "\n")
-		for i, module := range info.Deps {
-			heading := module.Path + " " + module.Version + ": "
-			headings = append(headings, heading)
-			files, err := os.ReadDir(directories[i])
-			if err != nil {
-				t.Fatal(err)
+			if !strings.Contains(notices, "\n==== "+module.Path+" "+module.Version+": ") {
+				t.Errorf("the notices lack the module %s %s of %s", module.Path, module.Version, program)
 			}
+			files, err := filepath.Glob(filepath.Join(directories[module.Path], "NOTICE*"))
+			check(t, err)
 			for _, file := range files {
-				if strings.HasPrefix(file.Name(), "NOTICE") {
-					headings = append(headings, heading+file.Name())
+				text, err := os.ReadFile(file)
+				check(t, err)
+				if !strings.Contains(notices, strings.TrimSpace(string(text))) {
+					t.Errorf("the notices lack the text of %s", file)
 				}
-			}
-		}
-		for _, heading := range headings {
-			if !strings.Contains(notices, "\n==== "+heading) {
-				t.Errorf("the notices lack %q, which %s needs", heading, program)
 			}
 		}
 	}
@@ -77,4 +73,18 @@ func (m *machine) checkNotices() {
 	m.run("tar -xzOf " + file + ".tar.gz jaco/" + name + " | cmp - /" + path)
 	m.run("tar -xzOf " + file + ".apk " + path + " | cmp - /" + path)
 	m.run("grep -q " + name + " " + file + ".rpm") // the header lists the files
+}
+
+// moduleDirectories returns the directory of each module that the binaries use, by module path.
+func moduleDirectories(t *testing.T) map[string]string {
+	t.Helper()
+	const format = "{{with .Module}}{{.Path}} {{.Dir}}{{end}}"
+	out, err := exec.CommandContext(t.Context(), "go", "-C", "../../..", "list", "-deps", "-f", format, "./cmd/jaco", "./cmd/jacod").Output()
+	check(t, err)
+	directories := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		module, directory, _ := strings.Cut(strings.TrimSpace(line), " ")
+		directories[module] = directory
+	}
+	return directories
 }
