@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -138,94 +136,6 @@ type NodeStatus struct {
 	DiskFull bool
 }
 
-// Deps holds an agent's dependencies. Engine, State, Views, Reporter, Gate, Traffic, Keys,
-// SecretFiles, Ready and Log are required.
-type Deps struct {
-	Engine   engine.Engine
-	State    State
-	Views    Views
-	Reporter Reporter
-	// VerifyTag verifies a git tag that requests a job run, a backup, a restart or a retry, against
-	// the trust policy that this node has accepted. By default, every tag is refused.
-	VerifyTag func(*cluster.TagRequest) error
-	// VerifyCommand verifies the tags that request and approve a one-off command. It returns the
-	// signed command, and the tags that counted. Commands run only if StartedCommands is also set.
-	VerifyCommand   func(request *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error)
-	StartedCommands StartedCommands
-	// Gate delays container starts until their mesh networks are ready.
-	Gate Gate
-	// Traffic delays container stops until their traffic has drained.
-	Traffic Traffic
-	// Keys decrypts the secrets in the fleet repository, and SecretFiles stores the plaintext.
-	Keys        Keys
-	SecretFiles SecretFiles
-	// Files stores the files that services mount from the fleet repository. If it is nil, those
-	// services cannot start.
-	Files MountedFiles
-	// LastLines, if set, stores the last log lines of crashed containers.
-	LastLines LineFiles
-	// SavedLogs, if set, stores the logs of removed containers.
-	SavedLogs LogFiles
-	// Images and Pulled enable the removal of unused images. Both must be set, or no image is
-	// removed.
-	Images engine.Images
-	Pulled PulledImages
-	// Digests and SpecImages make a rollback use the images that ran before. Both must be set, or a
-	// rollback resolves its tags again.
-	Digests    engine.Digests
-	SpecImages SpecImages
-	// HelperAccount, if set, returns the credentials that this machine's credential helpers have for
-	// an image, or nil. They take precedence over the credentials in cluster.yaml.
-	HelperAccount func(ctx context.Context, reference string) (*engine.Account, error)
-	// HelperHint, if set, explains a failed pull without credentials; see credhelper.Helpers.Hint.
-	HelperHint func(reference string) string
-	// ReportPrefetch receives the status of image prefetches, to pass on to the leader. It must not
-	// block. If it is nil, no images are prefetched.
-	ReportPrefetch func(*liveness.PrefetchStatus)
-	// Archive and Data enable backups. Cluster additionally enables backups of the cluster's own
-	// state.
-	Archive backup.Archive
-	Data    engine.DataEngine
-	Cluster ClusterState
-	// ConfirmedCopies, if set, keeps a restart of jacod from repeating the check of volumes after a
-	// recovery.
-	ConfirmedCopies ConfirmedCopies
-	// SyncMarks, if set, lets the agent notice a disk that was reverted to a snapshot.
-	SyncMarks engine.SyncMarks
-	// Fetch, if set, returns once this node has verified the newest commit of the repository, or cannot get it.
-	Fetch func(context.Context)
-	// Copies fetches volumes from other nodes. Volumes can move to this node only if both Copies
-	// and Data are set.
-	Copies Copies
-	// Contact tracks this node's contact with the leader, so that the node can stop the writers of
-	// its volumes when it is cut off (fencing). If Contact is nil, the node's volumes cannot fail
-	// over.
-	Contact Contact
-	// StoppedAtShutdown holds the IDs of the containers that StopAll stopped at the last machine
-	// shutdown.
-	StoppedAtShutdown []string
-	// Ready is closed once this node's copy of the cluster state is up to date. With an older
-	// state, the agent would start outdated assignments and remove new containers as unassigned.
-	Ready <-chan struct{}
-	// Isolation, if set, lets the agent resume replicas while there is no leader, even before Ready is closed.
-	Isolation Isolation
-	// RouteLocally receives the result of LocalReports while the node is alone, and nil afterwards, for this
-	// node's DNS and routes. It must not block, and is required with Isolation.
-	RouteLocally func([]cluster.ReplicaReport)
-	// HostNames, if set, keeps the host names of slots through a restart of jacod.
-	HostNames HostNames
-	Log       *slog.Logger
-	// Jitter randomizes retry delays; see wait.Backoff.Random. It may be nil.
-	Jitter func() float64
-	// Misbehaviour is called when the agent rejects an assignment that an honest leader would not
-	// have made. It is called once per replica and reason. The function must store and report the
-	// event, and must not block for long.
-	//
-	// If Misbehaviour is nil, the events are queued for Reporter. Queued events are lost if the
-	// process exits.
-	Misbehaviour func(cluster.Event)
-}
-
 // Config holds an agent's settings.
 type Config struct {
 	Node    string // this node's name
@@ -297,7 +207,7 @@ func (c Config) Validate() error {
 
 // Agent runs this node's replicas.
 type Agent struct {
-	demands *backup.Demands // set by Run if the node can make backups
+	demands *backup.Demands // set by Run
 
 	Deps
 	cfg      Config
@@ -307,28 +217,27 @@ type Agent struct {
 	foreign  foreignWriters
 	reporter atomic.Pointer[reporter] // nil until Run starts
 	commands commandHistory
-	lister   *backupLister // nil if backups cannot be read
-	checker  *copyChecker  // nil if backups cannot be read
+	lister   *backupLister
+	checker  *copyChecker
+	// stoppedAtShutdown is the result of Deps.StoppedAtShutdown.
+	stoppedAtShutdown []string
 	// checkEngine makes the watcher check that the engine responds, after a call has timed out.
 	checkEngine chan struct{}
 	// checkDisk makes the imageKeeper check the engine's disk, after a call has run out of space.
 	checkDisk chan struct{}
 }
 
-// New returns an agent. Call Run to start it.
+// New returns an agent, or an error if a dependency is missing. Call Run to start it.
 func New(deps Deps, cfg Config) (*Agent, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Engine == nil || deps.State == nil || deps.Views == nil || deps.Reporter == nil || deps.Gate == nil || deps.Traffic == nil ||
-		deps.Keys == nil || deps.SecretFiles == nil || deps.Ready == nil || deps.Log == nil {
-		return nil, errors.New("agent: a required field of Deps is nil")
-	}
-	if deps.VerifyTag == nil {
-		deps.VerifyTag = func(*cluster.TagRequest) error { return errors.New("this node cannot verify tags") }
+	if err := deps.validate(); err != nil {
+		return nil, err
 	}
 	a := &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}
 	a.checkEngine, a.checkDisk = make(chan struct{}, 1), make(chan struct{}, 1)
+	a.stoppedAtShutdown = deps.StoppedAtShutdown()
 	a.lister = newBackupLister(a)
 	a.checker = newCopyChecker(a)
 	return a, nil
@@ -348,31 +257,22 @@ func (a *Agent) Run(ctx context.Context) error {
 	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put), ports: newPortWatcher(a, in.put)}
 	l.reset()
 	g.Go(func() error { return l.hostNames.persist(ctx) })
-	if l.exec.fence = newFence(a, in.put); l.exec.fence != nil {
-		g.Go(func() error { return l.exec.fence.run(ctx) })
-	}
-	if history := l.exec.history; history != nil {
-		g.Go(func() error { return history.resolve(ctx) })
-		g.Go(func() error { return history.persist(ctx) })
-	}
-	if images := newImageKeeper(a, in.put); images != nil {
-		l.exec.prep.pull, images.history = images.pull, l.exec.history
-		g.Go(func() error { return images.run(ctx) })
-	}
-	if backups := newBackupKeeper(a, l.exec); backups != nil {
-		a.demands = backup.NewDemands(backup.DemandsDeps{Node: a.cfg.Node, VerifyTag: a.VerifyTag, Propose: a.Reporter.BackupResult})
-		g.Go(func() error { return a.demands.Report(ctx) })
-		g.Go(func() error { return backups.run(ctx) })
-	}
-	if a.lister != nil && a.Cluster != nil {
-		g.Go(func() error { return a.lister.run(ctx, a.Ready, a.Cluster.Complete) })
-	}
-	if a.SavedLogs != nil {
-		g.Go(func() error { return a.pruneLogs(ctx) })
-	}
-	if copies := newCopyKeeper(a, in.put); copies != nil {
-		g.Go(func() error { return copies.run(ctx) })
-	}
+	l.exec.fence = newFence(a, in.put)
+	g.Go(func() error { return l.exec.fence.run(ctx) })
+	history := l.exec.history
+	g.Go(func() error { return history.resolve(ctx) })
+	g.Go(func() error { return history.persist(ctx) })
+	images := newImageKeeper(a, in.put)
+	l.exec.prep.pull, images.history = images.pull, l.exec.history
+	g.Go(func() error { return images.run(ctx) })
+	backups := newBackupKeeper(a, l.exec)
+	a.demands = backup.NewDemands(backup.DemandsDeps{Node: a.cfg.Node, VerifyTag: a.VerifyTag, Propose: a.Reporter.BackupResult})
+	g.Go(func() error { return a.demands.Report(ctx) })
+	g.Go(func() error { return backups.run(ctx) })
+	g.Go(func() error { return a.lister.run(ctx, a.Ready, a.Cluster.Complete) })
+	g.Go(func() error { return a.pruneLogs(ctx) })
+	copies := newCopyKeeper(a, in.put)
+	g.Go(func() error { return copies.run(ctx) })
 	g.Go(func() error { return newPathChecker(a).run(ctx, a.Ready) })
 	g.Go(func() error { return watch.run(ctx) })
 	g.Go(func() error { return insp.run(ctx) })

@@ -58,7 +58,7 @@ func (checks arrivalChecks) update(ctx context.Context, x *executor, in *input) 
 		next[key] = check
 		x.wg.Go(func() {
 			for {
-				err := checkServices(checking, x.engine, view, []verified.MovingService{m}, x.cfg.Node)
+				err := checkServices(checking, x.engine, x.host, view, []verified.MovingService{m}, x.cfg.Node)
 				if checking.Err() != nil {
 					return
 				}

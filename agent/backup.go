@@ -27,11 +27,7 @@ type backupKeeper struct {
 	verified map[DataName]backup.Info    // the last backup that this process verified
 }
 
-// newBackupKeeper returns nil if the agent cannot make backups.
 func newBackupKeeper(a *Agent, x *executor) *backupKeeper {
-	if a.Archive == nil || a.Data == nil {
-		return nil
-	}
 	return &backupKeeper{
 		Agent: a, scratch: x.scratch, ended: make(chan struct{}, 1), busy: map[string]bool{}, last: map[DataName]cluster.Backup{},
 		verified: map[DataName]backup.Info{},
@@ -137,7 +133,7 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	}
 	statuses := snapshot.DeploymentStatuses()
 	in.View, in.Volumes, in.HostPaths = view.InForce(statuses), snapshot.Volumes(), snapshot.HostPaths()
-	in.HasFullState = k.Cluster != nil && k.Cluster.Complete()
+	in.HasFullState = k.Cluster.Complete()
 	if in.HasFullState {
 		in.Keys = k.Cluster.Keys()
 	}

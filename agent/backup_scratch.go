@@ -58,8 +58,9 @@ func isBadBackup(err error) bool {
 // verification. Dumps are loaded and checked in a temporary container without a network.
 type scratch struct {
 	*executor
-	archive backup.Archive
-	data    engine.DataEngine
+	archive   backup.Archive
+	data      engine.DataEngine
+	inspector engine.Inspector
 
 	mu    sync.Mutex      // guards the field below
 	names map[string]bool // the temporary containers in use
@@ -286,10 +287,8 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 // skips a container that runs no server, as with SQLite. Such a container has no data to flush, and
 // often ignores its stop signal.
 func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace time.Duration) error {
-	if inspector, ok := s.data.(engine.Inspector); ok {
-		if idle, _ := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Idle(ctx, id), nil }); idle {
-			return nil
-		}
+	if idle, _ := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Idle(ctx, id), nil }); idle {
+		return nil
 	}
 	c, err := call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (engine.Container, error) {
 		if err := s.engine.Stop(ctx, id); err != nil {
@@ -382,11 +381,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 
 // initializing reports whether a container's first-time initialization may still be running.
 func (s *scratch) initializing(ctx context.Context, id string) bool {
-	inspector, ok := s.data.(engine.Inspector)
-	if !ok {
-		return false
-	}
-	running, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Initializing(ctx, id) })
+	running, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Initializing(ctx, id) })
 	return running || err != nil
 }
 

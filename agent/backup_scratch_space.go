@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/jaco-sh/jaco/agent/engine"
 )
 
 // errNoSpace is wrapped when a restore would use the disk space reserved for running services.
@@ -30,16 +28,12 @@ func (s *scratch) checkSpace(ctx context.Context, volume string, need int64) err
 // spaceChecker returns a function that works like checkSpace for one volume. It resolves the
 // volume's path once, so that repeated checks do not call the engine.
 func (s *scratch) spaceChecker(ctx context.Context, volume string) func(need int64) error {
-	inspector, ok := s.data.(engine.Inspector)
-	if !ok {
-		return func(int64) error { return nil }
-	}
 	path, hidden := s.data.VolumePath(ctx, volume)
 	return func(need int64) error {
 		if hidden != nil {
 			return nil //nolint:nilerr // the volume's driver keeps its files elsewhere
 		}
-		free, total, err := inspector.DiskSpace(path)
+		free, total, err := s.inspector.DiskSpace(path)
 		if err != nil {
 			return fmt.Errorf("measure the free space for volume %s: %w", volume, err)
 		}

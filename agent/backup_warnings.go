@@ -30,8 +30,7 @@ var transientPaths = []string{"/tmp", "/var/tmp", "/run", "/var/run", "/var/log"
 // inspectSource returns warnings about the volume that was just saved and the containers that write
 // to it. A check that cannot run gives no warning.
 func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *backup.Info) []cluster.BackupWarning {
-	inspector, ok := k.Data.(engine.Inspector)
-	if !ok || r.IsStateBackup() {
+	if r.IsStateBackup() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
@@ -47,7 +46,7 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 			return nil
 		}
 		defer release()
-		if scan, err = inspector.ScanFiles(ctx, directory, saved.At); err != nil {
+		if scan, err = k.Inspector.ScanFiles(ctx, directory, saved.At); err != nil {
 			return nil
 		}
 	}
@@ -68,7 +67,7 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 		})
 	}
 	for i := range writers {
-		if where, kind := k.missedPath(ctx, inspector, r, &writers[i], scan.Bytes); where != "" {
+		if where, kind := k.missedPath(ctx, r, &writers[i], scan.Bytes); where != "" {
 			warnings = append(warnings, cluster.BackupWarning{
 				Kind: cluster.BackupMissesPath, Path: where,
 				Message: fmt.Sprintf("service %s writes to %s, which is in %s and is not part of this backup", writers[i].Labels[engine.LabelService], where, kind),
@@ -84,18 +83,18 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 	return warnings
 }
 
-func (k *backupKeeper) scanVolume(ctx context.Context, inspector engine.Inspector, volume string, since time.Time) (engine.FileScan, error) {
+func (k *backupKeeper) scanVolume(ctx context.Context, volume string, since time.Time) (engine.FileScan, error) {
 	directory, err := k.Data.VolumePath(ctx, volume)
 	if err != nil {
 		return engine.FileScan{}, err
 	}
-	return inspector.ScanFiles(ctx, directory, since)
+	return k.Inspector.ScanFiles(ctx, directory, since)
 }
 
 // missedPath looks for data that a container appears to store outside its named volumes, where the
 // backup misses it. It returns the path and the kind of storage there, or empty strings.
 // volumeBytes is the size of the volume that was saved.
-func (k *backupKeeper) missedPath(ctx context.Context, inspector engine.Inspector, r *backup.Run, c *engine.Container, volumeBytes int64) (where, kind string) {
+func (k *backupKeeper) missedPath(ctx context.Context, r *backup.Run, c *engine.Container, volumeBytes int64) (where, kind string) {
 	service := r.Accepted.Desired.Service(c.Labels[engine.LabelService])
 	if service == nil || c.Labels[engine.LabelDeployment] != r.Name.Deployment {
 		return "", ""
@@ -107,7 +106,7 @@ func (k *backupKeeper) missedPath(ctx context.Context, inspector engine.Inspecto
 		if declared || m.Volume == "" || !m.Writable || isTransient(m.Target) {
 			continue
 		}
-		scan, err := k.scanVolume(ctx, inspector, m.Volume, time.Now())
+		scan, err := k.scanVolume(ctx, m.Volume, time.Now())
 		if err == nil && (scan.Database != "" || volumeBytes < nearlyEmptyBytes && scan.Bytes > volumeBytes) {
 			return m.Target, "an unnamed volume"
 		}
@@ -115,7 +114,7 @@ func (k *backupKeeper) missedPath(ctx context.Context, inspector engine.Inspecto
 	if volumeBytes >= nearlyEmptyBytes {
 		return "", ""
 	}
-	size, added, err := inspector.LayerWrites(ctx, c.ID)
+	size, added, err := k.Inspector.LayerWrites(ctx, c.ID)
 	if err != nil || size < minLayerBytes || size <= volumeBytes {
 		return "", ""
 	}

@@ -49,11 +49,7 @@ type recentListing struct {
 	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
 
-// newBackupLister returns nil if the agent cannot read backups.
 func newBackupLister(a *Agent) *backupLister {
-	if a.Archive == nil {
-		return nil
-	}
 	return &backupLister{
 		node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State,
 		views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{},

@@ -34,7 +34,7 @@ const startedCommandAge = 7 * cluster.RunRequestAge
 
 // commandHistory holds the commands that this node has started. It is safe for concurrent use.
 type commandHistory struct {
-	store StartedCommands // nil if this node cannot run commands
+	store StartedCommands
 
 	mu      sync.Mutex // guards the fields below
 	started []StartedCommand
@@ -43,10 +43,7 @@ type commandHistory struct {
 
 // loadLocked reads the history, unless it is already in memory.
 func (h *commandHistory) loadLocked() (err error) {
-	switch {
-	case h.store == nil:
-		return errors.New("this node cannot record one-off commands")
-	case !h.loaded:
+	if !h.loaded {
 		h.started, err = h.store.Load()
 		h.loaded = err == nil
 	}

@@ -18,11 +18,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// Copies fetches the contents of volumes from other nodes.
+// Copies fills volumes from other nodes, or from a directory of this node.
 type Copies interface {
 	// NewCopier returns a Copier that copies a volume from another node into a local directory. It
 	// does not transfer anything itself.
 	NewCopier(node, volume, into string) Copier
+	// CopyDirectory copies a directory within this node. It preserves owners, modes and links. After an
+	// error, the destination is incomplete.
+	CopyDirectory(ctx context.Context, from, to string) error
 }
 
 // Copier copies one volume in sequential, incremental passes. After a failed pass, the directory
@@ -62,11 +65,7 @@ type copyKeeper struct {
 	busy map[string]bool // copies in progress, by engine volume name
 }
 
-// newCopyKeeper returns nil if the agent cannot copy volumes.
 func newCopyKeeper(a *Agent, put func(message)) *copyKeeper {
-	if a.Copies == nil || a.Data == nil {
-		return nil
-	}
 	return &copyKeeper{Agent: a, put: put, ended: make(chan struct{}, 1), busy: map[string]bool{}}
 }
 
@@ -239,7 +238,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 func (k *copyKeeper) checkServices(ctx context.Context, v *cluster.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
 	defer cancel()
-	return checkDestination(ctx, k.Engine, k.Views.View().InForce(k.State.Read().DeploymentStatuses()), v)
+	return checkDestination(ctx, k.Engine, k.HostPaths, k.Views.View().InForce(k.State.Read().DeploymentStatuses()), v)
 }
 
 // sendReport sends a copy report to the cluster, and returns true if it was accepted.

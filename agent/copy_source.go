@@ -33,9 +33,6 @@ const (
 // For the final pass, ServeVolume waits until the volume has no writer. The agent then starts no
 // new writer until the callback returns.
 func (a *Agent) ServeVolume(ctx context.Context, node, engineName string, generation uint64, last bool, give func(directory string) error) error {
-	if a.Data == nil {
-		return errors.New("this node has no access to the files of its volumes")
-	}
 	if err := a.awaitCopy(ctx, node, engineName, generation, last); err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type fakeCopies struct {
 
 func (f *fakeCopies) NewCopier(string, string, string) Copier { return f }
 
+func (*fakeCopies) CopyDirectory(context.Context, string, string) error { return errors.ErrUnsupported }
+
 func (f *fakeCopies) Pass(ctx context.Context, _ uint64, last bool, told func(done, all int64)) (int64, error) {
 	f.mu.Lock()
 	takes, fault, what := f.takes, f.fault, "while it runs"

@@ -32,7 +32,7 @@ type executor struct {
 	secrets      *secretKeeper
 	files        *fileKeeper
 	lines        *lineKeeper
-	saved        LogFiles      // nil if logs are not saved
+	saved        LogFiles
 	saves        chan struct{} // semaphore for saving long logs
 	log          *slog.Logger
 	starts       chan struct{}      // semaphore for create and start
@@ -40,14 +40,15 @@ type executor struct {
 	others       *deploymentLimiter // limits all other operations on a container or volume
 	volumes      *volumeLocks
 	commands     *commandHistory
-	data         engine.DataEngine // nil if volumes cannot be copied
-	scratch      *scratch          // nil if backups cannot be restored
-	lister       *backupLister     // nil if backups cannot be read
-	checker      *copyChecker      // nil if backups cannot be read
+	data         engine.DataEngine
+	scratch      *scratch
+	lister       *backupLister
+	checker      *copyChecker
 	paths        *pathReader
+	host         engine.HostPaths
 	checkedPaths sync.Map // the host paths that have passed checkHostPaths
 	choices      backupChoices
-	fence        *fence // nil if this node does not fence
+	fence        *fence
 	state        State
 	// reportVolumes commits a volume report to the state.
 	reportVolumes func(context.Context, *cluster.ReportVolumes) error
@@ -68,6 +69,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		lister:   a.lister,
 		checker:  a.checker,
 		paths:    newPathReader(a),
+		host:     a.HostPaths,
 		gate:     a.Gate,
 		state:    a.State,
 		traffic:  a.Traffic,
@@ -79,10 +81,8 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		saves:    make(chan struct{}, maxConcurrentSaves),
 		log:      a.Log,
 		prep: newPreparer(a.Engine, a.cfg, func(ctx context.Context, reference string) (*engine.Account, error) {
-			if a.HelperAccount != nil {
-				if account, err := a.HelperAccount(ctx, reference); account != nil || err != nil {
-					return account, err
-				}
+			if account, err := a.HelperAccount(ctx, reference); account != nil || err != nil {
+				return account, err
 			}
 			return secrets.account(ctx, a.Views, reference)
 		}),
@@ -95,9 +95,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 	}
 	x.prep.hint, x.prep.digests = a.HelperHint, a.Digests
 	x.history = newImageHistory(a, x.prep)
-	if a.Archive != nil && a.Data != nil {
-		x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, names: map[string]bool{}}
-	}
+	x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, inspector: a.Inspector, names: map[string]bool{}}
 	return x
 }
 

@@ -7,6 +7,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
+// MemoryDeps is agenttest.Deps. TestMain sets it.
+var MemoryDeps func() Deps
+
 // EngineRequests returns the containers and volumes that the agent asks the engine to create for
 // a service: the replica, and a container that verifies a backup of each of its volumes.
 func EngineRequests(clusterID string, accepted *verified.Accepted, service *desired.Service) ([]engine.ContainerSpec, []engine.Volume) {

@@ -34,7 +34,7 @@ type HostNames interface {
 // same container, and programs such as RabbitMQ find their data by its host name. The names come from this node's
 // containers, so the leader cannot choose them (G1).
 type hostNameKeeper struct {
-	store   HostNames // nil keeps the names only in memory
+	store   HostNames
 	log     *slog.Logger
 	unsaved chan struct{}
 	pruned  *verified.View // the last view whose removed services were dropped
@@ -45,9 +45,6 @@ type hostNameKeeper struct {
 
 func newHostNameKeeper(store HostNames, log *slog.Logger) *hostNameKeeper {
 	k := &hostNameKeeper{store: store, log: log, unsaved: make(chan struct{}, 1), names: map[slotKey]string{}}
-	if store == nil {
-		return k
-	}
 	list, err := store.Load()
 	if err != nil {
 		log.Error("cannot load the host names of replicas; a replica without a container may get a new host name", "error", err)
@@ -109,7 +106,7 @@ func (k *hostNameKeeper) choose(in *input, a *action) string {
 
 // persist saves the names after each change, until ctx ends.
 func (k *hostNameKeeper) persist(ctx context.Context) error {
-	for k.store != nil {
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -125,7 +122,6 @@ func (k *hostNameKeeper) persist(ctx context.Context) error {
 			k.log.Warn("cannot save the host names of replicas", "error", err)
 		}
 	}
-	return nil
 }
 
 // inheritsHostName reports whether JACO chooses the host name of a service's containers. A program with access to

@@ -38,9 +38,9 @@ func (k *backupKeeper) writesTo(c *engine.Container, r *backup.Run) bool {
 }
 
 // checkPathBackups returns an error if a start would write to an empty host path that has backups, as in a
-// rebuilt cluster. The receiver may be nil.
+// rebuilt cluster.
 func (l *backupLister) checkPathBackups(ctx context.Context, paths *pathReader, a *action) error {
-	if l == nil || a.format < cluster.FormatRelease5 {
+	if a.format < cluster.FormatRelease5 {
 		return nil
 	}
 	for _, v := range a.accepted.Desired.BackedUp() {

@@ -15,7 +15,7 @@ import (
 var pathName = DataName{Deployment: "shop", Volume: "host-srv-db"}
 
 // namedPaths gives each host path its own name as its directory in the fake archive.
-type namedPaths struct{ fakeData }
+type namedPaths struct{}
 
 func (namedPaths) OpenDirectory(_ context.Context, d engine.HostDirectory) (string, func(), error) {
 	return d.Path, func() {}, nil
@@ -36,8 +36,8 @@ func withPathBackups(t *testing.T, content cluster.PathContent, change func(*des
 		w.state.extra.paths = []cluster.HostPath{{
 			Node: "node-1", Path: "/srv/db", Content: content, Claim: 1, Writers: []cluster.PathWriter{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "web"}, Slot: 1}},
 		}}
-		w.wrap = func(e engine.Engine) engine.Engine { host.Engine = e; return host }
-		w.configure = func(d *Deps) { d.Data = namedPaths{d.Data.(fakeData)} }
+		w.host = host
+		w.configure = func(d *Deps) { d.Directories = namedPaths{} }
 		w.state.accept(view)
 		scenario(w, host)
 	})

@@ -10,12 +10,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// DirectoryCopier is implemented by a Copies that can also copy a directory within this node.
-type DirectoryCopier interface {
-	// CopyDirectory preserves owners, modes and links. After an error, the destination is incomplete.
-	CopyDirectory(ctx context.Context, from, to string) error
-}
-
 // pathCopy fills a planned volume from the host path that its x-jaco-from names. It uses the marks of a
 // restore, so no replica starts on an interrupted copy. It only reads the path.
 type pathCopy struct {
@@ -31,9 +25,6 @@ func (c pathCopy) run(ctx context.Context) (copied bool, err error) {
 	v := c.volume
 	if v.declared == nil || !v.declared.CopiesPath() || c.record == nil || !unused(c.record) || !c.record.Restored.IsZero() || c.existedBefore() {
 		return false, nil
-	}
-	if c.paths.copier == nil {
-		return false, &finalError{errors.New("this node cannot copy host paths")}
 	}
 	if inUse, err := c.clearForRestore(ctx, v.Name, c.record); err != nil || inUse {
 		return false, err

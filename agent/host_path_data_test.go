@@ -49,8 +49,11 @@ func withConversion(t *testing.T, scenario func(conversion)) {
 	withRestore(t, func(v *desired.Volume) { v.Backup, v.From = nil, "/srv/db" }, func(w *world) {
 		c := conversion{w, w.t.TempDir(), &pathEngine{content: cluster.PathFilled}}
 		w.kill()
-		w.wrap = func(e engine.Engine) engine.Engine { c.host.Engine = e; return c.host }
-		w.configure = func(d *Deps) { d.Data, d.Copies = diskData{d.Data.(fakeData), c.dir}, localCopies{} }
+		w.host = c.host
+		w.configure = func(d *Deps) {
+			disk := diskData{d.Data.(fakeData), c.dir}
+			d.Data, d.Directories, d.Copies = disk, disk, localCopies{}
+		}
 		c.write("3 orders")
 		w.plan(movedVolume)
 		w.start()
@@ -106,9 +109,9 @@ func TestHostPathCopyWaitsForWriters(t *testing.T) {
 			Image: "web:1", Mounts: []desired.Mount{{Kind: desired.BindMount, Source: "/srv/db/base", Target: "/d"}},
 		}}
 		c.engine.images["web:1"] = engine.Image{ID: "web"}
-		id, err := c.host.Create(c.t.Context(), other)
+		id, err := c.agent.Engine.Create(c.t.Context(), other)
 		if err == nil {
-			err = c.host.Start(c.t.Context(), id)
+			err = c.agent.Engine.Start(c.t.Context(), id)
 		}
 		if err != nil {
 			c.t.Fatal(err)
@@ -116,7 +119,7 @@ func TestHostPathCopyWaitsForWriters(t *testing.T) {
 		c.state.assign(assigned("a")...)
 		c.wantWait("host path /srv/db is in use by container old-db")
 		c.write("4 orders")
-		if err := c.host.Stop(c.t.Context(), id); err != nil {
+		if err := c.agent.Engine.Stop(c.t.Context(), id); err != nil {
 			c.t.Fatal(err)
 		}
 		c.wantRunningOn("4 orders")

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -15,26 +14,19 @@ import (
 // pathReader opens host paths for backups and copies, and finds the containers that write to them.
 type pathReader struct {
 	cfg       Config
-	inspector engine.PathInspector   // may be nil
-	opener    engine.DirectoryOpener // may be nil
-	copier    DirectoryCopier        // may be nil
+	inspector engine.PathInspector
+	opener    engine.DirectoryOpener
+	copier    Copies
 	views     Views
 	state     State
 }
 
 func newPathReader(a *Agent) *pathReader {
-	r := &pathReader{cfg: a.cfg, views: a.Views, state: a.State}
-	r.inspector, _ = a.Engine.(engine.PathInspector)
-	r.opener, _ = a.Data.(engine.DirectoryOpener)
-	r.copier, _ = a.Copies.(DirectoryCopier)
-	return r
+	return &pathReader{cfg: a.cfg, inspector: a.HostPaths, opener: a.Directories, copier: a.Copies, views: a.Views, state: a.State}
 }
 
-// content returns the content of a host path, or PathUnreadable if the engine cannot inspect paths.
+// content returns the content of a host path.
 func (r *pathReader) content(ctx context.Context, path string) cluster.PathContent {
-	if r.inspector == nil {
-		return cluster.PathUnreadable
-	}
 	ctx, cancel := context.WithTimeout(ctx, pathTimeout)
 	defer cancel()
 	return r.inspector.InspectPath(ctx, path)
@@ -43,9 +35,6 @@ func (r *pathReader) content(ctx context.Context, path string) cluster.PathConte
 // open returns a directory that has the files of a host path until release is called. It fails if the revision
 // has no privilege to mount the path, or if the path is empty, because its disk may be missing.
 func (r *pathReader) open(ctx context.Context, a *verified.Accepted, path string) (directory string, release func(), err error) {
-	if r.opener == nil {
-		return "", nil, errors.New("this node cannot read host paths")
-	}
 	if content := r.content(ctx, path); content == cluster.PathEmpty || content == cluster.PathUnreadable {
 		return "", nil, fmt.Errorf("host path %s is empty or not mounted on node %s; mount its disk, or if the path should be empty, create any file in it", path, r.cfg.Node)
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
@@ -38,12 +37,7 @@ type pathChecker struct {
 }
 
 func newPathChecker(a *Agent) *pathChecker {
-	c := &pathChecker{node: a.cfg.Node, state: a.State, views: a.Views, reporter: a.Reporter, log: a.Log}
-	c.inspect = func(context.Context, string) cluster.PathContent { return cluster.PathEmpty }
-	if inspector, ok := a.Engine.(engine.PathInspector); ok {
-		c.inspect = inspector.InspectPath
-	}
-	return c
+	return &pathChecker{node: a.cfg.Node, inspect: a.HostPaths.InspectPath, state: a.State, views: a.Views, reporter: a.Reporter, log: a.Log}
 }
 
 // pathInputs identifies the inputs of pathChecker.check.

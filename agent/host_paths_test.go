@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -130,7 +129,7 @@ func TestEmptyHostPathIsCheckedSoonAfterAStart(t *testing.T) {
 
 // pathEngine is an engine on which every host path has the same content.
 type pathEngine struct {
-	engine.Engine
+	emptyHost
 	content cluster.PathContent
 }
 
@@ -143,7 +142,7 @@ func TestEmptiedHostPathWaitsAfterReboot(t *testing.T) {
 		state := &fakeState{replicas: map[string]cluster.Replica{"a": replica}}
 		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Claim: 1, Writers: []cluster.PathWriter{writer}}}
 		host := &pathEngine{content: cluster.PathEmpty}
-		x := &executor{engine: host, state: state, cfg: Config{Node: "n1"}}
+		x := &executor{host: host, state: state, cfg: Config{Node: "n1"}}
 		if err := x.checkHostPaths(t.Context(), &action{replica: replica}); (err != nil) != waits {
 			t.Errorf("after a replica that is %s: error %v", last, err)
 		}
@@ -174,7 +173,7 @@ func TestReplicaFromBeforeRecoveryWaitsForData(t *testing.T) {
 		state := &fakeState{replicas: map[string]cluster.Replica{"a": stopped, "b": next}}
 		state.extra.paths, state.extra.recovered = []cluster.HostPath{h}, noon
 		host := &pathEngine{content: cluster.PathEmpty}
-		x := &executor{engine: host, state: state, cfg: Config{Node: "n1"}}
+		x := &executor{host: host, state: state, cfg: Config{Node: "n1"}}
 		if err := x.checkHostPaths(t.Context(), &action{replica: next}); (err != nil) != test.waits {
 			t.Errorf("%s: error %v", name, err)
 		}

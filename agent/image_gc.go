@@ -47,7 +47,7 @@ type imageKeeper struct {
 	*Agent
 	put    func(message)
 	pulled chan struct{} // signalled after a new image is recorded
-	// history knows the images of earlier revisions whose tags have moved. It may be nil.
+	// history knows the images of earlier revisions whose tags have moved.
 	history *imageHistory
 
 	mu    sync.Mutex // guards the map known, and serializes calls to Pulled.Save
@@ -56,11 +56,7 @@ type imageKeeper struct {
 	pressure diskPressure // the last state of the disk; used only by run
 }
 
-// newImageKeeper returns nil if Deps.Images or Deps.Pulled is nil.
 func newImageKeeper(a *Agent, put func(message)) *imageKeeper {
-	if a.Images == nil || a.Pulled == nil {
-		return nil
-	}
 	k := &imageKeeper{Agent: a, put: put, pulled: make(chan struct{}, 1), known: map[string]PulledImage{}}
 	list, err := a.Pulled.Load()
 	if err != nil {
@@ -277,7 +273,7 @@ func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[stri
 		}
 	}
 	delete(references, "")
-	for reference := range references {
+	for _, reference := range slices.Sorted(maps.Keys(references)) {
 		image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Image, error) { return k.Engine.Image(ctx, reference) })
 		if err != nil && !errors.Is(err, engine.ErrNotFound) {
 			return nil, fmt.Errorf("look up image %s: %w", reference, err)

@@ -55,8 +55,7 @@ func (i *SpecImage) key() specKey { return specKey{i.Deployment, i.Service, i.Sp
 // pinnedImage is the image to run in place of a tag. The zero value selects the tag.
 type pinnedImage struct{ id, digest string }
 
-// imageHistory records the image of each spec that names its image by tag. A nil *imageHistory
-// records nothing.
+// imageHistory records the image of each spec that names its image by tag.
 type imageHistory struct {
 	*Agent
 	prep    *preparer
@@ -80,11 +79,7 @@ type imageHistory struct {
 	observed map[string]bool
 }
 
-// newImageHistory returns nil if Deps.Digests or Deps.SpecImages is nil.
 func newImageHistory(a *Agent, prep *preparer) *imageHistory {
-	if a.Digests == nil || a.SpecImages == nil {
-		return nil
-	}
 	h := &imageHistory{Agent: a, prep: prep, unsaved: make(chan struct{}, 1), stale: make(chan struct{}, 1), records: map[specKey]SpecImage{}}
 	h.lookedUp, h.noDigest = map[string]lookupAttempt{}, map[taggedImage]time.Time{}
 	h.dirty, h.observed = map[string]bool{}, map[string]bool{}
@@ -102,9 +97,6 @@ func newImageHistory(a *Agent, prep *preparer) *imageHistory {
 // revision follows its pull policy, and earlier revisions use their recorded image.
 func (h *imageHistory) imageKey(deployment string, revision signing.Hash, s *desired.Service) imageKey {
 	key := imageKey{reference: s.Container.Image, policy: s.Container.PullPolicy, revision: revision}
-	if h == nil {
-		return key
-	}
 	if view := h.Views.View(); view != nil && view.Deployments[deployment] != nil && view.Deployments[deployment].Revision != revision {
 		key.pinned = h.pinned(deployment, s)
 	}
@@ -113,18 +105,12 @@ func (h *imageHistory) imageKey(deployment string, revision signing.Hash, s *des
 
 // pinned returns the recorded image of a spec, or the zero value.
 func (h *imageHistory) pinned(deployment string, s *desired.Service) pinnedImage {
-	if h == nil {
-		return pinnedImage{}
-	}
 	image, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
 	return pinnedImage{image.ID, image.Digest}
 }
 
 // imageThatRan returns the local image with which a spec has already run on this node.
 func (h *imageHistory) imageThatRan(ctx context.Context, deployment string, s *desired.Service) (pinned pinnedImage, image engine.Image, found bool) {
-	if h == nil {
-		return pinned, image, false
-	}
 	record, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
 	switch {
 	case hasDigest(s.Container.Image):
@@ -147,7 +133,7 @@ func (h *imageHistory) record(key specKey) (SpecImage, bool) {
 // observe records the images of the containers that run successfully. The loop calls it in every
 // pass.
 func (h *imageHistory) observe(in *input) {
-	if h == nil || in.view == nil {
+	if in.view == nil {
 		return
 	}
 	sameOutcome := func(a, b cluster.DeploymentStatus) bool {

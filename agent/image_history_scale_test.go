@@ -25,7 +25,7 @@ func (e *localImages) Image(context.Context, string) (engine.Image, error) {
 
 func TestImageWithoutDigestIsLookedUpOnce(t *testing.T) {
 	local := &localImages{}
-	a := &Agent{Deps: Deps{Engine: local, Digests: &movingRegistry{}, SpecImages: &movingRegistry{}}, cfg: DefaultConfig("node-1", testCluster)}
+	a := &Agent{Deps: Deps{Engine: local, ImageDeps: ImageDeps{Digests: &movingRegistry{}, SpecImages: &movingRegistry{}}}, cfg: DefaultConfig("node-1", testCluster)}
 	h := newImageHistory(a, newPreparer(local, a.cfg, nil))
 	for i := range 100 {
 		image := SpecImage{Deployment: fmt.Sprint("app", i), Reference: "web:1", ID: "sha256:local"}
@@ -39,7 +39,7 @@ func TestImageWithoutDigestIsLookedUpOnce(t *testing.T) {
 
 func TestOnlyChangedImageRecordsAreSaved(t *testing.T) {
 	local, store := &localImages{}, &movingRegistry{}
-	a := &Agent{Deps: Deps{Engine: local, Digests: store, SpecImages: store}, cfg: DefaultConfig("node-1", testCluster)}
+	a := &Agent{Deps: Deps{Engine: local, ImageDeps: ImageDeps{Digests: store, SpecImages: store}}, cfg: DefaultConfig("node-1", testCluster)}
 	h := newImageHistory(a, newPreparer(local, a.cfg, nil))
 	revision := func(name string, number byte) *verified.Accepted {
 		s := desired.Service{Name: "web", SpecHash: fmt.Sprint(number)}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -81,10 +80,9 @@ func (r *movingRegistry) restartAgent() {
 	w.kill()
 	handle := &fakeHandle{fakeEngine: w.engine, dead: make(chan struct{})}
 	r.Engine = handle
-	a, err := New(Deps{
-		Engine: r, State: w.state, Views: w.state, Reporter: w.state, Gate: w.gate, Traffic: w.traffic, Keys: w.keys, SecretFiles: w.files,
-		Images: w.images, Pulled: w.pulled, Digests: r, SpecImages: r, VerifyTag: w.requested, Ready: w.ready, Log: slog.New(slog.DiscardHandler),
-	}, DefaultConfig("node-1", testCluster))
+	deps := w.newDeps(handle)
+	deps.Engine, deps.Digests, deps.SpecImages = r, r, r
+	a, err := New(deps, DefaultConfig("node-1", testCluster))
 	if err != nil {
 		w.t.Fatal(err)
 	}

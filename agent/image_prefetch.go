@@ -132,7 +132,7 @@ func nextSpec(view *verified.View, r *cluster.Replica) *desired.Service {
 
 // updatePrefetches starts and cancels prefetches, and passes status changes to Deps.ReportPrefetch.
 func (l *loop) updatePrefetches(ctx context.Context, in *input) {
-	if in.view == nil || l.ReportPrefetch == nil {
+	if in.view == nil {
 		return
 	}
 	wanted := in.imagesToPrefetch()

@@ -77,7 +77,7 @@ type preparer struct {
 	account func(ctx context.Context, reference string) (*engine.Account, error)
 	pull    func(ctx context.Context, reference string, account *engine.Account) error // nil means Engine.Pull
 	hint    func(reference string) string                                              // Deps.HelperHint
-	digests engine.Digests                                                             // may be nil
+	digests engine.Digests
 	cfg     Config
 	wg      sync.WaitGroup // pulls in progress
 
@@ -203,7 +203,7 @@ func (p *preparer) fetch(ctx context.Context, key imageKey) (engine.Image, error
 		if errors.Is(err, engine.ErrNotFound) {
 			err = &unknownImageError{err}
 		}
-		if account == nil && p.hint != nil && p.hint(key.reference) != "" {
+		if account == nil && p.hint(key.reference) != "" {
 			err = fmt.Errorf("%s: %w", p.hint(key.reference), err) // first, because a long reason is cut
 		}
 		return engine.Image{}, &pullError{key.reference, err}
@@ -238,7 +238,7 @@ func (p *preparer) fetchPinned(ctx context.Context, key imageKey) (engine.Image,
 // containerd image store gives every image its ID as a digest, so the digest proves nothing. The
 // image is treated as a local build if the registry does not have its tag either.
 func (p *preparer) wasBuiltLocally(ctx context.Context, key imageKey) bool {
-	if p.digests == nil || !strings.HasSuffix(key.pinned.digest, "@"+key.pinned.id) {
+	if !strings.HasSuffix(key.pinned.digest, "@"+key.pinned.id) {
 		return false
 	}
 	account, err := p.account(ctx, key.reference)

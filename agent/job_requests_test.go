@@ -19,7 +19,7 @@ func TestUnrequestedRunsAreRejected(t *testing.T) {
 		good: {Deployment: "shop", Job: "web", Signer: "alice"}, bad: {Deployment: "shop", Job: "web", Signer: "mallory", Tag: "run/shop/web/1"},
 		other: {Deployment: "shop", Job: "db", Signer: "alice"}, early: {Deployment: "shop", Job: "web", Signer: "bob"},
 	}}
-	agent := &Agent{Deps: Deps{VerifyTag: func(q *cluster.TagRequest) error {
+	agent := &Agent{Deps: Deps{RequestDeps: RequestDeps{VerifyTag: func(q *cluster.TagRequest) error {
 		if q.Signer == "bob" {
 			return fmt.Errorf("%w: it is from tomorrow", ErrTooEarly)
 		}
@@ -27,7 +27,7 @@ func TestUnrequestedRunsAreRejected(t *testing.T) {
 			return errors.New("nobody knows mallory")
 		}
 		return nil
-	}}}
+	}}}}
 	const later = "later"
 	for _, tt := range []struct {
 		what      string

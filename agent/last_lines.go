@@ -34,8 +34,7 @@ const (
 	maxLastBytes = 64 << 10
 )
 
-// lineKeeper keeps a replica's last log lines until the replica's record is deleted. It is disabled
-// if the field files is nil.
+// lineKeeper keeps a replica's last log lines until the replica's record is deleted.
 type lineKeeper struct {
 	files LineFiles
 	replicaFiles
@@ -48,7 +47,7 @@ func newLineKeeper(files LineFiles) *lineKeeper {
 // saveLastLines saves the last log lines of a container that has exited or is about to be removed,
 // and reports whether it saved any.
 func (x *executor) saveLastLines(ctx context.Context, replica string, c *engine.Container) (kept bool, err error) {
-	if x.lines.files == nil || replica == "" {
+	if replica == "" {
 		return false, nil
 	}
 	var lines []engine.LogLine
@@ -166,9 +165,6 @@ func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o engine.LogOptions
 
 // keptLines returns the saved last lines of a replica whose container was removed.
 func (a *Agent) keptLines(replica string, o engine.LogOptions) ([]engine.LogLine, error) {
-	if a.LastLines == nil {
-		return nil, nil
-	}
 	data, err := a.LastLines.Read(replica)
 	if err != nil || data == nil {
 		return nil, err
@@ -208,7 +204,7 @@ type outputError struct {
 // like the log of a removed container, and need the same permission.
 func saveBackupOutput(files LogFiles, log *slog.Logger, r *backup.Run, failure error) {
 	var failed outputError
-	if files == nil || !errors.As(failure, &failed) {
+	if !errors.As(failure, &failed) {
 		return
 	}
 	about := SavedLog{Container: r.Name.LogName() + "@" + r.Name.Deployment, Deployment: r.Name.Deployment, Service: r.Volume.Backup.Service, Replica: r.Name.LogName()}

@@ -15,7 +15,7 @@ func TestStartIgnoresAPathThatItNoLongerMounts(t *testing.T) {
 	state.extra.paths = []cluster.HostPath{{
 		Node: "n1", Path: "/srv/db", Missing: true, Writers: []cluster.PathWriter{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}},
 	}}
-	x := &executor{engine: &pathEngine{content: cluster.PathEmpty}, state: state, cfg: Config{Node: "n1"}}
+	x := &executor{host: &pathEngine{content: cluster.PathEmpty}, state: state, cfg: Config{Node: "n1"}}
 	for waits, mount := range map[bool]desired.Mount{true: {Kind: desired.BindMount, Source: "/srv/db"}, false: {Kind: desired.VolumeMount, Volume: "data"}} {
 		service := &desired.Service{Container: desired.Container{Mounts: []desired.Mount{mount}}}
 		start := &action{replica: replica, service: service, accepted: &verified.Accepted{Desired: &desired.Deployment{}}}

@@ -54,7 +54,7 @@ func (l *loop) reset() {
 	l.containers = map[string]*observation{}
 	l.gone = map[string]time.Time{}
 	l.endedByShutdown = map[string]bool{}
-	for _, id := range l.StoppedAtShutdown {
+	for _, id := range l.stoppedAtShutdown {
 		l.endedByShutdown[id] = true
 	}
 	l.volumes = map[string]engine.Volume{}
@@ -75,15 +75,12 @@ func (l *loop) run(ctx context.Context) error {
 	ready := l.Ready
 	for {
 		state, views := l.State.Changed(), l.Views.Changed()
-		var isolation <-chan struct{}
-		if l.Isolation != nil {
-			isolation = l.Isolation.Changed()
-		}
+		isolation := l.Isolation.Changed()
 		for _, m := range l.in.drain() {
 			l.receive(m)
 		}
 		var wake <-chan time.Time
-		if l.observed && (ready == nil || l.isAlone()) {
+		if l.observed && (ready == nil || l.Isolation.Alone()) {
 			pass := l.reconcile
 			if ready != nil {
 				pass = l.reconcileStale
@@ -138,8 +135,6 @@ func (l *loop) reconcileStale(ctx context.Context) time.Time {
 	return p.wake
 }
 
-func (l *loop) isAlone() bool { return l.Isolation != nil && l.Isolation.Alone() }
-
 // execute carries out the parts of a plan that need no leader.
 func (l *loop) execute(ctx context.Context, in *input, p *plan) {
 	for _, r := range in.assigned {
@@ -150,7 +145,7 @@ func (l *loop) execute(ctx context.Context, in *input, p *plan) {
 	l.local.Store(new(p.local))
 	if in.alone {
 		l.RouteLocally(p.local)
-	} else if l.Isolation != nil {
+	} else {
 		l.RouteLocally(nil)
 	}
 	l.ports.setTargets(p.portTargets, l.settled.hasContainer)
@@ -195,7 +190,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		history:       l.exec.history,
 		ports:         l.portStates,
 		health:        l.health,
-		alone:         l.isAlone(),
+		alone:         l.Isolation.Alone(),
 	}
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), l.statuses.read(snapshot)
@@ -279,7 +274,7 @@ func (l *loop) recordOutcome(r cluster.Replica, o outcome) {
 	if o.event == cluster.EventDriftCorrected { // the reasons for rejections already name the service
 		event.Message = serviceName(r) + ": " + o.reason
 	}
-	if o.event != cluster.EventLeaderMisbehaviour || l.Misbehaviour == nil {
+	if o.event != cluster.EventLeaderMisbehaviour {
 		l.events = append(l.events, event)
 		return
 	}
@@ -319,18 +314,13 @@ func (l *loop) forget(in *input, assigned map[string]bool, waiting map[string]ti
 	}
 	// A replica without a container needs no files, because its next start writes them again.
 	needed := func(replica string) bool {
-		return l.settled.isActive(replica) || present[replica] || l.memory[replica].busy != "" || l.exec.scratch != nil && l.exec.scratch.holds(replica)
+		return l.settled.isActive(replica) || present[replica] || l.memory[replica].busy != "" || l.exec.scratch.holds(replica)
 	}
 	if err := l.exec.secrets.sweep(needed); err != nil {
 		l.Log.Error("cannot delete the decrypted secrets of removed replicas", "error", err)
 	}
-	if l.Files != nil {
-		if err := l.exec.files.sweep(needed); err != nil {
-			l.Log.Error("cannot delete the mounted files of removed replicas", "error", err)
-		}
-	}
-	if l.LastLines == nil {
-		return
+	if err := l.exec.files.sweep(needed); err != nil {
+		l.Log.Error("cannot delete the mounted files of removed replicas", "error", err)
 	}
 	if err := l.exec.lines.sweep(func(replica string) bool {
 		return l.settled.hasReplica(replica) || assigned[replica] || l.memory[replica].busy != ""
@@ -481,7 +471,7 @@ func (l *loop) onActionResult(d actionResult) {
 			o.reason += "; " + logsHint(l.Views.View(), d.action.replica)
 		}
 		l.recordOutcome(d.action.replica, o)
-		if !m.resumed.began || !l.isAlone() { // a crash loop without a leader would fill the queue of events
+		if !m.resumed.began || !l.Isolation.Alone() { // a crash loop without a leader would fill the queue of events
 			l.auditCrash(d.action.replica, o)
 		}
 	}

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -19,7 +18,7 @@ import (
 // idleLoop returns a loop that is not running, so that a test can pass it messages directly.
 func idleLoop(t *testing.T) *loop {
 	t.Helper()
-	a := &Agent{cfg: DefaultConfig("node-1", testCluster), Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
+	a := &Agent{cfg: DefaultConfig("node-1", testCluster), Deps: MemoryDeps()}
 	l := &loop{Agent: a, in: newInbox(), inspect: newInspector(nil, nil, nil)}
 	l.reports = newReporter(nil, a.cfg, a.Log)
 	l.exec = newExecutor(a, l.in.put)

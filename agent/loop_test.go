@@ -411,7 +411,8 @@ func TestManyStartsAreBounded(t *testing.T) {
 		}
 		w.advance(time.Second)
 		for what, want := range map[string]int{
-			"engine  image": 1, "engine  create": 12, "engine  inspect": 12,
+			"engine  image":  4, // one lookup for all starts, and three for the image history
+			"engine  create": 12, "engine  inspect": 12,
 			// The third round waits long enough for its transient phases to be reported.
 			"Preparing": 8, "Starting": 4,
 		} {
@@ -453,7 +454,7 @@ func TestOneContainerOfAName(t *testing.T) {
 	seen := []inspected{{id: old.ID, at: noon, container: &old}, {id: next.ID, at: noon.Add(time.Second), container: &next}}
 	for name, order := range map[string][]inspected{"in order": seen, "the older word comes later": {seen[1], seen[0]}} {
 		inspect := newInspector(nil, nil, nil)
-		l := &loop{Agent: &Agent{cfg: DefaultConfig("node-1", testCluster)}, inspect: inspect}
+		l := &loop{Agent: &Agent{Deps: MemoryDeps(), cfg: DefaultConfig("node-1", testCluster)}, inspect: inspect}
 		l.reset()
 		for _, m := range order {
 			l.onInspected(m)

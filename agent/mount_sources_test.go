@@ -13,13 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-type checkedEngine struct {
-	engine.Engine
-	engine.SourceChecker
-}
-
 // fakeDisk is the disk under every mount of one kind.
 type fakeDisk struct {
+	emptyHost
 	kind    desired.MountKind
 	mounted atomic.Bool
 }
@@ -37,7 +33,7 @@ func (d *fakeDisk) CheckSources(_ context.Context, spec engine.ContainerSpec) er
 func (w *world) restartWithDisk(kind desired.MountKind) *fakeDisk {
 	disk := &fakeDisk{kind: kind}
 	w.kill()
-	w.wrap = func(e engine.Engine) engine.Engine { return checkedEngine{e, disk} }
+	w.host = disk
 	w.start()
 	return disk
 }

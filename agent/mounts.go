@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -19,12 +18,8 @@ const mountRetryDelay = 5 * time.Second
 // mounted. If a disk is missing, the error makes the start wait instead of failing. The replica
 // thus stays on this node, and starts as soon as the disk is back.
 func (x *executor) checkSources(ctx context.Context, spec engine.ContainerSpec, kind desired.MountKind) error {
-	checker, ok := x.engine.(engine.SourceChecker)
-	if !ok {
-		return nil
-	}
 	spec.Container.Mounts = slices.DeleteFunc(slices.Clone(spec.Container.Mounts), func(m desired.Mount) bool { return m.Kind != kind })
-	if err := x.do(ctx, 0, func(ctx context.Context) error { return checker.CheckSources(ctx, spec) }); err != nil {
+	if err := x.do(ctx, 0, func(ctx context.Context) error { return x.host.CheckSources(ctx, spec) }); err != nil {
 		return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{err}}
 	}
 	return nil
@@ -32,10 +27,6 @@ func (x *executor) checkSources(ctx context.Context, spec engine.ContainerSpec, 
 
 // checkHostPaths makes a start wait if a writable host path is empty although it may have had data.
 func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
-	inspector, ok := x.engine.(engine.PathInspector)
-	if !ok {
-		return nil
-	}
 	snapshot := x.state.Read()
 	for _, h := range snapshot.HostPaths() {
 		writes := slices.ContainsFunc(h.Writers, func(w cluster.PathWriter) bool {
@@ -44,7 +35,7 @@ func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
 		if h.Node != x.cfg.Node || !writes || a.service != nil && !a.accepted.Desired.WritesPath(a.service, h.Path) {
 			continue
 		}
-		if x.expectsData(snapshot, &h, &a.replica) && inspector.InspectPath(ctx, h.Path) == cluster.PathEmpty {
+		if x.expectsData(snapshot, &h, &a.replica) && x.host.InspectPath(ctx, h.Path) == cluster.PathEmpty {
 			return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{fmt.Errorf(
 				"host path %s may have had data, but is empty now; mount its disk or %s, or to start empty, create any file in it",
 				h.Path, cluster.RefillAdvice(h.Path, h.Node))}}
@@ -141,8 +132,7 @@ type MountedFiles interface {
 	replicaStore
 }
 
-// fileKeeper manages the files that replicas mount from the fleet repository. If the field files is
-// nil, replicas with such mounts cannot start.
+// fileKeeper manages the files that replicas mount from the fleet repository.
 type fileKeeper struct {
 	files MountedFiles
 	replicaFiles
@@ -162,9 +152,6 @@ func (k *fileKeeper) provide(a action, spec *engine.ContainerSpec) error {
 	}
 	if len(mounts) == 0 {
 		return nil
-	}
-	if k.files == nil {
-		return errors.New("this node has no directory for files mounted from the fleet repository")
 	}
 	k.hold(a.replica.ID)
 	paths, err := k.files.Put(a.replica.ID, mounts)

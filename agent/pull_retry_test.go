@@ -43,7 +43,7 @@ func TestFailedPullHasReasonCode(t *testing.T) {
 // the revision's image as missing.
 func TestImageIsPrefetchedBeforeRetry(t *testing.T) {
 	view := accepted(rev2, shop("2", 1), accepted(rev1, shop("1", 1), nil).Deployments["shop"])
-	in := &input{view: view, assigned: []cluster.Replica{replica("r1", cluster.Running)}, deployments: []cluster.DeploymentStatus{
+	in := &input{view: view, history: &imageHistory{Agent: &Agent{Deps: Deps{Views: &fakeState{view: view}}}}, assigned: []cluster.Replica{replica("r1", cluster.Running)}, deployments: []cluster.DeploymentStatus{
 		{Name: "shop", Converged: rev1, RolledBack: rev2, FailedService: "web", PullCredentials: view.PullCredentials("web:2")},
 	}}
 	if wanted := in.imagesToPrefetch(); len(wanted) != 0 {

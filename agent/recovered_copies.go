@@ -27,11 +27,11 @@ type ConfirmedCopies interface {
 // recovery is therefore unconfirmed until its node has read the target and found no such backup.
 type copyChecker struct {
 	lister  *backupLister
-	data    engine.DataEngine // may be nil
-	store   ConfirmedCopies   // may be nil
-	marks   engine.SyncMarks  // may be nil
+	data    engine.DataEngine
+	store   ConfirmedCopies
+	marks   engine.SyncMarks
 	log     *slog.Logger
-	fetch   func(context.Context) // may be nil
+	fetch   func(context.Context)
 	started time.Time
 	fetched sync.Once
 
@@ -42,21 +42,13 @@ type copyChecker struct {
 	targets   map[string]targetCheck // by Docker volume name
 }
 
-// newCopyChecker returns nil if the agent cannot read backups.
 func newCopyChecker(a *Agent) *copyChecker {
-	if a.Archive == nil {
-		return nil
-	}
 	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log, fetch: a.Fetch, started: time.Now(),
 		targets: map[string]targetCheck{}, unchecked: map[string]bool{}, locked: map[string]bool{}}
 }
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.
-// The receiver may be nil.
 func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
-	if c == nil {
-		return nil
-	}
 	snapshot := c.lister.state.Read()
 	era := snapshot.Era()
 	record := cluster.Volume{Node: c.lister.node, DockerName: engineName, State: cluster.VolumePlanned}
@@ -110,9 +102,6 @@ func (c *copyChecker) checkFailover(ctx context.Context, engineName string) erro
 
 // readMark returns a volume's mark, which is zero if the volume does not exist.
 func (c *copyChecker) readMark(ctx context.Context, engineName string) (engine.CopyMark, error) {
-	if c.data == nil {
-		return engine.CopyMark{}, nil
-	}
 	mark, err := c.data.VolumeMark(ctx, engineName)
 	if err != nil && !errors.Is(err, engine.ErrNotFound) {
 		return mark, fmt.Errorf("read the copy status of volume %s: %w", engineName, err)
@@ -160,13 +149,11 @@ func (c *copyChecker) isConfirmed(engineName string, era cluster.Era) bool {
 	defer c.mu.Unlock()
 	if c.confirmed == nil {
 		c.confirmed = map[string]time.Time{}
-		if c.store != nil {
-			stored, err := c.store.Load()
-			if err != nil {
-				c.log.Warn("cannot read which volumes were checked after the recovery; checking them again", "error", err)
-			}
-			maps.Copy(c.confirmed, stored)
+		stored, err := c.store.Load()
+		if err != nil {
+			c.log.Warn("cannot read which volumes were checked after the recovery; checking them again", "error", err)
 		}
+		maps.Copy(c.confirmed, stored)
 	}
 	return c.confirmed[engineName].Equal(era.Since)
 }
@@ -176,9 +163,6 @@ func (c *copyChecker) confirm(engineName string, era cluster.Era) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.confirmed[engineName] = era.Since
-	if c.store == nil {
-		return
-	}
 	if err := c.store.Save(maps.Clone(c.confirmed)); err != nil {
 		c.log.Warn("cannot store that a volume was checked after the recovery; a restart of jacod repeats the check", "volume", engineName, "error", err)
 	}

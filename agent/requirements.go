@@ -14,19 +14,14 @@ import (
 )
 
 // CheckRequirement checks whether the engine's node has an object that a service needs. It changes nothing on the
-// node. The result is verified.PresenceUnknown after an error, and if the engine cannot check that kind of object.
-func CheckRequirement(ctx context.Context, e engine.Engine, r verified.Requirement) (verified.Presence, error) {
+// node. The result is verified.PresenceUnknown after an error, and for an unknown kind of object.
+func CheckRequirement(ctx context.Context, e engine.Engine, host engine.HostPaths, r verified.Requirement) (verified.Presence, error) {
 	var err error
 	switch r.Kind {
 	case verified.RequiresMount, verified.RequiresDevice:
-		finder, ok := e.(engine.PathFinder)
-		if !ok {
-			return verified.PresenceUnknown, nil
-		}
-		err = finder.FindPath(ctx, r.Name)
+		err = host.FindPath(ctx, r.Name)
 	case verified.RequiresContent:
-		inspector, ok := e.(engine.PathInspector)
-		if !ok || !inspector.InspectPath(ctx, r.Name).HasContent() {
+		if !host.InspectPath(ctx, r.Name).HasContent() {
 			err = engine.ErrNotFound
 		}
 	case verified.RequiresNetwork:
@@ -47,20 +42,20 @@ func CheckRequirement(ctx context.Context, e engine.Engine, r verified.Requireme
 
 // checkDestination returns an error if a service that moves with a volume could not start on the volume's new node. The
 // error names everything that is missing. Images are not checked here, because the leader waits for their prefetch.
-func checkDestination(ctx context.Context, e engine.Engine, view *verified.View, v *cluster.Volume) error {
-	return checkServices(ctx, e, view, view.MovingServices(v.DockerName, v.Node), v.Node)
+func checkDestination(ctx context.Context, e engine.Engine, host engine.HostPaths, view *verified.View, v *cluster.Volume) error {
+	return checkServices(ctx, e, host, view, view.MovingServices(v.DockerName, v.Node), v.Node)
 }
 
 // checkServices returns an error that names everything that the engine's node lacks for the given services.
-func checkServices(ctx context.Context, e engine.Engine, view *verified.View, services []verified.MovingService, node string) error {
+func checkServices(ctx context.Context, e engine.Engine, host engine.HostPaths, view *verified.View, services []verified.MovingService, node string) error {
 	var problems []string
 	for _, m := range services {
-		if err := checkDisks(ctx, e, m); err != nil {
+		if err := checkDisks(ctx, host, m); err != nil {
 			problems = append(problems, fmt.Sprintf("service %s: %v", m.Spec.Name, err))
 			continue // the paths on that disk would be reported as missing
 		}
 		for _, r := range view.Requirements(m) {
-			presence, err := CheckRequirement(ctx, e, r)
+			presence, err := CheckRequirement(ctx, e, host, r)
 			if err != nil {
 				return err
 			}
@@ -76,12 +71,8 @@ func checkServices(ctx context.Context, e engine.Engine, view *verified.View, se
 }
 
 // checkDisks checks that the disks behind a service's bind mounts are mounted, as the start of its container will.
-func checkDisks(ctx context.Context, e engine.Engine, m verified.MovingService) error {
-	checker, ok := e.(engine.SourceChecker)
-	if !ok {
-		return nil
-	}
+func checkDisks(ctx context.Context, host engine.HostPaths, m verified.MovingService) error {
 	spec := engine.ContainerSpec{HostRoots: m.Accepted.HostRoots}
 	spec.Container.Mounts = slices.DeleteFunc(slices.Clone(m.Spec.Container.Mounts), func(m desired.Mount) bool { return m.Kind != desired.BindMount })
-	return checker.CheckSources(ctx, spec)
+	return host.CheckSources(ctx, spec)
 }

@@ -14,7 +14,7 @@ import (
 
 // hostEngine is an engine on a host that has only the stored paths.
 type hostEngine struct {
-	engine.Engine
+	emptyHost
 	paths *sync.Map
 }
 
@@ -36,7 +36,7 @@ func (w *world) moveHere(edit func(*desired.Deployment)) {
 func (w *world) restartWithPaths() *sync.Map {
 	paths := new(sync.Map)
 	w.kill()
-	w.wrap = func(e engine.Engine) engine.Engine { return hostEngine{e, paths} }
+	w.host = hostEngine{emptyHost{}, paths}
 	w.start()
 	return paths
 }

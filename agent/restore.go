@@ -69,10 +69,7 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []replicaV
 // restored and used the volume. After a failure, restoreVolume removes the volume that it created.
 func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*backup.Info, error) {
 	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
-	switch {
-	case x.scratch == nil:
-		return nil, &finalError{errors.New("this node cannot restore backups")}
-	case v.Driver == "" && len(v.Options) > 0:
+	if v.Driver == "" && len(v.Options) > 0 {
 		return nil, &finalError{fmt.Errorf("restore volume %s: its driver_opts point at the existing data; remove them to restore into a volume on the node", name)}
 	}
 	if inUse, err := x.clearForRestore(ctx, v.Name, record); err != nil || inUse {

@@ -25,9 +25,6 @@ func (x *executor) discardRestore(ctx context.Context, name string) {
 // dropPartialRestore removes a volume whose restore was interrupted and is no longer planned, as
 // after the loss of a cluster. Its contents must not be mistaken for complete data.
 func (x *executor) dropPartialRestore(ctx context.Context, name string) error {
-	if x.data == nil {
-		return nil
-	}
 	mark, err := x.data.VolumeMark(ctx, name)
 	switch {
 	case errors.Is(err, engine.ErrNotFound) || err == nil && !mark.Restoring:

@@ -23,23 +23,17 @@ const (
 )
 
 // isUnchecked reports whether a replica has started on a copy while the target could not be read, and the target
-// has not been read since. The receiver may be nil.
+// has not been read since.
 func (c *copyChecker) isUnchecked(engineName string) bool {
-	if c == nil {
-		return false
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.unchecked[engineName]
 }
 
 // checkBeforeStart is like checkCopy. Before the first start on an existing copy, it lets the cluster fetch the
-// repository, because a reverted cluster does not know the newest backup settings. The receiver may be nil.
+// repository, because a reverted cluster does not know the newest backup settings.
 func (c *copyChecker) checkBeforeStart(ctx context.Context, engineName string) error {
-	if c == nil {
-		return nil
-	}
-	if c.fetch != nil && !c.syncedAt(ctx, &cluster.Volume{DockerName: engineName}).IsZero() {
+	if !c.syncedAt(ctx, &cluster.Volume{DockerName: engineName}).IsZero() {
 		c.fetched.Do(func() {
 			ctx, cancel := context.WithTimeout(ctx, revertCheckTimeout)
 			defer cancel()
@@ -71,11 +65,9 @@ func (c *copyChecker) setTargetCheck(engineName string, result targetCheck) {
 }
 
 // checkBeforeBackup is like checkCopy, but always reads the target. A snapshot that includes the memory
-// also reverts the result of earlier checks. The receiver may be nil.
+// also reverts the result of earlier checks.
 func (c *copyChecker) checkBeforeBackup(ctx context.Context, engineName string) error {
-	if c != nil {
-		c.setTargetCheck(engineName, targetNotChecked)
-	}
+	c.setTargetCheck(engineName, targetNotChecked)
 	return c.checkCopy(ctx, engineName)
 }
 

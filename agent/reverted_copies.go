@@ -25,11 +25,8 @@ const (
 )
 
 // markStarted sets the mark of a copy that has none, or that has arrived since. The record is nil for a new
-// volume. The receiver may be nil.
+// volume.
 func (c *copyChecker) markStarted(ctx context.Context, engineName string, record *cluster.Volume) {
-	if c == nil {
-		return
-	}
 	var arrived time.Time // by the leader's clock
 	if record != nil {
 		arrived = record.AsOf
@@ -41,15 +38,15 @@ func (c *copyChecker) markStarted(ctx context.Context, engineName string, record
 
 // markSaving sets the mark before a backup is saved, and markSaved sets it afterwards. If the mark could not be
 // compared with the target's backups yet, both leave it unchanged, so that a later check can still detect a
-// revert. Only a successful backup replaces such a mark. The receiver may be nil.
+// revert. Only a successful backup replaces such a mark.
 func (c *copyChecker) markSaving(ctx context.Context, engineName string) {
-	if c != nil && c.targetCheck(engineName) == targetChecked {
+	if c.targetCheck(engineName) == targetChecked {
 		c.setMark(ctx, engineName, time.Now().Add(saveSlack))
 	}
 }
 
 func (c *copyChecker) markSaved(ctx context.Context, engineName string, saved bool) {
-	if c != nil && (saved || c.targetCheck(engineName) == targetChecked) {
+	if saved || c.targetCheck(engineName) == targetChecked {
 		c.setMark(ctx, engineName, time.Now())
 	}
 }
@@ -57,7 +54,7 @@ func (c *copyChecker) markSaved(ctx context.Context, engineName string, saved bo
 // setMark stores a copy's mark. A failure is only logged, because it must not stop a start or a backup.
 func (c *copyChecker) setMark(ctx context.Context, engineName string, at time.Time) {
 	snapshot := c.lister.state.Read()
-	if c.marks == nil || snapshot.Format() < cluster.FormatRelease4 {
+	if snapshot.Format() < cluster.FormatRelease4 {
 		return // an older version would make backups without updating the mark
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
@@ -86,10 +83,8 @@ func (c *copyChecker) checkArrived(ctx context.Context, snapshot Snapshot, held 
 }
 
 // syncedAt returns the time of a copy's mark, or zero if the copy has no readable mark.
-func (c *copyChecker) syncedAt(ctx context.Context, held *cluster.Volume) (at time.Time) {
-	if c.marks != nil {
-		at, _ = c.marks.SyncMark(ctx, held.DockerName)
-	}
+func (c *copyChecker) syncedAt(ctx context.Context, held *cluster.Volume) time.Time {
+	at, _ := c.marks.SyncMark(ctx, held.DockerName)
 	return at
 }
 

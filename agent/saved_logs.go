@@ -68,7 +68,7 @@ var errLogCut = errors.New("the engine closed the log stream early")
 // first. The goroutine can keep reading after the removal, because the engine already has the log
 // files open.
 func (x *executor) saveLog(ctx, run context.Context, c *engine.Container) {
-	if x.saved == nil || c.Labels[engine.LabelReplica] == "" || c.StartedAt.IsZero() {
+	if c.Labels[engine.LabelReplica] == "" || c.StartedAt.IsZero() {
 		return
 	}
 	tail, err := call(ctx, saveTailTimeout, func(ctx context.Context) (logRead, error) {
@@ -169,9 +169,6 @@ func (a *Agent) pruneLogs(ctx context.Context) error {
 
 // Saved lists the saved logs of a deployment's removed containers, oldest first.
 func (a *Agent) Saved(deployment string) ([]SavedLog, error) {
-	if a.SavedLogs == nil {
-		return nil, nil
-	}
 	return a.SavedLogs.Saved(deployment)
 }
 
@@ -182,7 +179,7 @@ func (a *Agent) ReadSaved(ctx context.Context, log SavedLog, since time.Time, li
 
 // savedLines passes the saved log lines of a replica's removed container to the callback.
 func (a *Agent) savedLines(ctx context.Context, r cluster.Replica, o engine.LogOptions, line func(engine.LogLine) error) error {
-	if a.SavedLogs == nil || r.ContainerID == "" {
+	if r.ContainerID == "" {
 		return engine.ErrNotFound
 	}
 	var last []engine.LogLine

@@ -110,9 +110,6 @@ func (l *loop) verifyCommand(snapshot Snapshot, r cluster.Replica, revision sign
 	if revision != r.Revision {
 		return verifiedRequest{}, refusedRun{reason: "the assigned spec is not that of revision " + r.Revision.Short() + ", which the tag " + q.Tag + " is for"}
 	}
-	if l.VerifyCommand == nil {
-		return verifiedRequest{}, refusedRun{reason: "this node cannot verify tags"}
-	}
 	signed, tags, err := l.VerifyCommand(&q, q.Approvals(snapshot.TagRequests()))
 	if err != nil {
 		return verifiedRequest{}, tagRefusal(&q, err)

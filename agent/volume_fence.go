@@ -39,8 +39,7 @@ type Contact interface {
 const fenceCheckInterval = 5 * time.Second
 
 // fence stops the containers that write to volumes with failover when this node loses contact with
-// the cluster, because the cluster may then restore those volumes on another node. A nil fence
-// blocks nothing.
+// the cluster, because the cluster may then restore those volumes on another node.
 type fence struct {
 	*Agent
 	put func(message)
@@ -54,11 +53,7 @@ type fence struct {
 	reporting bool       // a fencing report is in flight
 }
 
-// newFence returns nil if Deps.Contact is nil.
 func newFence(a *Agent, put func(message)) *fence {
-	if a.Contact == nil {
-		return nil
-	}
 	return &fence{Agent: a, put: put, volumes: a.Contact.FencedVolumes()}
 }
 
@@ -231,9 +226,6 @@ func (f *fence) stopWriters(ctx context.Context, volumes []string) {
 // failover requires current contact with the cluster. blockReason returns the reason to wait, or ""
 // if the container may start.
 func (f *fence) blockReason(volumes []string) string {
-	if f == nil {
-		return ""
-	}
 	elsewhere := failoverVolumes(f.Views.View(), f.State.Read())
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -17,9 +17,6 @@ import (
 // be Copied, and must have the same generation as the cluster's record. The record by itself can
 // never override the mark. The parameter record is nil if the cluster has no record of the volume.
 func (x *executor) markInUse(ctx context.Context, view *verified.View, engineName string, record *cluster.Volume) error {
-	if x.data == nil {
-		return nil
-	}
 	mark, err := x.data.VolumeMark(ctx, engineName)
 	if err != nil {
 		return fmt.Errorf("read the copy status of volume %s: %w", engineName, err)

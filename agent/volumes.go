@@ -216,7 +216,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 // It checks all volumes before any is restored, so that a volume that waits does not waste a restore.
 func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replicaVolume) error {
 	for _, v := range volumes {
-		if x.lister == nil || v.declared == nil {
+		if v.declared == nil {
 			continue
 		}
 		check := x.checker.checkBeforeStart

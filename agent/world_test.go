@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -39,6 +38,7 @@ type world struct {
 	copies       *fakeCopies                       // optional
 	clusterState *fakeCluster                      // optional
 	contact      *fakeContact                      // optional
+	host         engine.HostPaths                  // optional
 	wrap         func(engine.Engine) engine.Engine // optional; wraps the fake engine
 	agent        *Agent                            // the most recently started agent
 	coming       func(*liveness.PrefetchStatus)
@@ -80,32 +80,58 @@ func inWorld(t *testing.T, name string, scenario func(w *world)) {
 		if name != "" {
 			golden(t, "loop/"+name+".txt", log.String())
 		}
+		w.advance(time.Second) // ends the engine calls that were in flight at the kill
 	})
+}
+
+// newDeps returns the dependencies of a new agent. The world's optional values replace those of MemoryDeps.
+func (w *world) newDeps(handle *fakeHandle) Deps {
+	deps := MemoryDeps()
+	deps.Engine, deps.Ready = handle, w.ready
+	deps.State, deps.Views, deps.Reporter = w.state, w.state, w.state
+	deps.Gate, deps.Traffic, deps.Keys = w.gate, w.traffic, w.keys
+	deps.SecretFiles, deps.Files, deps.LastLines = w.files, w.mounted, w.lastLines
+	deps.StoppedAtShutdown = func() []string { return w.turnedOff }
+	deps.Misbehaviour = w.state.blame
+	if w.images != nil {
+		deps.Images, deps.Pulled = w.images, w.pulled
+	}
+	if w.coming != nil {
+		deps.ReportPrefetch = w.coming
+	}
+	if w.requested != nil {
+		deps.VerifyTag = w.requested
+	}
+	deps.SavedLogs = discardedLogs{deps.SavedLogs}
+	if w.saved != nil {
+		deps.SavedLogs = w.saved
+	}
+	if w.archive != nil {
+		data := fakeData{handle, w.archive}
+		deps.Archive, deps.Data, deps.Inspector = w.archive, data, data
+	}
+	if w.copies != nil {
+		deps.Copies = w.copies
+	}
+	if w.clusterState != nil {
+		deps.Cluster = w.clusterState
+	}
+	if w.wrap != nil {
+		deps.Engine = w.wrap(handle)
+	}
+	if w.host != nil {
+		deps.HostPaths = w.host
+	}
+	if w.contact != nil {
+		deps.Contact = w.contact
+	}
+	return deps
 }
 
 // start starts a new agent, as a new process would.
 func (w *world) start() {
 	handle := &fakeHandle{fakeEngine: w.engine, dead: make(chan struct{})}
-	deps := Deps{Engine: handle, State: w.state, Views: w.state, Reporter: w.state, Gate: w.gate, Traffic: w.traffic,
-		Keys: w.keys, SecretFiles: w.files, Files: w.mounted, LastLines: w.lastLines, Images: w.images, Pulled: w.pulled, StoppedAtShutdown: w.turnedOff, Ready: w.ready, Log: slog.New(slog.DiscardHandler), Misbehaviour: w.state.blame, ReportPrefetch: w.coming, VerifyTag: w.requested}
-	if w.saved != nil {
-		deps.SavedLogs = w.saved
-	}
-	if w.archive != nil {
-		deps.Archive, deps.Data = w.archive, fakeData{handle, w.archive}
-		if w.copies != nil {
-			deps.Copies = w.copies
-		}
-		if w.clusterState != nil {
-			deps.Cluster = w.clusterState
-		}
-	}
-	if w.wrap != nil {
-		deps.Engine = w.wrap(handle)
-	}
-	if w.contact != nil {
-		deps.Contact = w.contact
-	}
+	deps := w.newDeps(handle)
 	if w.configure != nil {
 		w.configure(&deps)
 	}
@@ -151,3 +177,15 @@ func (w *world) expect(want string) {
 		w.t.Errorf("phases: %s, want %s", got, want)
 	}
 }
+
+// emptyHost has the host paths of MemoryDeps. Fakes embed it, and replace one method.
+type emptyHost struct{}
+
+func (emptyHost) CheckSources(context.Context, engine.ContainerSpec) error { return nil }
+func (emptyHost) FindPath(context.Context, string) error                   { return nil }
+func (emptyHost) InspectPath(context.Context, string) cluster.PathContent  { return cluster.PathEmpty }
+
+// discardedLogs saves no log, so that the log of a removed container comes from its last lines.
+type discardedLogs struct{ LogFiles }
+
+func (discardedLogs) Save(SavedLog, func(func(engine.LogLine) error) error) error { return nil }

@@ -385,7 +385,7 @@ var largestTypes = map[string]int{
 	"scheduler.pass":            160,
 	"desired.builder":           144,
 	"cluster.Snapshot":          132,
-	"cmd/jacod/node.member":     123,
+	"cmd/jacod/node.member":     122,
 	"cluster/verifier.Verifier": 96,
 }
 

@@ -32,7 +32,8 @@ type Sources struct {
 	fstab  string
 }
 
-var _ engine.SourceChecker = (*Sources)(nil)
+// HostPaths returns Sources as an interface.
+func (e *Engine) HostPaths(dir string) engine.HostPaths { return e.Sources(dir) }
 
 // Sources returns a checker that remembers mount points in dir.
 func (e *Engine) Sources(dir string) *Sources {

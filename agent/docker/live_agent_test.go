@@ -3,7 +3,6 @@ package docker
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/agenttest"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/agent/tmpfs"
 	"github.com/jaco-sh/jaco/cluster"
@@ -150,9 +150,12 @@ func runAgent(t *testing.T, e *Engine, s *liveState) (stop func()) {
 	t.Helper()
 	ready := make(chan struct{})
 	close(ready)
-	a, err := agent.New(agent.Deps{Engine: e, State: s, Views: s, Reporter: s, Gate: openGate{}, Traffic: noTraffic{}, Ready: ready,
-		Keys: noKeys{}, SecretFiles: tmpfs.New(filepath.Join(t.TempDir(), "secrets")),
-		Log: slog.New(slog.DiscardHandler)}, agent.DefaultConfig("node-1", e.cluster))
+	deps := agenttest.Deps()
+	deps.Engine, deps.Ready = e, ready
+	deps.State, deps.Views, deps.Reporter = s, s, s
+	deps.Gate, deps.Traffic, deps.Keys = openGate{}, noTraffic{}, noKeys{}
+	deps.SecretFiles = tmpfs.New(filepath.Join(t.TempDir(), "secrets"))
+	a, err := agent.New(deps, agent.DefaultConfig("node-1", e.cluster))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ type HostDirectory struct {
 	Privileges []string // of the revision
 }
 
-// DirectoryOpener is implemented by a DataEngine that can read the directories of its host.
+// DirectoryOpener reads the directories of an engine's host.
 type DirectoryOpener interface {
 	// OpenDirectory fails unless the privileges allow mounting the directory. Otherwise it returns a path
 	// at which this process and its children can read the directory, until release is called.
@@ -96,8 +96,7 @@ func EffectiveMark(labels map[string]string, mark CopyMark) CopyMark {
 // a restored backup that no replica has used.
 func (m CopyMark) Discardable() bool { return m.Restoring || m.Unused }
 
-// Inspector examines volumes and containers for the safety checks of backups and restores. A
-// DataEngine may implement it; the checks are skipped for an engine that does not.
+// Inspector examines volumes and containers for the safety checks of backups and restores.
 type Inspector interface {
 	// DiskSpace returns the free and total bytes of the file system that holds a directory.
 	DiskSpace(directory string) (free, total int64, err error)

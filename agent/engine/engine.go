@@ -376,7 +376,14 @@ type LogLine struct {
 // carriage return that a terminal adds.
 func (l LogLine) Records() int { return 1 + (len(l.Text)+1)/LogRecordBytes }
 
-// SourceChecker is implemented by an Engine that can check the host paths of a container.
+// HostPaths checks the paths of an engine's host.
+type HostPaths interface {
+	SourceChecker
+	PathInspector
+	PathFinder
+}
+
+// SourceChecker finds mounts whose disk is missing.
 type SourceChecker interface {
 	// CheckSources checks that the host paths that a container mounts are on mounted disks. It
 	// covers the sources of bind mounts, and the host paths that volumes bind. The container's
@@ -384,14 +391,13 @@ type SourceChecker interface {
 	CheckSources(ctx context.Context, spec ContainerSpec) error
 }
 
-// PathInspector is implemented by an Engine that can read the paths of its host. With any other
-// Engine, every host path counts as empty.
+// PathInspector reads the paths of a host.
 type PathInspector interface {
 	// InspectPath returns the content of a host path.
 	InspectPath(ctx context.Context, path string) cluster.PathContent
 }
 
-// PathFinder is implemented by an Engine that can look up the paths of its host.
+// PathFinder looks up the paths of a host.
 type PathFinder interface {
 	// FindPath returns ErrNotFound if a host path does not exist. It follows symbolic links.
 	FindPath(ctx context.Context, path string) error

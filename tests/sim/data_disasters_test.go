@@ -220,6 +220,7 @@ func (d *dataRun) loseNodes(survivor *machine) bool {
 			d.say("%s: keeps its volumes", name)
 			m.engine.mu.Lock()
 			e.volumes, e.written, e.marks = maps.Clone(m.engine.volumes), maps.Clone(m.engine.written), maps.Clone(m.engine.marks)
+			e.CopyFrom(&m.engine.SyncMarks)
 			m.engine.mu.Unlock()
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/agenttest"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cmd/jacod/node"
 	"github.com/jaco-sh/jaco/desired"
@@ -22,6 +23,9 @@ import (
 
 // simEngine is a machine's simulated container engine. It survives restarts of jacod.
 type simEngine struct {
+	agenttest.Host
+	agenttest.SyncMarks
+
 	name   string
 	watch  func(*container, engine.EventAction) // called with the lock held when a container starts or exits
 	subnet func(bridge string) netip.Prefix
@@ -133,6 +137,8 @@ func (c *client) now(effect func() error) error {
 }
 
 func (c *client) Close() error { return nil }
+
+func (c *client) HostPaths(string) engine.HostPaths { return c.Host }
 
 func (c *client) Info(ctx context.Context) (info engine.Info, err error) {
 	err = c.call(ctx, 0, func() error {
@@ -280,6 +286,7 @@ func (e *simEngine) removeVolumeLocked(name string) error {
 	delete(e.volumes, name)
 	delete(e.written, name)
 	delete(e.marks, name)
+	e.Forget(name)
 	return os.RemoveAll(filepath.Join(e.files, name))
 }
 
@@ -413,8 +420,6 @@ func (c *client) Destroy(ctx context.Context, id string) error {
 func (c *client) Logs(context.Context, string, engine.LogOptions, func(engine.LogLine) error) error {
 	return nil
 }
-func (c *client) Images(context.Context) ([]engine.StoredImage, error) { return nil, nil }
-func (c *client) RemoveImage(context.Context, string) error            { return nil }
 
 func (c *client) Disk(ctx context.Context) (engine.Disk, error) {
 	return engine.Disk{}, c.call(ctx, 0, func() error { return engine.ErrNotFound })

@@ -18,24 +18,6 @@ const engineRetryDelay = 5 * time.Second
 // mountPointsDirectory returns the directory that records the mount point of each bind source.
 func (m *member) mountPointsDirectory() string { return filepath.Join(m.config.DataDir, "mounts") }
 
-// checkedEngine is a Docker engine that can also check the paths of its host.
-type checkedEngine struct {
-	*docker.Engine
-	engine.SourceChecker
-	engine.PathInspector
-	engine.PathFinder
-}
-
-// agentEngine returns the engine for the agent. A real Docker engine is wrapped so that it also
-// detects bind mounts whose disk is not mounted.
-func (m *member) agentEngine() engine.Engine {
-	if eng, ok := m.engine.(*docker.Engine); ok {
-		sources := eng.Sources(m.mountPointsDirectory())
-		return checkedEngine{eng, sources, sources, sources}
-	}
-	return m.engine
-}
-
 // adoptHostMounts records the mount points behind the bind mounts of running containers, so that
 // the check for unmounted disks also covers containers that an earlier jacod version started. It
 // returns when the work is done.

@@ -29,7 +29,13 @@ import (
 type Engine interface {
 	engine.Engine
 	engine.Images
+	engine.Digests
 	engine.DataEngine
+	engine.Inspector
+	engine.SyncMarks
+	engine.DirectoryOpener
+	// HostPaths returns the checks of the host's paths. They remember mount points in a directory.
+	HostPaths(directory string) engine.HostPaths
 	Close() error
 }
 

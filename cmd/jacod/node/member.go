@@ -21,7 +21,6 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/checkout"
 	"github.com/jaco-sh/jaco/agent/credhelper"
-	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/backfill"
 	"github.com/jaco-sh/jaco/cluster/consensus"
@@ -258,24 +257,53 @@ func (m *member) openAgent() (err error) {
 	if m.engine, err = m.machine.Engine(m.config.Engine, m.info.Cluster); err != nil {
 		return err
 	}
-	syncMarks, _ := m.engine.(engine.SyncMarks)
-	digests, _ := m.engine.(engine.Digests)
+	dataDir, helpers := m.config.DataDir, m.credentialHelpers()
 	m.agent, err = agent.New(agent.Deps{
-		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m},
-		VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
-		Keys: m.secrets.Units, SecretFiles: m.machine.Memory(m.runtimeDirectory("secrets")), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
-		LastLines: m.machine.Memory(m.runtimeDirectory("lines")), SavedLogs: m.savedLogs(),
-		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
-		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current,
-		Isolation: &m.isolation, RouteLocally: m.feed.SetLocal, HostNames: agentstore.HostNames{DataDir: m.config.DataDir},
-		Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
-		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir},
-		ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
-		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir},
-		HelperAccount: m.credentialHelpers().Account, HelperHint: m.credentialHelpers().Hint,
-		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
-			m.prefetch.Store(beat)
-			m.triggerHeartbeat()
+		Engine: m.engine, State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m},
+		Ready: m.current, Log: m.logger.With("component", "agent"), Jitter: m.machine.Random,
+		ContainerDeps: agent.ContainerDeps{
+			Gate:              m.feed,
+			Traffic:           releaser{m},
+			Keys:              m.secrets.Units,
+			SecretFiles:       m.machine.Memory(m.runtimeDirectory("secrets")),
+			Files:             checkout.New(filepath.Join(dataDir, "files")),
+			LastLines:         m.machine.Memory(m.runtimeDirectory("lines")),
+			SavedLogs:         m.savedLogs(),
+			HostNames:         agentstore.HostNames{DataDir: dataDir},
+			StoppedAtShutdown: m.stoppedAtShutdown,
+			Isolation:         &m.isolation,
+			RouteLocally:      m.feed.SetLocal,
+		},
+		RequestDeps: agent.RequestDeps{
+			VerifyTag:       m.checkRequest,
+			VerifyCommand:   m.verifyCommand,
+			StartedCommands: agentstore.StartedCommands{DataDir: dataDir},
+			Misbehaviour:    m.recordBadAssignment,
+		},
+		ImageDeps: agent.ImageDeps{
+			Images:        m.engine,
+			Pulled:        agentstore.PulledImages{DataDir: dataDir},
+			Digests:       m.engine,
+			SpecImages:    agentstore.SpecImages{DataDir: dataDir},
+			HelperAccount: helpers.Account,
+			HelperHint:    helpers.Hint,
+			ReportPrefetch: func(beat *liveness.PrefetchStatus) {
+				m.prefetch.Store(beat)
+				m.triggerHeartbeat()
+			},
+		},
+		DataDeps: agent.DataDeps{
+			Data:            m.engine,
+			Inspector:       m.engine,
+			SyncMarks:       m.engine,
+			HostPaths:       m.engine.HostPaths(m.mountPointsDirectory()),
+			Directories:     m.engine,
+			Archive:         m.machine.Archive(m.archiveConfig()),
+			Cluster:         stateKeeper{m},
+			ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: dataDir},
+			Fetch:           m.fetchNewest,
+			Copies:          copies{m.peers},
+			Contact:         m.contact,
 		},
 	}, agent.DefaultConfig(m.info.Node, m.info.Cluster))
 	return err

@@ -32,10 +32,11 @@ func (n peerService) CheckRequirements(ctx context.Context, requirements []verif
 	if err != nil {
 		return nil, fmt.Errorf("read the accepted trust policy: %w", err)
 	}
-	results, eng := make([]verified.Presence, len(requirements)), n.member.agentEngine()
+	results := make([]verified.Presence, len(requirements))
+	hostPaths := n.member.engine.HostPaths(n.member.mountPointsDirectory())
 	for i, r := range requirements {
 		if ctx.Err() == nil && mayCheck(trust.UnitPrivileges(position, r.Deployment), r) {
-			results[i], _ = agent.CheckRequirement(ctx, eng, r) // the plan lists an unknown result as not checked
+			results[i], _ = agent.CheckRequirement(ctx, n.member.engine, hostPaths, r) // the plan lists an unknown result as not checked
 		}
 	}
 	return results, nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/agenttest"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
@@ -35,7 +36,8 @@ func (e *oneContainer) Events(context.Context) (<-chan engine.Event, <-chan erro
 func (e *oneContainer) List(context.Context) ([]engine.Container, error) {
 	return []engine.Container{e.container}, nil
 }
-func (e *oneContainer) ListVolumes(context.Context) ([]engine.Volume, error) { return nil, nil }
+func (e *oneContainer) ListAll(ctx context.Context) ([]engine.Container, error) { return e.List(ctx) }
+func (e *oneContainer) ListVolumes(context.Context) ([]engine.Volume, error)    { return nil, nil }
 func (e *oneContainer) Inspect(context.Context, string) (engine.Container, error) {
 	return e.container, nil
 }
@@ -70,9 +72,6 @@ func (stubAgentDeps) BackupResult(context.Context, *cluster.ReportBackupResult) 
 func (stubAgentDeps) Fencing(context.Context, *cluster.ReportFencing) error  { return nil }
 func (stubAgentDeps) NodeState(context.Context, agent.NodeStatus) error      { return nil }
 func (stubAgentDeps) Release(context.Context, liveness.ReleaseRequest) error { return nil }
-func (stubAgentDeps) Put(string, []agent.SecretFile) ([]string, error)       { return nil, nil }
-func (stubAgentDeps) Remove(string) error                                    { return nil }
-func (stubAgentDeps) Replicas() ([]string, error)                            { return nil, nil }
 
 // emptyViews provides a view without deployments.
 type emptyViews struct{}
@@ -155,10 +154,11 @@ func (r *guardRig) assign() *cluster.ApplyPlan {
 func (r *guardRig) run() (stop func()) {
 	r.t.Helper()
 	m, q := r.member, stubAgentDeps{}
-	a, err := agent.New(agent.Deps{
-		Engine: r.engine, State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: q, Gate: q, Traffic: q, Keys: q, SecretFiles: q,
-		Ready: m.current, Log: slog.New(slog.DiscardHandler),
-	}, agent.DefaultConfig("n1", "0123456789abcdef"))
+	deps := agenttest.Deps()
+	deps.Engine, deps.Ready = r.engine, m.current
+	deps.State, deps.Views, deps.Reporter = agentState{m.guard}, guardedViews{m.guard}, q
+	deps.Gate, deps.Traffic, deps.Keys = q, q, q
+	a, err := agent.New(deps, agent.DefaultConfig("n1", "0123456789abcdef"))
 	check(r.t, err)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	ended := make(chan error, 2)

@@ -17,9 +17,7 @@ type copies struct{ peers *rpc.Peers }
 
 var _ agent.Copies = copies{}
 
-var _ agent.DirectoryCopier = copies{}
-
-// CopyDirectory implements agent.DirectoryCopier.
+// CopyDirectory implements agent.Copies.
 func (copies) CopyDirectory(ctx context.Context, from, to string) error {
 	return transfer.Copy(ctx, from, to)
 }

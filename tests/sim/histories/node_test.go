@@ -3,10 +3,10 @@ package histories
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/agenttest"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -60,15 +60,16 @@ func (n *node) startLocked() {
 	n.process, n.kill = context.WithCancel(n.w.ctx)
 	n.ready, n.current, n.follows, n.judges = make(chan struct{}), false, false, false
 	n.changed, n.viewed = make(chan struct{}), make(chan struct{})
-	a, err := agent.New(agent.Deps{
-		Engine: &process{n.machine, n.process, n.old}, State: agentState{n}, Views: nodeViews{n}, Reporter: reporter{n}, Gate: openGate{}, Traffic: noTraffic{},
-		Keys: noKeys{}, SecretFiles: noFiles{}, Ready: n.ready, Log: slog.New(slog.DiscardHandler),
-		Misbehaviour: func(e cluster.Event) {
-			n.w.mu.Lock()
-			defer n.w.mu.Unlock()
-			n.w.say(n.name, "accuses the leader: ", e.Replica, " ", e.Message)
-		},
-	}, agent.DefaultConfig(n.name, n.member.id))
+	deps := agenttest.Deps()
+	deps.Engine, deps.Ready = &process{n.machine, n.process, n.old}, n.ready
+	deps.State, deps.Views, deps.Reporter = agentState{n}, nodeViews{n}, reporter{n}
+	deps.Gate, deps.Traffic, deps.Keys = openGate{}, noTraffic{}, noKeys{}
+	deps.Misbehaviour = func(e cluster.Event) {
+		n.w.mu.Lock()
+		defer n.w.mu.Unlock()
+		n.w.say(n.name, "accuses the leader: ", e.Replica, " ", e.Message)
+	}
+	a, err := agent.New(deps, agent.DefaultConfig(n.name, n.member.id))
 	if err != nil {
 		n.w.fail("an agent: %v", err)
 		return
@@ -279,7 +280,6 @@ type (
 	openGate  struct{}
 	noTraffic struct{}
 	noKeys    struct{}
-	noFiles   struct{}
 )
 
 func (openGate) Await(context.Context, []string) (map[string][]agent.Bridge, error) { return nil, nil }
@@ -289,6 +289,3 @@ func (noKeys) Decrypt(context.Context, string) ([]byte, error)                  
 func (noKeys) Key(context.Context, string) (agent.Key, error) {
 	return nil, errors.New("there are no keys")
 }
-func (noFiles) Put(string, []agent.SecretFile) ([]string, error) { return nil, nil }
-func (noFiles) Remove(string) error                              { return nil }
-func (noFiles) Replicas() ([]string, error)                      { return nil, nil }
