@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -223,7 +224,7 @@ type Agent struct {
 	stoppedAtShutdown []string
 	// checkEngine makes the watcher check that the engine responds, after a call has timed out.
 	checkEngine chan struct{}
-	// checkDisk makes the imageKeeper check the engine's disk, after a call has run out of space.
+	// checkDisk makes the images.Manager check the engine's disk, after a call has run out of space.
 	checkDisk chan struct{}
 }
 
@@ -259,12 +260,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return l.hostNames.persist(ctx) })
 	l.exec.fence = newFence(a, in.put)
 	g.Go(func() error { return l.exec.fence.run(ctx) })
-	history := l.exec.history
-	g.Go(func() error { return history.resolve(ctx) })
-	g.Go(func() error { return history.persist(ctx) })
-	images := newImageKeeper(a, in.put)
-	l.exec.prep.pull, images.history = images.pull, l.exec.history
-	g.Go(func() error { return images.run(ctx) })
+	g.Go(func() error { return l.exec.images.Run(ctx) })
 	backups := newBackupKeeper(a, l.exec)
 	a.demands = backup.NewDemands(backup.DemandsDeps{Node: a.cfg.Node, VerifyTag: a.VerifyTag, Propose: a.Reporter.BackupResult})
 	g.Go(func() error { return a.demands.Report(ctx) })
@@ -280,4 +276,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return rep.run(ctx) })
 	g.Go(func() error { return l.run(ctx) })
 	return g.Wait()
+}
+
+// backoff is the time to wait after the given number of failed attempts.
+func (c Config) backoff(tries int) time.Duration {
+	return wait.Backoff{Min: c.BackoffMin, Max: c.BackoffMax}.Delay(tries - 1)
 }

@@ -16,7 +16,7 @@ import (
 // saveDump backs up the output of the dump command, which runs in the service's container.
 func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents backup.Contents) (backup.Info, error) {
 	plan := r.Volume.Backup
-	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
+	all, err := engine.Call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
 	if err != nil {
 		return backup.Info{}, fmt.Errorf("list the containers of service %s: %w", plan.Service, err)
 	}
@@ -58,7 +58,7 @@ const dumpHealthTimeout = 5 * time.Minute
 // healthcheck, which can run long after JACO has checked the replica itself.
 func (k *backupKeeper) awaitHealthy(ctx context.Context, service, id string) error {
 	for end := time.Now().Add(dumpHealthTimeout); ; {
-		c, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return k.Engine.Inspect(ctx, id) })
+		c, err := engine.Call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return k.Engine.Inspect(ctx, id) })
 		switch starting := c.Health == engine.HealthStarting; {
 		case err != nil:
 			return fmt.Errorf("inspect the container of service %s: %w", service, err)

@@ -87,13 +87,13 @@ func (s *scratch) use(name string) (release func()) {
 
 // sweep removes the temporary containers and volumes that an earlier process left behind.
 func (s *scratch) sweep(ctx context.Context) {
-	containers, err := call(ctx, s.cfg.CallTimeout, s.engine.ListAll)
+	containers, err := engine.Call(ctx, s.cfg.CallTimeout, s.engine.ListAll)
 	for _, c := range containers {
 		if c.Labels[engine.LabelScratch] == s.cfg.Node && !s.holds(c.Name) {
 			err = errors.Join(err, s.engine.Destroy(ctx, c.ID))
 		}
 	}
-	volumes, listed := call(ctx, s.cfg.CallTimeout, s.engine.ListVolumes)
+	volumes, listed := engine.Call(ctx, s.cfg.CallTimeout, s.engine.ListVolumes)
 	for _, v := range volumes {
 		if v.Labels[engine.LabelScratch] == s.cfg.Node && !s.holds(v.Name) {
 			err = errors.Join(err, s.engine.RemoveVolume(ctx, v.Name))
@@ -233,13 +233,13 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 	}
 	defer s.use(r.container)()
 	a := action{replica: cluster.Replica{ID: r.container, Deployment: r.name.Deployment, Service: service.Name}, service: service, accepted: r.accepted}
-	key := s.history.imageKey(r.name.Deployment, r.accepted.RevisionOf(service.Name), service)
-	img, err := s.prep.image(ctx, ctx, key)
+	key := s.images.Key(r.name.Deployment, r.accepted.RevisionOf(service.Name), service)
+	img, err := s.images.Get(ctx, ctx, key)
 	if err != nil {
 		return err
 	}
 	spec := s.spec(r, &a, img)
-	spec.Container.Image = s.prep.containerImage(ctx, key, img)
+	spec.Container.Image = s.images.ContainerImage(ctx, key, img)
 	if err := s.checkSources(ctx, spec, desired.BindMount); err != nil {
 		return err
 	}
@@ -287,10 +287,10 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 // skips a container that runs no server, as with SQLite. Such a container has no data to flush, and
 // often ignores its stop signal.
 func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace time.Duration) error {
-	if idle, _ := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Idle(ctx, id), nil }); idle {
+	if idle, _ := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Idle(ctx, id), nil }); idle {
 		return nil
 	}
-	c, err := call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (engine.Container, error) {
+	c, err := engine.Call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (engine.Container, error) {
 		if err := s.engine.Stop(ctx, id); err != nil {
 			return engine.Container{}, err
 		}
@@ -346,7 +346,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 	began := time.Now()
 	var initializingAt time.Time // when the entrypoint script was last seen running
 	for passes := 0; ; {
-		c, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.engine.Inspect(ctx, id) })
+		c, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.engine.Inspect(ctx, id) })
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
@@ -361,7 +361,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 				return nil
 			}
 		default:
-			passed, err := call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return s.engine.Check(ctx, id) })
+			passed, err := engine.Call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return s.engine.Check(ctx, id) })
 			if passes++; !passed || err != nil {
 				passes = 0
 			}
@@ -381,7 +381,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 
 // initializing reports whether a container's first-time initialization may still be running.
 func (s *scratch) initializing(ctx context.Context, id string) bool {
-	running, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Initializing(ctx, id) })
+	running, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Initializing(ctx, id) })
 	return running || err != nil
 }
 

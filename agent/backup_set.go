@@ -84,7 +84,7 @@ func (k *backupKeeper) freeze(ctx context.Context, runs []*backup.Run) (thaw fun
 
 // runningWriters returns the running containers that can write to the data of any run.
 func (k *backupKeeper) runningWriters(ctx context.Context, runs ...*backup.Run) ([]engine.Container, error) {
-	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
+	all, err := engine.Call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
 	if err != nil {
 		return nil, fmt.Errorf("list the containers that use the volume: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -74,7 +75,7 @@ func (h *commandHistory) usedBy(c *command, container string) string {
 	return ""
 }
 
-// record stores that a container is about to start. It returns a *finalError if another container has
+// record stores that a container is about to start. It returns a *retry.FinalError if another container has
 // used one of the command's tags.
 func (h *commandHistory) record(c *command, replica, container string, now time.Time) error {
 	h.mu.Lock()
@@ -87,7 +88,7 @@ func (h *commandHistory) record(c *command, replica, container string, now time.
 	case earlier.Container == container:
 		return nil
 	default:
-		return &finalError{errors.New(alreadyStarted)}
+		return &retry.FinalError{Err: errors.New(alreadyStarted)}
 	}
 	started := slices.DeleteFunc(slices.Clone(h.started), func(s StartedCommand) bool { return now.Sub(s.At) > startedCommandAge })
 	started = append(started, StartedCommand{Tags: c.tagTexts(), Replica: replica, Container: container, Timeout: c.Timeout, At: now})

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -60,7 +61,7 @@ func (x *executor) expandTemplates(a *action, spec *engine.ContainerSpec) error 
 	task.ID = cluster.ReplicaID(x.cluster, task.Deployment, a.service.Name, task.Slot, a.replica.Serial)
 	hostname, environment, err := a.service.Expand(task)
 	if err != nil {
-		return &finalError{fmt.Errorf("cannot expand the templates of service %s: %w", a.service.Name, err)}
+		return &retry.FinalError{Err: fmt.Errorf("cannot expand the templates of service %s: %w", a.service.Name, err)}
 	}
 	spec.Container.Hostname, spec.Container.Environment = cmp.Or(hostname, a.hostname), environment
 	return nil

@@ -401,32 +401,6 @@ func movesTo(view *verified.View, v *cluster.Volume, node string) bool {
 	return false
 }
 
-// imagesOfIncomingVolumes returns the images of the services that move to this node with a volume.
-func (in *input) imagesOfIncomingVolumes(view *verified.View) map[imageKey]bool {
-	found := map[imageKey]bool{}
-	for i := range in.records {
-		v := &in.records[i]
-		if !v.IsFollowing() {
-			continue
-		}
-		for _, m := range view.MovingServices(v.DockerName, v.Node) {
-			found[in.history.imageKey(m.Accepted.Name, m.Accepted.RevisionOf(m.Spec.Name), m.Spec)] = true
-		}
-		for _, a := range view.Deployments { // the leader also waits for the images of services without replicas
-			if a.Desired == nil {
-				continue
-			}
-			for k := range a.Desired.Services {
-				s := &a.Desired.Services[k]
-				if slices.ContainsFunc(verified.VolumesOf(a.Desired, s), func(u verified.VolumeUse) bool { return u.DockerName == v.DockerName }) {
-					found[in.history.imageKey(a.Name, a.RevisionOf(s.Name), s)] = true
-				}
-			}
-		}
-	}
-	return found
-}
-
 // checkTarget checks that a move may overwrite this node's copy of a volume. The cluster's record
 // of the move is not enough. No container may be able to write to the volume, and one of these
 // conditions must hold:

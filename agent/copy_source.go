@@ -141,7 +141,7 @@ func (a *Agent) awaitWriters(ctx context.Context, node, engineName string, gener
 // The result ours is true if all writers are replicas of this cluster. Such replicas are stopped
 // before the final pass of a move.
 func (a *Agent) writerOf(ctx context.Context, engineName string) (name string, ours bool, err error) {
-	all, err := call(ctx, a.cfg.CallTimeout, a.Engine.ListAll)
+	all, err := engine.Call(ctx, a.cfg.CallTimeout, a.Engine.ListAll)
 	if err != nil {
 		return "", false, fmt.Errorf("list the containers that use volume %s: %w", engineName, err)
 	}

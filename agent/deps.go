@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/signing"
@@ -80,10 +81,10 @@ type RequestDeps struct {
 type ImageDeps struct {
 	// Images and Pulled serve the removal of unused images.
 	Images engine.Images
-	Pulled PulledImages
+	Pulled images.PulledImages
 	// Digests and SpecImages make a rollback use the images that ran before.
 	Digests    engine.Digests
-	SpecImages SpecImages
+	SpecImages images.SpecImages
 	// HelperAccount returns the credentials that this machine's credential helpers have for an image,
 	// or nil. They take precedence over the credentials in cluster.yaml.
 	HelperAccount func(ctx context.Context, reference string) (*engine.Account, error)

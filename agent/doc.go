@@ -8,6 +8,8 @@
 // time. A pass leaves out the deployments whose plan was empty and whose inputs have not changed since
 // (see settledSet).
 //
+// Package images manages the images.
+//
 // The package keeps these invariants:
 //   - A container's spec comes from the node's own View, looked up by the hash in the assignment.
 //     The agent never starts an assignment with an unknown hash (guarantee G1), or one that exceeds
@@ -35,8 +37,6 @@
 //   - No container is created or started until the mesh confirms that its networks are isolated on
 //     this node (guarantee G6). This never affects running containers or delays a stop. The mesh
 //     creates and removes networks. The agent only checks that external networks exist.
-//   - An image is removed only if the agent pulled it, it has no other tags, no container uses it,
-//     and neither the current nor the previous revision of any deployment needs it.
 //   - The loop does not poll containers. They are listed when the engine's event stream opens, and
 //     inspected when an event names them. Disk usage is polled once a minute.
 package agent

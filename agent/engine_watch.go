@@ -57,7 +57,7 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 	defer relisting.Wait() // runs after the deferred cancel, which stops relist
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	info, err := call(ctx, w.cfg.CallTimeout, w.engine.Info)
+	info, err := engine.Call(ctx, w.cfg.CallTimeout, w.engine.Info)
 	if err != nil {
 		return false, fmt.Errorf("get the engine's info: %w", err)
 	}
@@ -68,11 +68,11 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 	default:
 	}
 	at := time.Now()
-	containers, err := call(ctx, w.cfg.CallTimeout, w.engine.List)
+	containers, err := engine.Call(ctx, w.cfg.CallTimeout, w.engine.List)
 	if err != nil {
 		return false, fmt.Errorf("list containers: %w", err)
 	}
-	volumes, err := call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes)
+	volumes, err := engine.Call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes)
 	if err != nil {
 		return false, fmt.Errorf("list volumes: %w", err)
 	}
@@ -96,7 +96,7 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 				wait.Wake(relist)
 			}
 		case <-w.check: // a hung engine keeps its event stream open
-			if _, err := call(ctx, w.cfg.CallTimeout, w.engine.Info); errors.Is(err, context.DeadlineExceeded) {
+			if _, err := engine.Call(ctx, w.cfg.CallTimeout, w.engine.Info); errors.Is(err, context.DeadlineExceeded) {
 				return false, fmt.Errorf("it has not responded for %v; restart it", w.cfg.CallTimeout)
 			}
 		case err := <-failed:
@@ -119,7 +119,7 @@ func (w *watcher) relist(ctx context.Context, due <-chan struct{}) {
 		case <-due:
 		}
 		at := time.Now()
-		if volumes, err := call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes); err == nil {
+		if volumes, err := engine.Call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes); err == nil {
 			w.in.put(volumesListed{at: at, volumes: volumes})
 		}
 	}
@@ -221,7 +221,7 @@ func (i *inspector) run(ctx context.Context) error {
 // retry, or 0 if none is needed.
 func (i *inspector) inspect(ctx context.Context, id string) time.Duration {
 	at := time.Now()
-	c, err := call(ctx, inspectTimeout, func(ctx context.Context) (engine.Container, error) { return i.engine.Inspect(ctx, id) })
+	c, err := engine.Call(ctx, inspectTimeout, func(ctx context.Context) (engine.Container, error) { return i.engine.Inspect(ctx, id) })
 	late := i.countTimeouts(id, errors.Is(err, context.DeadlineExceeded))
 	switch {
 	case err == nil:
@@ -251,11 +251,4 @@ func (i *inspector) countTimeouts(id string, late bool) int {
 	}
 	i.timeouts[id]++
 	return i.timeouts[id]
-}
-
-// call calls f with a timeout.
-func call[T any](ctx context.Context, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return f(ctx)
 }

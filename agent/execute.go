@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
@@ -27,8 +29,7 @@ type executor struct {
 	gate         Gate
 	traffic      Traffic
 	bridges      *bridgeAllocator
-	prep         *preparer
-	history      *imageHistory
+	images       *images.Manager
 	secrets      *secretKeeper
 	files        *fileKeeper
 	lines        *lineKeeper
@@ -80,23 +81,35 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		saved:    a.SavedLogs,
 		saves:    make(chan struct{}, maxConcurrentSaves),
 		log:      a.Log,
-		prep: newPreparer(a.Engine, a.cfg, func(ctx context.Context, reference string) (*engine.Account, error) {
-			if account, err := a.HelperAccount(ctx, reference); account != nil || err != nil {
-				return account, err
-			}
-			return secrets.account(ctx, a.Views, reference)
-		}),
-		starts: make(chan struct{}, a.cfg.Workers),
-		stops:  newDeploymentLimiter(4 * a.cfg.Workers),
-		others: newDeploymentLimiter(4 * a.cfg.Workers),
+		images:   newImageManager(a, secrets, put),
+		starts:   make(chan struct{}, a.cfg.Workers),
+		stops:    newDeploymentLimiter(4 * a.cfg.Workers),
+		others:   newDeploymentLimiter(4 * a.cfg.Workers),
 
 		reportVolumes: func(ctx context.Context, r *cluster.ReportVolumes) error { return a.Reporter.Volumes(ctx, r) },
 		measuring:     make(chan struct{}, 1),
 	}
-	x.prep.hint, x.prep.digests = a.HelperHint, a.Digests
-	x.history = newImageHistory(a, x.prep)
 	x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, inspector: a.Inspector, names: map[string]bool{}}
 	return x
+}
+
+func newImageManager(a *Agent, secrets *secretKeeper, put func(message)) *images.Manager {
+	account := func(ctx context.Context, reference string) (*engine.Account, error) {
+		if account, err := a.HelperAccount(ctx, reference); account != nil || err != nil {
+			return account, err
+		}
+		return secrets.account(ctx, a.Views, reference)
+	}
+	return images.New(images.Deps{
+		Engine: a.Engine, Store: a.Images, Digests: a.Digests, Pulled: a.Pulled, SpecImages: a.SpecImages,
+		Account: account, Hint: a.HelperHint, Views: a.Views, Ready: a.Ready, Log: a.Log,
+		CheckDisk: a.checkDisk, CheckEngine: a.checkEngine,
+		ReadState:      func() images.Snapshot { return a.State.Read() },
+		ReportPressure: func(p images.DiskPressure) { put(diskPressure{reason: p.Reason, exhausted: p.Exhausted}) },
+	}, images.Config{
+		Node: a.cfg.Node, CallTimeout: a.cfg.CallTimeout, PullTimeout: a.cfg.PullTimeout, KeepImages: a.cfg.KeepImages,
+		BackoffMin: a.cfg.BackoffMin, BackoffMax: a.cfg.BackoffMax,
+	})
 }
 
 // begin starts an action and returns a function that cancels it. The parameter run is the loop's
@@ -140,14 +153,17 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 // wait returns when every action and pull has ended.
 func (x *executor) wait() {
 	x.wg.Wait()
-	x.prep.wg.Wait()
+	x.images.Wait()
 }
 
 // start prepares, creates and starts a replica's container. It is safe to cancel or crash at any
 // step, because the next start finds the container by name.
 func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing}})
-	key, img, err := x.chooseImage(ctx, run, &a)
+	key, img, err := x.images.Choose(ctx, run, images.Start{
+		Replica: a.replica.ID, Deployment: a.replica.Deployment, Revision: a.accepted.Revision, Service: a.service,
+		IsRestart: a.resumes || a.replica.Restarts.Count > 0, KeepImage: a.keepImage,
+	})
 	if err == nil {
 		err = x.checkReplacedProject(ctx, &a) // after the pull, which would add to the downtime
 	}
@@ -158,7 +174,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	unnamed := a.unnamedVolumes(x.cluster, img)
 	volumes := append(volumesOf(x.cluster, a.replica, a.accepted, a.service), unnamed...)
 	spec := containerSpec(x.cluster, a.replica, a.service, a.accepted)
-	spec.Container.Image = x.prep.containerImage(ctx, key, img)
+	spec.Container.Image = x.images.ContainerImage(ctx, key, img)
 	mountUnnamed(&spec, unnamed)
 	a.applyCommand(&spec, unnamed)
 	if a.joins != "" {
@@ -202,7 +218,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 			return err
 		}
 		err = x.startAsSoleWriter(ctx, &a, &spec, id)
-		if later := (*retryAfterError)(nil); errors.As(err, &later) {
+		if later := (*retry.AfterError)(nil); errors.As(err, &later) {
 			return err
 		}
 		return x.classifyEngineError(ctx, a.runsOnce(), "cannot start the container", err)
@@ -212,7 +228,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		err = x.postStart(ctx, &a, id)
 	}
 	if errors.Is(err, engine.ErrNotFound) { // the image, or something else that was prepared, has disappeared
-		x.prep.forgetImage(key)
+		x.images.Forget(key)
 	}
 	d = x.withError(ctx, d, err)
 	if ctx.Err() != nil && run.Err() == nil { // cancelled, but the engine may still complete the request
@@ -225,29 +241,6 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		d.digest = d.container.ImageID // the tag was changed manually after the image was resolved
 	}
 	return d
-}
-
-// chooseImage returns the image of a start. As under Compose, a restart runs the image that ran before, even if its
-// tag has moved. So does any other start whose pull fails.
-func (x *executor) chooseImage(ctx, run context.Context, a *action) (imageKey, engine.Image, error) {
-	key := x.history.imageKey(a.replica.Deployment, a.accepted.Revision, a.service)
-	if isRestart := a.resumes || a.replica.Restarts.Count > 0; isRestart && !a.service.Job {
-		if pinned, ran, found := x.history.imageThatRan(ctx, a.replica.Deployment, a.service); found {
-			key.pinned = pinned
-			return key, ran, nil
-		}
-	}
-	if a.keepImage {
-		key.pinned = x.history.pinned(a.replica.Deployment, a.service)
-	}
-	img, err := x.prep.image(ctx, run, key)
-	if _, failed := errors.AsType[*pullError](err); failed {
-		if pinned, ran, found := x.history.imageThatRan(ctx, a.replica.Deployment, a.service); found {
-			x.log.Warn("cannot pull an image; starting the image that the service ran before", "replica", a.replica.ID, "error", err)
-			key.pinned, img, err = pinned, ran, nil
-		}
-	}
-	return key, img, err
 }
 
 // resetUDPFlows lets the clients of a published UDP port reach a container that has just started.
@@ -287,7 +280,7 @@ func (x *executor) ensureContainer(ctx context.Context, a action, spec engine.Co
 		}
 	}
 	for range 2 {
-		id, err = call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (string, error) { return x.engine.Create(ctx, spec) })
+		id, err = engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (string, error) { return x.engine.Create(ctx, spec) })
 		if !errors.Is(err, engine.ErrConflict) {
 			return id, false, x.classifyEngineError(ctx, a.runsOnce(), "cannot create the container", err)
 		}
@@ -307,13 +300,13 @@ func (x *executor) ensureContainer(ctx context.Context, a action, spec engine.Co
 // process may already have asked the engine to start it. After a failed attempt, the container is
 // replaced, because an engine that restarted during a start can hang on that container forever.
 func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpec) (id string, ran bool, err error) {
-	c, err := call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return x.engine.Inspect(ctx, spec.Name) })
+	c, err := engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return x.engine.Inspect(ctx, spec.Name) })
 	if err != nil {
 		return "", false, x.classifyEngineError(ctx, a.runsOnce(), "cannot inspect container "+spec.Name, err)
 	}
 	for _, label := range []string{engine.LabelCluster, engine.LabelReplica, engine.LabelSpec} {
 		if c.Labels[label] != spec.Labels[label] {
-			return "", false, &finalError{fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: "+
+			return "", false, &retry.FinalError{Err: fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: "+
 				"remove or rename that container",
 				spec.Name, shortHash(c.ID))}
 		}
@@ -424,7 +417,7 @@ func (x *executor) recheck(ctx context.Context, a action) (d actionResult) {
 func (x *executor) check(ctx context.Context, a action) (d actionResult) {
 	d.touched = a.container.ID
 	d.err = x.others.do(ctx, a.container.Labels[engine.LabelDeployment], func() error {
-		passed, err := call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return x.engine.Check(ctx, a.container.ID) })
+		passed, err := engine.Call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return x.engine.Check(ctx, a.container.ID) })
 		d.passed, d.timedOut = passed && err == nil, errors.Is(err, context.DeadlineExceeded)
 		x.inspectTouched(ctx, &d)
 		return ctx.Err()
@@ -436,7 +429,7 @@ func (x *executor) check(ctx context.Context, a action) (d actionResult) {
 // fails, d.touched stays set.
 func (x *executor) inspectTouched(ctx context.Context, d *actionResult) {
 	at := time.Now()
-	c, err := call(ctx, inspectTimeout, func(ctx context.Context) (engine.Container, error) { return x.engine.Inspect(ctx, d.touched) })
+	c, err := engine.Call(ctx, inspectTimeout, func(ctx context.Context) (engine.Container, error) { return x.engine.Inspect(ctx, d.touched) })
 	switch {
 	case err == nil:
 		d.container, d.at, d.touched = &c, at, ""
@@ -447,8 +440,8 @@ func (x *executor) inspectTouched(ctx context.Context, d *actionResult) {
 
 // withError stores err in d, as either a final outcome or a retryable error.
 func (x *executor) withError(ctx context.Context, d actionResult, err error) actionResult {
-	var final *finalError
-	var later *retryAfterError
+	var final *retry.FinalError
+	var later *retry.AfterError
 	switch {
 	case err == nil:
 	case errors.As(err, &final) && ctx.Err() == nil:
@@ -456,14 +449,14 @@ func (x *executor) withError(ctx context.Context, d actionResult, err error) act
 	default:
 		d.err = err
 		if errors.As(err, &later) {
-			d.retryAt, d.writer = later.at, later.writer
+			d.retryAt, d.writer = later.At, later.Writer
 		}
 	}
 	return d
 }
 
 // classifyEngineError determines whether an engine error fails the replica. It wraps a refusal or a
-// timeout in a finalError, except in these cases, which stay retryable:
+// timeout in a retry.FinalError, except in these cases, which stay retryable:
 //   - An object was not found.
 //   - The engine's disk is full, which is not the fault of the revision.
 //   - The engine is unreachable. An engine that is shutting down refuses every request.
@@ -484,10 +477,10 @@ func (x *executor) classifyEngineError(ctx context.Context, once bool, what stri
 	if silent && once {
 		return err
 	}
-	if _, away := call(ctx, x.cfg.CallTimeout, x.engine.Info); away != nil {
+	if _, away := engine.Call(ctx, x.cfg.CallTimeout, x.engine.Info); away != nil {
 		return errors.Join(err, away)
 	}
-	return &finalError{err}
+	return &retry.FinalError{Err: err}
 }
 
 // do calls f with a timeout of CallTimeout plus the given grace period.
@@ -495,4 +488,18 @@ func (x *executor) do(ctx context.Context, grace time.Duration, f func(context.C
 	ctx, cancel := context.WithTimeout(ctx, x.cfg.CallTimeout+grace)
 	defer cancel()
 	return f(ctx)
+}
+
+// reasonCodeOf classifies the error of a start. It returns "" if no code applies.
+func reasonCodeOf(err error) cluster.ReplicaReason {
+	if errors.Is(err, engine.ErrNoSpace) {
+		return cluster.ReplicaDiskFull
+	}
+	if images.IsPullFailure(err) {
+		return cluster.ReplicaPullFailed
+	}
+	if errors.Is(err, errAwaitsCutover) {
+		return cluster.ReplicaCutover
+	}
+	return ""
 }

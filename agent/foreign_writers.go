@@ -54,7 +54,7 @@ func (f *foreignWriters) run(ctx context.Context) error {
 		case <-f.wake:
 		case <-again:
 		}
-		if all, err := call(ctx, f.cfg.CallTimeout, f.engine.ListAll); err == nil { // after an error, the watcher reconnects and requests a check
+		if all, err := engine.Call(ctx, f.cfg.CallTimeout, f.engine.ListAll); err == nil { // after an error, the watcher reconnects and requests a check
 			warning := findForeignWriter(f.cfg.Cluster, all)
 			f.warning.Store(&warning)
 		}

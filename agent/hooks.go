@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -27,7 +28,7 @@ func setPreStopLabel(s *engine.ContainerSpec) error {
 	}
 	privileged := slices.ContainsFunc(s.Container.PreStop, func(h desired.Hook) bool { return h.Privileged })
 	if privileged && !slices.Contains(s.Privileges, desired.PrivilegePrivileged) {
-		return &finalError{errors.New(`pre_stop needs the privilege "privileged", which was not granted to this revision: ` +
+		return &retry.FinalError{Err: errors.New(`pre_stop needs the privilege "privileged", which was not granted to this revision: ` +
 			"add it to `allow` in trust.yaml and commit the deployment again")}
 	}
 	text, err := json.Marshal(s.Container.PreStop)
@@ -77,7 +78,7 @@ func (x *executor) preStopHooks(ctx context.Context, view *verified.View, c *eng
 	if label == "" {
 		return nil, nil, nil
 	}
-	image, err := x.prep.lookup(ctx, c.ImageID)
+	image, err := x.images.Lookup(ctx, c.ImageID)
 	if err != nil || image.PreStopLabel == label {
 		return nil, nil, err
 	}
@@ -93,7 +94,7 @@ func (x *executor) runHook(ctx context.Context, id string, h *desired.Hook, priv
 		status int
 		output string
 	}
-	ran, err := call(ctx, limit, func(ctx context.Context) (result, error) {
+	ran, err := engine.Call(ctx, limit, func(ctx context.Context) (result, error) {
 		status, output, err := x.engine.Exec(ctx, id, *h, privileges)
 		return result{status, output}, err
 	})

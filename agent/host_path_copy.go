@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 )
 
@@ -68,7 +69,7 @@ func (c pathCopy) existedBefore() bool {
 
 // checkNoWriter makes the start wait while a container, or a replica that has yet to start, can write to the path.
 func (c pathCopy) checkNoWriter(ctx context.Context, path string) error {
-	all, err := call(ctx, c.cfg.CallTimeout, c.engine.ListAll)
+	all, err := engine.Call(ctx, c.cfg.CallTimeout, c.engine.ListAll)
 	if err != nil {
 		return fmt.Errorf("list the containers that write to host path %s: %w", path, err)
 	}
@@ -86,11 +87,11 @@ func (c pathCopy) checkNoWriter(ctx context.Context, path string) error {
 	return nil
 }
 
-// copyError wraps the error of a copy in a *finalError, unless the copy was cancelled or the engine is unreachable.
+// copyError wraps the error of a copy in a *retry.FinalError, unless the copy was cancelled or the engine is unreachable.
 func (c pathCopy) copyError(ctx context.Context, path string, err error) error {
 	err = fmt.Errorf("copy host path %s into volume %s: %w", path, c.volume.declared.Name, err)
 	if ctx.Err() != nil || errors.Is(err, engine.ErrUnavailable) {
 		return err
 	}
-	return &finalError{err}
+	return &retry.FinalError{Err: err}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -73,16 +74,16 @@ func (f *fakeImages) Disk(ctx context.Context) (engine.Disk, error) {
 // fakePulled implements PulledImages in memory, across agent restarts.
 type fakePulled struct {
 	mu   sync.Mutex // guards the field below
-	list []PulledImage
+	list []images.PulledImage
 }
 
-func (f *fakePulled) Load() ([]PulledImage, error) {
+func (f *fakePulled) Load() ([]images.PulledImage, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.list), nil
 }
 
-func (f *fakePulled) Save(list []PulledImage) error {
+func (f *fakePulled) Save(list []images.PulledImage) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.list = slices.Clone(list)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -29,7 +30,7 @@ type movingRegistry struct {
 	latest  int
 	deleted int // a build that the registry no longer has
 	down    bool
-	saved   []SpecImage
+	saved   []images.SpecImage
 }
 
 func build(n int) engine.Image {
@@ -62,14 +63,14 @@ func (r *movingRegistry) Pull(_ context.Context, reference string, _ *engine.Acc
 	return fmt.Errorf("manifest unknown: %w", engine.ErrNotFound)
 }
 
-func (r *movingRegistry) Load() (list []SpecImage, _ error) {
+func (r *movingRegistry) Load() (list []images.SpecImage, _ error) {
 	r.set(func() { list = slices.Clone(r.saved) })
 	return list, nil
 }
 
-func (r *movingRegistry) Save(deployment string, list []SpecImage) error {
+func (r *movingRegistry) Save(deployment string, list []images.SpecImage) error {
 	r.set(func() {
-		r.saved = append(slices.DeleteFunc(r.saved, func(i SpecImage) bool { return i.Deployment == deployment }), list...)
+		r.saved = append(slices.DeleteFunc(r.saved, func(i images.SpecImage) bool { return i.Deployment == deployment }), list...)
 	})
 	return nil
 }
@@ -257,39 +258,6 @@ func TestCleanupKeepsTheImageOfTheRollback(t *testing.T) {
 			}
 		})
 	})
-}
-
-// prunedEngine has one image, which was built under movingTag. Its registry has no image by any digest.
-type prunedEngine struct {
-	engine.Engine
-	tagError error // from the registry
-}
-
-func (prunedEngine) Image(_ context.Context, reference string) (engine.Image, error) {
-	if reference == movingTag {
-		return engine.Image{ID: "sha256:2"}, nil
-	}
-	return engine.Image{}, engine.ErrNotFound
-}
-
-func (prunedEngine) Pull(context.Context, string, *engine.Account) error { return engine.ErrNotFound }
-
-func (e prunedEngine) RemoteDigest(context.Context, string, *engine.Account) (string, error) {
-	return "", e.tagError
-}
-
-// With the containerd image store, an image that was built on the node has its ID as a digest.
-func TestPrunedLocalBuildFallsBackToItsTag(t *testing.T) {
-	for _, tagError := range []error{errors.New("denied"), nil, engine.ErrUnavailable} {
-		e := prunedEngine{tagError: tagError}
-		p := newPreparer(e, DefaultConfig("node-1", testCluster), func(context.Context, string) (*engine.Account, error) { return nil, nil })
-		p.digests, p.hint = e, func(string) string { return "the helper returned nothing" }
-		image, err := p.fetch(t.Context(), imageKey{reference: movingTag, pinned: pinnedImage{id: "sha256:1", digest: "registry.test/shop@sha256:1"}})
-		if local := tagError != nil && !errors.Is(tagError, engine.ErrUnavailable); local != (image.ID == "sha256:2") ||
-			!local && !strings.Contains(fmt.Sprint(err), "the helper returned nothing") {
-			t.Errorf("registry error %v: got %+v, %v", tagError, image, err)
-		}
-	}
 }
 
 func TestRestartKeepsImageAfterTagMoved(t *testing.T) {

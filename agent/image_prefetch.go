@@ -5,13 +5,12 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -19,7 +18,7 @@ import (
 // incoming replicas while the current replicas still run, and the leader does not stop a replica
 // until the image of its replacement is present.
 type prefetcher struct {
-	wanted   map[imageKey]*prefetch
+	wanted   map[images.Key]*prefetch
 	checks   arrivalChecks
 	lastBeat *liveness.PrefetchStatus
 }
@@ -44,23 +43,13 @@ type prefetch struct {
 	noSpace      bool // the image does not fit on the disk
 }
 
-// A registry may count each request for an image that it does not have against a rate limit. The delay between such
-// requests is therefore the time since the first, divided by unknownImageDivisor, up to maxUnknownImageBackoff. An
-// image that is pushed a few minutes after its commit is still found soon.
-const (
-	unknownImageDivisor    = 4
-	maxUnknownImageBackoff = time.Hour
-)
-
 // recordResult records the result of a pull attempt.
 func (c *prefetch) recordResult(err error) {
 	c.present, c.lastError, c.unknown = err == nil, "", false
 	c.noSpace = errors.Is(err, engine.ErrNoSpace)
 	if err != nil {
-		var final *finalError
-		var unknown *unknownImageError
 		c.lastError = engine.Reason(err.Error())
-		c.unknown = errors.As(err, &final) && errors.As(err, &unknown)
+		c.unknown = images.IsUnknown(err)
 	}
 }
 
@@ -75,8 +64,8 @@ func (prefetchResult) message() {}
 // imagesToPrefetch returns the images that this node will soon need, either to update its replicas
 // or to run replicas that are moving here from another node. The map value is true for the images
 // of moving replicas.
-func (in *input) imagesToPrefetch() map[imageKey]bool {
-	wanted := map[imageKey]bool{}
+func (in *input) imagesToPrefetch() map[images.Key]bool {
+	wanted := map[images.Key]bool{}
 	var inForce *verified.View
 	if len(in.arriving) > 0 {
 		inForce = in.viewToPrefetch()
@@ -92,7 +81,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 			inForce = in.viewToPrefetch()
 		}
 		if s := nextSpec(inForce, &r); s != nil {
-			wanted[in.history.imageKey(r.Deployment, inForce.Deployments[r.Deployment].RevisionOf(r.Service), s)] = false
+			wanted[in.imageKey(r.Deployment, inForce.Deployments[r.Deployment].RevisionOf(r.Service), s)] = false
 		}
 	}
 	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.IsFollowing() }) {
@@ -104,7 +93,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 	for _, service := range in.arriving {
 		if a := inForce.Deployments[service.Deployment]; a != nil && a.Desired != nil {
 			if s := a.Desired.Service(service.Name); s != nil && s.SpecHash == service.Rollout.SpecHash {
-				wanted[in.history.imageKey(service.Deployment, a.RevisionOf(service.Name), s)] = true
+				wanted[in.imageKey(service.Deployment, a.RevisionOf(service.Name), s)] = true
 			}
 		}
 	}
@@ -156,25 +145,26 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 			waiting, end := context.WithCancel(ctx)
 			image := &prefetch{cancel: end, claim: beat.Claim, retry: beat.Retry}
 			l.prefetches.wanted[key] = image
-			l.exec.wg.Go(func() { l.exec.prefetchImage(waiting, ctx, key, image) })
+			report := func(err error) { l.exec.put(prefetchResult{image, err}) }
+			l.exec.wg.Go(func() { l.exec.images.Prefetch(waiting, ctx, key, report) })
 		}
 	}
 	l.prefetches.checks = l.prefetches.checks.update(ctx, l.exec, in)
 	beat.Unmet = l.prefetches.checks.unmet()
 	for key, image := range l.prefetches.wanted {
 		if image.present && wanted[key] {
-			beat.Here = append(beat.Here, key.reference)
+			beat.Here = append(beat.Here, key.Reference())
 		}
 		if !image.present {
 			if beat.Missing == nil {
 				beat.Missing = map[string]string{}
 			}
-			beat.Missing[key.reference] = image.lastError
+			beat.Missing[key.Reference()] = image.lastError
 			if image.noSpace {
-				beat.NoSpace = append(beat.NoSpace, key.reference)
+				beat.NoSpace = append(beat.NoSpace, key.Reference())
 			}
 			if image.unknown {
-				beat.Unknown = append(beat.Unknown, key.reference)
+				beat.Unknown = append(beat.Unknown, key.Reference())
 			}
 		}
 	}
@@ -187,29 +177,28 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 	}
 }
 
-// prefetchImage retries a pull until it succeeds or ctx is done, and sends each result to the loop.
-// Cancelling ctx does not abort a pull in progress, because the new replica may be waiting for the
-// image. Only the loop's context, the parameter run, aborts the pull.
-func (x *executor) prefetchImage(ctx, run context.Context, key imageKey, image *prefetch) {
-	for began := time.Now(); ; {
-		_, err := x.prep.image(ctx, run, key)
-		if ctx.Err() != nil {
-			return
+// imagesOfIncomingVolumes returns the images of the services that move to this node with a volume.
+func (in *input) imagesOfIncomingVolumes(view *verified.View) map[images.Key]bool {
+	found := map[images.Key]bool{}
+	for i := range in.records {
+		v := &in.records[i]
+		if !v.IsFollowing() {
+			continue
 		}
-		x.put(prefetchResult{image, err})
-		if err == nil {
-			return
+		for _, m := range view.MovingServices(v.DockerName, v.Node) {
+			found[in.imageKey(m.Accepted.Name, m.Accepted.RevisionOf(m.Spec.Name), m.Spec)] = true
 		}
-		delay := x.cfg.BackoffMax
-		if later := (*retryAfterError)(nil); errors.As(err, &later) {
-			delay = time.Until(later.at)
-		} else if errors.Is(err, engine.ErrUnavailable) {
-			delay = x.cfg.BackoffMin
-		} else if _, unknown := errors.AsType[*unknownImageError](err); unknown {
-			delay = max(delay, min(time.Since(began)/unknownImageDivisor, maxUnknownImageBackoff))
-		}
-		if !wait.Sleep(ctx, delay) {
-			return
+		for _, a := range view.Deployments { // the leader also waits for the images of services without replicas
+			if a.Desired == nil {
+				continue
+			}
+			for k := range a.Desired.Services {
+				s := &a.Desired.Services[k]
+				if slices.ContainsFunc(verified.VolumesOf(a.Desired, s), func(u verified.VolumeUse) bool { return u.DockerName == v.DockerName }) {
+					found[in.imageKey(a.Name, a.RevisionOf(s.Name), s)] = true
+				}
+			}
 		}
 	}
+	return found
 }

@@ -67,7 +67,7 @@ type actionResult struct {
 	err         error     // a retryable error
 	cancelled   bool      // the action was cancelled
 	retryAt     time.Time // when to retry after err; zero means the usual backoff
-	writer      string    // see retryAfterError.writer
+	writer      string    // see retry.AfterError.Writer
 	digest      string
 	size        int64         // for actMeasure
 	took        time.Duration // for actMeasure

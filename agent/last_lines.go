@@ -137,7 +137,7 @@ func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o engine.LogOptions
 	if !o.Follow {
 		// Inspect the container before reading its log. If the container is removed in between, the
 		// saved log already includes the healthcheck output.
-		c, err := call(ctx, inspectTimeout, func(ctx context.Context) (engine.Container, error) { return a.Engine.Inspect(ctx, name) })
+		c, err := engine.Call(ctx, inspectTimeout, func(ctx context.Context) (engine.Container, error) { return a.Engine.Inspect(ctx, name) })
 		if err == nil {
 			lines = healthLines(&c)
 		}

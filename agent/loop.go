@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -59,7 +61,7 @@ func (l *loop) reset() {
 	}
 	l.volumes = map[string]engine.Volume{}
 	l.disk = newVolumeMemory()
-	l.prefetches = prefetcher{wanted: map[imageKey]*prefetch{}}
+	l.prefetches = prefetcher{wanted: map[images.Key]*prefetch{}}
 	l.lastConverged, l.statuses = convergedClaims{}, statusCache{}
 	l.memory = map[string]memory{}
 	l.health, l.hostNames = healthHistory{}, newHostNameKeeper(l.HostNames, l.Log)
@@ -112,7 +114,7 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	if in.clean() {
 		l.clean.Store(in.index)
 	}
-	l.exec.history.observe(in)
+	l.exec.images.Observe(images.Observation{View: in.view, Statuses: in.deployments, Containers: in.containers, RunsSuccessfully: in.runsSuccessfully})
 	l.updatePrefetches(ctx, in)
 	p := diff(in)
 	assigned := make(map[string]bool, len(in.assigned))
@@ -187,7 +189,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		measureAt:     l.disk.sizes.due,
 		unnamed:       l.disk.unnamed,
 		lastConverged: l.lastConverged,
-		history:       l.exec.history,
+		imageKey:      l.exec.images.Key,
 		ports:         l.portStates,
 		health:        l.health,
 		alone:         l.Isolation.Alone(),
@@ -510,7 +512,7 @@ func (l *loop) scheduleRetry(m *memory, d actionResult) {
 	if m.failed == actStart {
 		m.digest = ""
 	}
-	var closed *blockedError
+	var closed *retry.BlockedError
 	if !errors.As(d.err, &closed) { // waiting does not count as a failed attempt
 		m.tries++
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -20,7 +21,7 @@ const mountRetryDelay = 5 * time.Second
 func (x *executor) checkSources(ctx context.Context, spec engine.ContainerSpec, kind desired.MountKind) error {
 	spec.Container.Mounts = slices.DeleteFunc(slices.Clone(spec.Container.Mounts), func(m desired.Mount) bool { return m.Kind != kind })
 	if err := x.do(ctx, 0, func(ctx context.Context) error { return x.host.CheckSources(ctx, spec) }); err != nil {
-		return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{err}}
+		return retry.Blocked(mountRetryDelay, err)
 	}
 	return nil
 }
@@ -36,9 +37,9 @@ func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
 			continue
 		}
 		if x.expectsData(snapshot, &h, &a.replica) && x.host.InspectPath(ctx, h.Path) == cluster.PathEmpty {
-			return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{fmt.Errorf(
+			return retry.Blocked(mountRetryDelay, fmt.Errorf(
 				"host path %s may have had data, but is empty now; mount its disk or %s, or to start empty, create any file in it",
-				h.Path, cluster.RefillAdvice(h.Path, h.Node))}}
+				h.Path, cluster.RefillAdvice(h.Path, h.Node)))
 		}
 		if h.Content == cluster.PathFilled {
 			x.checkedPaths.Store(h.Path, true)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -92,15 +93,8 @@ const (
 	networkConfirmTimeout = 500 * time.Millisecond
 )
 
-// blockedError marks an error as a reason to wait, such as a network that is not ready or a volume
-// that is in use. It does not count as a failed attempt.
-type blockedError struct{ err error }
-
-func (e *blockedError) Error() string { return e.err.Error() }
-func (e *blockedError) Unwrap() error { return e.err }
-
 // awaitNetworks waits, for at most the given limit, until the mesh networks among the attachments
-// are ready, and returns their bridges. If they are not ready, it returns a *retryAfterError. After
+// are ready, and returns their bridges. If they are not ready, it returns a *retry.AfterError. After
 // a full wait, the retry is due immediately. If Gate.Await failed early, the retry is delayed to
 // avoid a busy loop.
 func (x *executor) awaitNetworks(ctx context.Context, attachments []attachment, limit time.Duration) (map[string][]Bridge, error) {
@@ -114,14 +108,14 @@ func (x *executor) awaitNetworks(ctx context.Context, attachments []attachment, 
 		return nil, nil
 	}
 	again := time.Now().Add(min(x.cfg.BackoffMin, limit))
-	bridges, err := call(ctx, limit, func(ctx context.Context) (map[string][]Bridge, error) { return x.gate.Await(ctx, managed) })
+	bridges, err := engine.Call(ctx, limit, func(ctx context.Context) (map[string][]Bridge, error) { return x.gate.Await(ctx, managed) })
 	switch {
 	case err == nil:
 		return bridges, nil
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	}
-	return nil, &retryAfterError{at: again, err: &blockedError{err}}
+	return nil, &retry.AfterError{At: again, Err: &retry.BlockedError{Err: err}}
 }
 
 // confirmNetworks checks again, just before a container starts, that its bridges are ready. Time
@@ -134,7 +128,7 @@ func (x *executor) confirmNetworks(ctx context.Context, attachments []attachment
 	for i, a := range attachments {
 		chosen := spec.Networks[i].Network
 		if a.managed && !slices.ContainsFunc(bridges[a.network], func(b Bridge) bool { return b.Network == chosen }) {
-			return &retryAfterError{at: time.Now(), err: &blockedError{fmt.Errorf("network %s is no longer ready on this node", chosen)}}
+			return &retry.AfterError{At: time.Now(), Err: &retry.BlockedError{Err: fmt.Errorf("network %s is no longer ready on this node", chosen)}}
 		}
 	}
 	return nil
@@ -223,7 +217,7 @@ func (x *executor) attach(ctx context.Context, a *action, spec *engine.Container
 	bridges, err := x.bridges.reserve(a.replica.ID, a.attachments, open)
 	if err != nil {
 		// The leader will allocate more addresses, or other replicas will end.
-		return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
+		return &retry.AfterError{At: time.Now().Add(x.cfg.BackoffMin), Err: err}
 	}
 	for i, b := range bridges {
 		spec.Networks = append(spec.Networks, desired.Attachment{Network: b.Network})

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -330,7 +331,7 @@ func TestWaitingDoesNotIncreaseBackoff(t *testing.T) {
 	l := idleLoop(t)
 	start := action{kind: actStart, key: "a"}
 	for range 9 {
-		l.receive(actionResult{action: start, err: &retryAfterError{at: noon, err: &blockedError{errors.New("not made yet")}}, retryAt: noon})
+		l.receive(actionResult{action: start, err: &retry.AfterError{At: noon, Err: &retry.BlockedError{Err: errors.New("not made yet")}}, retryAt: noon})
 	}
 	if m := l.memory["a"]; m.tries != 0 || m.lastError != "not made yet" || !m.retryAt.Equal(noon) {
 		t.Errorf("after waits: %d tries, %q, next at %v", m.tries, m.lastError, m.retryAt)

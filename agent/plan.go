@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // input holds everything that diff reads. diff does not modify it. The assignments, containers and
@@ -26,9 +28,9 @@ type input struct {
 	deployments   []cluster.DeploymentStatus
 	retries       map[string]*cluster.TagRequest // the waiting retry tags, by deployment
 	lastConverged convergedClaims
-	history       *imageHistory     // only for prefetching
-	assigned      []cluster.Replica // this node's assignments
-	arriving      []cluster.Service // services with a replica that is moving here
+	imageKey      func(deployment string, revision signing.Hash, s *desired.Service) images.Key // only for prefetching
+	assigned      []cluster.Replica                                                             // this node's assignments
+	arriving      []cluster.Service                                                             // services with a replica that is moving here
 	settled       settledSet
 	// peers holds the cluster-wide assignments of each deployment that has a new assignment on this
 	// node.
@@ -79,7 +81,7 @@ type memory struct {
 	// startedAt is the start time of the replica's container, kept after the container was removed.
 	// It is reported so that the cluster knows that the replica may have written data.
 	startedAt time.Time
-	writer    string // ID of the container that must end first; see retryAfterError
+	writer    string // ID of the container that must end first; see retry.AfterError
 	digest    string // the digest of the prepared image
 	// healthDue is the due time of the container's next healthcheck result, as seen in the last
 	// full container listing. It is zero if the engine is known to be running the healthcheck.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -43,14 +44,16 @@ func TestFailedPullHasReasonCode(t *testing.T) {
 // the revision's image as missing.
 func TestImageIsPrefetchedBeforeRetry(t *testing.T) {
 	view := accepted(rev2, shop("2", 1), accepted(rev1, shop("1", 1), nil).Deployments["shop"])
-	in := &input{view: view, history: &imageHistory{Agent: &Agent{Deps: Deps{Views: &fakeState{view: view}}}}, assigned: []cluster.Replica{replica("r1", cluster.Running)}, deployments: []cluster.DeploymentStatus{
+	deps := MemoryDeps()
+	manager := images.New(images.Deps{Engine: refusingRegistry{}, Views: &fakeState{view: view}, Pulled: deps.Pulled, SpecImages: deps.SpecImages}, images.Config{})
+	in := &input{view: view, imageKey: manager.Key, assigned: []cluster.Replica{replica("r1", cluster.Running)}, deployments: []cluster.DeploymentStatus{
 		{Name: "shop", Converged: rev1, RolledBack: rev2, FailedService: "web", PullCredentials: view.PullCredentials("web:2")},
 	}}
 	if wanted := in.imagesToPrefetch(); len(wanted) != 0 {
 		t.Errorf("prefetches with the old credentials: %v, want none", wanted)
 	}
 	view.Cluster.Registries = []desired.Registry{{Prefix: "docker.io", Username: "deploy", Password: "new"}}
-	if _, wanted := in.imagesToPrefetch()[imageKey{reference: "web:2", revision: rev2}]; !wanted {
+	if _, wanted := in.imagesToPrefetch()[manager.Key("shop", rev2, &view.Deployments["shop"].Desired.Services[0])]; !wanted {
 		t.Errorf("prefetches with new credentials: %v, want web:2", in.imagesToPrefetch())
 	}
 }

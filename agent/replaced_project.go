@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -62,26 +63,26 @@ func mayRun(c engine.Container) bool {
 // errAwaitsCutover is wrapped by the error of a start that the cutoverGate holds back.
 var errAwaitsCutover = errors.New(cluster.WaitsForCutover)
 
-// check returns a *retryAfterError while the gate holds back a deployment.
+// check returns a *retry.AfterError while the gate holds back a deployment.
 func (g *cutoverGate) check(ctx context.Context, eng engine.Engine, timeout time.Duration, d *desired.Deployment) error {
 	for _, project := range d.ReplacedProjects() {
-		remedy, err := call(ctx, timeout, func(ctx context.Context) (string, error) { return g.remedy(ctx, eng, project) })
+		remedy, err := engine.Call(ctx, timeout, func(ctx context.Context) (string, error) { return g.remedy(ctx, eng, project) })
 		if err != nil {
 			return fmt.Errorf("look for the containers of project %s: %w", project, err)
 		}
 		if remedy != "" {
-			return &retryAfterError{at: time.Now().Add(cutoverRetryDelay), err: &blockedError{fmt.Errorf(
-				"%w from project %s; on this node, run cutover.sh, or %s", errAwaitsCutover, project, remedy)}}
+			return retry.Blocked(cutoverRetryDelay, fmt.Errorf(
+				"%w from project %s; on this node, run cutover.sh, or %s", errAwaitsCutover, project, remedy))
 		}
 	}
 	return nil
 }
 
-// checkReplacedProject returns a *retryAfterError while the cutoverGate holds a replica back. It reports an
+// checkReplacedProject returns a *retry.AfterError while the cutoverGate holds a replica back. It reports an
 // unusable secret first, while the old containers still serve.
 func (x *executor) checkReplacedProject(ctx context.Context, a *action) error {
 	err := x.cutover.check(ctx, x.engine, x.cfg.CallTimeout, a.accepted.Desired)
-	if _, waits := errors.AsType[*retryAfterError](err); waits {
+	if _, waits := errors.AsType[*retry.AfterError](err); waits {
 		if _, _, err := x.secrets.open(ctx, *a); err != nil {
 			return err
 		}

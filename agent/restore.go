@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -70,7 +71,7 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []replicaV
 func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*backup.Info, error) {
 	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
 	if v.Driver == "" && len(v.Options) > 0 {
-		return nil, &finalError{fmt.Errorf("restore volume %s: its driver_opts point at the existing data; remove them to restore into a volume on the node", name)}
+		return nil, &retry.FinalError{Err: fmt.Errorf("restore volume %s: its driver_opts point at the existing data; remove them to restore into a volume on the node", name)}
 	}
 	if inUse, err := x.clearForRestore(ctx, v.Name, record); err != nil || inUse {
 		return nil, err
@@ -97,7 +98,7 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolum
 	v.Labels[LabelRestored] = saved.At.UTC().Format(time.RFC3339)
 	if err := x.fill(ctx, v, record.Generation, func() error { return x.scratch.restore(ctx, r, saved) }); err != nil {
 		x.discardRestore(ctx, v.Name)
-		if err = restoreError(ctx, name, err); errors.As(err, new(*finalError)) {
+		if err = restoreError(ctx, name, err); errors.As(err, new(*retry.FinalError)) {
 			x.choices.forget(v.Name)
 		}
 		return nil, err
@@ -138,9 +139,9 @@ func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64
 //   - The volume is removed if it is an unused restore, or an empty volume of another cluster.
 //   - If the requested restore has already succeeded and a replica has used the volume, inUse is
 //     true.
-//   - Any other existing volume causes a *finalError.
+//   - Any other existing volume causes a *retry.FinalError.
 func (x *executor) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
-	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
+	all, err := engine.Call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
 	if err != nil {
 		return false, fmt.Errorf("look up volume %s: %w", name, err)
 	}
@@ -156,16 +157,16 @@ func (x *executor) clearForRestore(ctx context.Context, name string, record *clu
 	case all[at].Mark.Restored && (record.Restored.IsZero() || all[at].Mark.Generation == record.Generation):
 		return true, nil
 	}
-	return false, &finalError{fmt.Errorf("cannot restore into volume %s: it exists on node %s and may hold data that exists nowhere else; "+
+	return false, &retry.FinalError{Err: fmt.Errorf("cannot restore into volume %s: it exists on node %s and may hold data that exists nowhere else; "+
 		"inspect it there, or restore another backup, which gets a new volume", name, x.cfg.Node)}
 }
 
-// restoreError wraps a restore's error in a *finalError, which fails the replica. The error stays
+// restoreError wraps a restore's error in a *retry.FinalError, which fails the replica. The error stays
 // retryable if the restore was cancelled, or if the backup target or the engine is unreachable.
 func restoreError(ctx context.Context, name DataName, err error) error {
 	err = fmt.Errorf("restore volume %s: %w", name, err)
 	if ctx.Err() != nil || errors.Is(err, backup.ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
 		return err
 	}
-	return &finalError{err}
+	return &retry.FinalError{Err: err}
 }

@@ -75,7 +75,7 @@ func (x *executor) discard(ctx context.Context, name string) error {
 	}
 	defer unlock()
 	at := time.Now()
-	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
+	all, err := engine.Call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func (x *executor) saveLog(ctx, run context.Context, c *engine.Container) {
 	if c.Labels[engine.LabelReplica] == "" || c.StartedAt.IsZero() {
 		return
 	}
-	tail, err := call(ctx, saveTailTimeout, func(ctx context.Context) (logRead, error) {
+	tail, err := engine.Call(ctx, saveTailTimeout, func(ctx context.Context) (logRead, error) {
 		return x.copyLog(ctx, c, saveTail, time.Time{}, func() error { return nil })
 	})
 	if err != nil && !errors.Is(err, engine.ErrNotFound) && ctx.Err() == nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 )
 
 // labelSecretHealthcheck marks a container whose healthcheck contains an encrypted variable. The output of such a
@@ -29,7 +30,7 @@ func (k *secretKeeper) resolveFields(ctx context.Context, a action, spec *engine
 		return err
 	}
 	if err := c.ResolveSecretFields(variables); err != nil {
-		return &finalError{fmt.Errorf("service %s in commit %s: %w", a.service.Name, a.accepted.Revision.Short(), err)}
+		return &retry.FinalError{Err: fmt.Errorf("service %s in commit %s: %w", a.service.Name, a.accepted.Revision.Short(), err)}
 	}
 	if !c.SecretFields.Healthcheck.IsZero() {
 		spec.Labels[labelSecretHealthcheck] = "true"

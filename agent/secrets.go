@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
@@ -90,7 +91,7 @@ type replicaFiles struct {
 	listed bool            // whether the map held includes files left by earlier processes
 }
 
-// provide decrypts a replica's secrets and adds them to spec. It returns a *finalError if an
+// provide decrypts a replica's secrets and adds them to spec. It returns a *retry.FinalError if an
 // encrypted file is unusable. Other errors can be retried.
 func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.ContainerSpec) error {
 	c := &a.service.Container
@@ -137,7 +138,7 @@ func (k *secretKeeper) open(ctx context.Context, a action) (env map[string]strin
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.SecretValues)) {
 		if env[name], err = c.SecretValues[name].Resolve(variables); err != nil {
-			return nil, nil, &finalError{fmt.Errorf("environment.%s in commit %s: %w", name, a.accepted.Revision.Short(), err)}
+			return nil, nil, &retry.FinalError{Err: fmt.Errorf("environment.%s in commit %s: %w", name, a.accepted.Revision.Short(), err)}
 		}
 	}
 	for i := range c.Secrets {
@@ -181,7 +182,7 @@ func secretContent(key Key, a action, s *desired.Secret, variables map[string]st
 	if s.Value != nil {
 		text, err := s.Value.Resolve(variables)
 		if err != nil {
-			return nil, &finalError{fmt.Errorf("secret %s in commit %s: %w", s.Name, a.accepted.Revision.Short(), err)}
+			return nil, &retry.FinalError{Err: fmt.Errorf("secret %s in commit %s: %w", s.Name, a.accepted.Revision.Short(), err)}
 		}
 		return []byte(text), nil
 	}
@@ -241,9 +242,9 @@ func unwrap(key Key, file *sops.File) ([]byte, error) {
 	return nil, errOtherRecipient
 }
 
-// secretError returns a *finalError, because the files of an accepted revision never change.
+// secretError returns a *retry.FinalError, because the files of an accepted revision never change.
 func secretError(a action, file *desired.EncryptedFile, err error) error {
-	return &finalError{fmt.Errorf("secret %s in commit %s: %w", file.Path, a.accepted.Revision.Short(), err)}
+	return &retry.FinalError{Err: fmt.Errorf("secret %s in commit %s: %w", file.Path, a.accepted.Revision.Short(), err)}
 }
 
 // drop removes the files of a replica.

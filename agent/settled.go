@@ -183,3 +183,17 @@ func (d *differ) isSettled(r cluster.Replica) bool {
 	s, _ := specOf(d.view, r)
 	return m.busy == "" && c.Status == engine.StatusRunning && s != nil && d.runsSuccessfully(c, s)
 }
+
+// runsSuccessfully reports whether a container is healthy, has stayed up without a healthcheck, or
+// has completed its job.
+func (in *input) runsSuccessfully(c *engine.Container, s *desired.Service) bool {
+	switch {
+	case s.Job:
+		return c.Status == engine.StatusExited && c.ExitCode == 0
+	case c.Status != engine.StatusRunning:
+		return false
+	case c.Health == engine.HealthNone:
+		return in.now.Sub(c.StartedAt) >= s.Update.Monitor
+	}
+	return c.Health == engine.HealthHealthy || in.memory[c.Labels[engine.LabelReplica]].passed == c.ID
+}

@@ -198,7 +198,7 @@ func (f *fence) reportFencing(ctx context.Context) {
 
 // stopWriters stops the replicas that can write to the volumes, and logs any failures.
 func (f *fence) stopWriters(ctx context.Context, volumes []string) {
-	all, err := call(ctx, f.cfg.CallTimeout, f.Engine.ListAll)
+	all, err := engine.Call(ctx, f.cfg.CallTimeout, f.Engine.ListAll)
 	if err != nil {
 		f.Log.Error("cannot list the containers that write to volumes with failover", "error", err)
 		return

@@ -112,7 +112,7 @@ func (d *differ) planMeasurements() {
 func (x *executor) measure(ctx context.Context, a action) (d actionResult) {
 	_ = withSemaphore(ctx, x.measuring, 0, func() error { // after an error the size is 0, which means unknown
 		began := time.Now()
-		size, err := call(ctx, measureTimeout, func(ctx context.Context) (int64, error) { return x.engine.VolumeSize(ctx, a.volume.DockerName) })
+		size, err := engine.Call(ctx, measureTimeout, func(ctx context.Context) (int64, error) { return x.engine.VolumeSize(ctx, a.volume.DockerName) })
 		if d.took = time.Since(began); err == nil {
 			d.size = size
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -84,7 +85,7 @@ func writableMounts(c *engine.ContainerSpec) (volumes, paths []string) {
 }
 
 // startAsSoleWriter starts a container if no other container can write to its volumes. Otherwise it
-// returns a *retryAfterError. In that case it also removes the container if this start created it,
+// returns a *retry.AfterError. In that case it also removes the container if this start created it,
 // because the container would block other starts.
 func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engine.ContainerSpec, id string) error {
 	volumes, paths := writableMounts(spec)
@@ -102,7 +103,7 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 			err = x.markInUse(ctx, a.view, name, x.recordOf(name))
 		}
 	}
-	if wait := (*retryAfterError)(nil); errors.As(err, &wait) && (a.container == nil || a.retry) {
+	if wait := (*retry.AfterError)(nil); errors.As(err, &wait) && (a.container == nil || a.retry) {
 		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // if this fails, the next attempt removes the container
 	}
 	if err == nil && a.command != nil {
@@ -114,7 +115,7 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 	return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Start(ctx, id) })
 }
 
-// checkSoleWriter checks that a replica may write to its volumes now. It returns a *retryAfterError
+// checkSoleWriter checks that a replica may write to its volumes now. It returns a *retry.AfterError
 // if a volume has moved, may have failed over, or has another writer. It always queries the engine,
 // and does not rely on the plan or the loop's memory. The parameter id is the replica's own
 // container, or "" if that container does not exist yet.
@@ -124,12 +125,12 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 		return nil
 	}
 	if why := x.movedAway(volumes); why != "" {
-		return &retryAfterError{at: time.Now().Add(writerRetryDelay), err: &blockedError{errors.New(why)}}
+		return retry.Blocked(writerRetryDelay, errors.New(why))
 	}
 	if why := x.fence.blockReason(volumes); why != "" {
-		return &retryAfterError{at: time.Now().Add(handoverRetryDelay), err: &blockedError{errors.New(why)}}
+		return retry.Blocked(handoverRetryDelay, errors.New(why))
 	}
-	others, err := call(ctx, x.cfg.CallTimeout, func(ctx context.Context) ([]engine.Container, error) {
+	others, err := engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) ([]engine.Container, error) {
 		if len(paths) > 0 {
 			return x.engine.ListAll(ctx)
 		}
@@ -145,9 +146,9 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 			continue
 		}
 		if what := a.sharedWith(x.cluster, other, volumes, paths); what != "" {
-			wait := &retryAfterError{at: time.Now().Add(writerRetryDelay), err: &blockedError{inUseError(x.cluster, a.replica.Deployment, what, other)}}
+			wait := retry.Blocked(writerRetryDelay, inUseError(x.cluster, a.replica.Deployment, what, other))
 			if other.Labels[engine.LabelCluster] == x.cluster {
-				wait.writer = other.ID
+				wait.Writer = other.ID
 			}
 			return wait
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -151,10 +152,10 @@ func (in *input) belongsToSlot(v *cluster.Volume) bool {
 func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []replicaVolume) error {
 	for _, v := range volumes {
 		if holder := a.view.Withheld[v.Name]; holder != "" && holder != a.replica.Deployment && v.target != "" {
-			return &finalError{errors.New("the unnamed volume " + claimcheck.ReclaimProblem(v.Name, holder, "mount a named volume at "+v.target))}
+			return &retry.FinalError{Err: errors.New("the unnamed volume " + claimcheck.ReclaimProblem(v.Name, holder, "mount a named volume at "+v.target))}
 		}
 		if holder := a.view.LostTo(a.replica.Deployment, v.Name); holder != "" && v.target == "" && !v.External {
-			return &finalError{fmt.Errorf("deployment %s has taken over volume %s: push a revision that works without it", holder, v.Name)}
+			return &retry.FinalError{Err: fmt.Errorf("deployment %s has taken over volume %s: push a revision that works without it", holder, v.Name)}
 		}
 	}
 	if a.command != nil {
@@ -329,5 +330,5 @@ func (x *executor) mustNotCreate(a *action, v *replicaVolume, record *cluster.Vo
 
 // retryLater wraps an error so that the start waits and retries instead of failing.
 func (x *executor) retryLater(reason error) error {
-	return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: &blockedError{reason}}
+	return retry.Blocked(x.cfg.BackoffMin, reason)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/checkout"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
@@ -33,7 +34,7 @@ type world struct {
 	mounted      *checkout.Directory
 	ready        chan struct{}
 	images       engine.Images                     // optional
-	pulled       PulledImages                      // optional
+	pulled       images.PulledImages               // optional
 	archive      *fakeArchive                      // optional
 	copies       *fakeCopies                       // optional
 	clusterState *fakeCluster                      // optional

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/desired"
@@ -46,7 +47,7 @@ func Deps() agent.Deps {
 		},
 		ImageDeps: agent.ImageDeps{
 			Images:         Host{},
-			Pulled:         &list[agent.PulledImage]{},
+			Pulled:         &list[images.PulledImage]{},
 			Digests:        Host{},
 			SpecImages:     &specImages{},
 			HelperAccount:  func(context.Context, string) (*engine.Account, error) { return nil, nil },

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/images"
 )
 
 // table is a map that is safe for concurrent use. The zero value is empty.
@@ -81,13 +82,13 @@ func (c *confirmedCopies) Save(volumes map[string]time.Time) error {
 	return nil
 }
 
-type specImages struct{ table[[]agent.SpecImage] }
+type specImages struct{ table[[]images.SpecImage] }
 
-func (s *specImages) Load() ([]agent.SpecImage, error) {
+func (s *specImages) Load() ([]images.SpecImage, error) {
 	return slices.Concat(slices.Collect(maps.Values(s.clone()))...), nil
 }
 
-func (s *specImages) Save(deployment string, records []agent.SpecImage) error {
+func (s *specImages) Save(deployment string, records []images.SpecImage) error {
 	s.set(deployment, slices.Clone(records))
 	return nil
 }

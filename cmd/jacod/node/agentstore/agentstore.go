@@ -1,5 +1,6 @@
 // Package agentstore keeps the agent's small records in JSON files of the data directory, so that they
-// survive a restart of jacod. Each type implements the interface of the same name in package agent.
+// survive a restart of jacod. Each type implements the interface of the same name in package agent
+// or its subpackages.
 package agentstore
 
 import (

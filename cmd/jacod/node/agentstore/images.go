@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
@@ -19,22 +19,22 @@ const pulledImagesFile = "images.json"
 // PulledImages reads and writes pulledImagesFile.
 type PulledImages struct{ DataDir string }
 
-var _ agent.PulledImages = PulledImages{}
+var _ images.PulledImages = PulledImages{}
 
 // pulledImagesList is the content of pulledImagesFile.
 type pulledImagesList struct {
-	Images []agent.PulledImage `json:"images"`
+	Images []images.PulledImage `json:"images"`
 }
 
-// Load implements agent.PulledImages.
-func (p PulledImages) Load() ([]agent.PulledImage, error) {
+// Load implements images.PulledImages.
+func (p PulledImages) Load() ([]images.PulledImage, error) {
 	list, err := datadir.LoadNote[pulledImagesList](p.DataDir, pulledImagesFile)
 	return list.Images, err
 }
 
-// Save implements agent.PulledImages. It overwrites a corrupt file, but not a file written by a
+// Save implements images.PulledImages. It overwrites a corrupt file, but not a file written by a
 // newer jacod.
-func (p PulledImages) Save(images []agent.PulledImage) error {
+func (p PulledImages) Save(images []images.PulledImage) error {
 	if _, err := p.Load(); errors.Is(err, datadir.ErrNewerFile) {
 		return err
 	}
@@ -48,15 +48,15 @@ const specImagesDirectory = "spec-images"
 // SpecImages reads and writes specImagesDirectory.
 type SpecImages struct{ DataDir string }
 
-var _ agent.SpecImages = SpecImages{}
+var _ images.SpecImages = SpecImages{}
 
 // specImagesList is the content of a file in specImagesDirectory.
 type specImagesList struct {
-	Images []agent.SpecImage `json:"images"`
+	Images []images.SpecImage `json:"images"`
 }
 
-// Load implements agent.SpecImages.
-func (s SpecImages) Load() (images []agent.SpecImage, err error) {
+// Load implements images.SpecImages.
+func (s SpecImages) Load() (images []images.SpecImage, err error) {
 	folder := filepath.Join(s.DataDir, specImagesDirectory)
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,9 +71,9 @@ func (s SpecImages) Load() (images []agent.SpecImage, err error) {
 	return images, err
 }
 
-// Save implements agent.SpecImages. It overwrites a corrupt file, but not a file written by a newer
+// Save implements images.SpecImages. It overwrites a corrupt file, but not a file written by a newer
 // jacod.
-func (s SpecImages) Save(deployment string, images []agent.SpecImage) error {
+func (s SpecImages) Save(deployment string, images []images.SpecImage) error {
 	folder, name := filepath.Join(s.DataDir, specImagesDirectory), url.PathEscape(deployment)+".json"
 	if !datadir.HasCurrentVersion(folder, name) {
 		if _, err := datadir.LoadNote[specImagesList](folder, name); errors.Is(err, datadir.ErrNewerFile) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
@@ -20,7 +20,7 @@ func TestPulledImages(t *testing.T) {
 	if list, err := kept.Load(); err != nil || list != nil {
 		t.Fatalf("without a file: %v, %v", list, err)
 	}
-	want := []agent.PulledImage{
+	want := []images.PulledImage{
 		{ID: "sha256:one", Tags: []string{"web:1"}, Unneeded: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)},
 		{ID: "sha256:two"},
 	}
@@ -47,17 +47,17 @@ func TestPulledImages(t *testing.T) {
 
 func TestSpecImagesAreSavedPerDeployment(t *testing.T) {
 	store := SpecImages{t.TempDir()}
-	blog, shop := agent.SpecImage{Deployment: "blog", ID: "sha256:1"}, agent.SpecImage{Deployment: "shop", ID: "sha256:2"}
-	if err := errors.Join(store.Save("blog", []agent.SpecImage{blog}), store.Save("shop", []agent.SpecImage{shop})); err != nil {
+	blog, shop := images.SpecImage{Deployment: "blog", ID: "sha256:1"}, images.SpecImage{Deployment: "shop", ID: "sha256:2"}
+	if err := errors.Join(store.Save("blog", []images.SpecImage{blog}), store.Save("shop", []images.SpecImage{shop})); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := store.Load(); err != nil || !slices.Equal(got, []agent.SpecImage{blog, shop}) {
+	if got, err := store.Load(); err != nil || !slices.Equal(got, []images.SpecImage{blog, shop}) {
 		t.Errorf("loaded %v, error %v", got, err)
 	}
 	if err := os.WriteFile(filepath.Join(store.DataDir, specImagesDirectory, "blog.json"), []byte(`{"version":999}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := store.Load(); err == nil || !slices.Equal(got, []agent.SpecImage{shop}) {
+	if got, err := store.Load(); err == nil || !slices.Equal(got, []images.SpecImage{shop}) {
 		t.Errorf("with an unreadable file: loaded %v, error %v", got, err)
 	}
 	if err := store.Save("blog", nil); !errors.Is(err, datadir.ErrNewerFile) {

@@ -1,4 +1,4 @@
-package agent
+package images
 
 import (
 	"context"
@@ -40,27 +40,33 @@ const (
 	diskRecovered          = 0.85
 )
 
-// imageKeeper garbage-collects the images that this agent pulled and that no accepted revision
+// DiskPressure reports a full disk. An empty reason means that the disk is no longer full.
+type DiskPressure struct {
+	Reason    string
+	Exhausted bool // the disk accepts no writes; see engine.Disk
+}
+
+// collector garbage-collects the images that this agent pulled and that no accepted revision
 // needs. An image is removed after Config.KeepImages, or immediately while the disk is full. An
 // image is never removed if it existed before the pull, has other tags, or is used by a container.
-type imageKeeper struct {
-	*Agent
-	put    func(message)
+type collector struct {
+	Deps
+	cfg    Config
 	pulled chan struct{} // signalled after a new image is recorded
 	// history knows the images of earlier revisions whose tags have moved.
-	history *imageHistory
+	history *history
 
 	mu    sync.Mutex // guards the map known, and serializes calls to Pulled.Save
 	known map[string]PulledImage
 
-	pressure diskPressure // the last state of the disk; used only by run
+	pressure DiskPressure // the last state of the disk; used only by run
 }
 
-func newImageKeeper(a *Agent, put func(message)) *imageKeeper {
-	k := &imageKeeper{Agent: a, put: put, pulled: make(chan struct{}, 1), known: map[string]PulledImage{}}
-	list, err := a.Pulled.Load()
+func newCollector(deps Deps, cfg Config, history *history) *collector {
+	k := &collector{Deps: deps, cfg: cfg, history: history, pulled: make(chan struct{}, 1), known: map[string]PulledImage{}}
+	list, err := k.Pulled.Load()
 	if err != nil {
-		a.Log.Error("cannot load the list of pulled images; images pulled earlier will not be removed automatically", "error", err)
+		k.Log.Error("cannot load the list of pulled images; images pulled earlier will not be removed automatically", "error", err)
 	}
 	for _, p := range list {
 		k.known[p.ID] = p
@@ -69,7 +75,7 @@ func newImageKeeper(a *Agent, put func(message)) *imageKeeper {
 }
 
 // pull pulls an image, and records it for garbage collection if it is new.
-func (k *imageKeeper) pull(ctx context.Context, reference string, account *engine.Account) error {
+func (k *collector) pull(ctx context.Context, reference string, account *engine.Account) error {
 	before, unknown := k.list(ctx)
 	if err := k.Engine.Pull(ctx, reference, account); err != nil {
 		return err
@@ -86,8 +92,8 @@ func (k *imageKeeper) pull(ctx context.Context, reference string, account *engin
 // recordPull records a just-pulled image for garbage collection. It skips an image that the engine
 // already had from a source other than this agent. The map before holds the engine's images before
 // the pull.
-func (k *imageKeeper) recordPull(ctx context.Context, reference string, before map[string]engine.StoredImage) error {
-	image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Image, error) { return k.Engine.Image(ctx, reference) })
+func (k *collector) recordPull(ctx context.Context, reference string, before map[string]engine.StoredImage) error {
+	image, err := engine.Call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Image, error) { return k.Engine.Image(ctx, reference) })
 	if err != nil {
 		return fmt.Errorf("look up the image: %w", err)
 	}
@@ -113,8 +119,8 @@ func (k *imageKeeper) recordPull(ctx context.Context, reference string, before m
 }
 
 // list returns the engine's images by ID.
-func (k *imageKeeper) list(ctx context.Context) (map[string]engine.StoredImage, error) {
-	list, err := call(ctx, k.cfg.CallTimeout, k.Images.Images)
+func (k *collector) list(ctx context.Context) (map[string]engine.StoredImage, error) {
+	list, err := engine.Call(ctx, k.cfg.CallTimeout, k.Store.Images)
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
@@ -125,7 +131,7 @@ func (k *imageKeeper) list(ctx context.Context) (map[string]engine.StoredImage, 
 	return out, nil
 }
 
-func (k *imageKeeper) saveLocked() error {
+func (k *collector) saveLocked() error {
 	list := make([]PulledImage, 0, len(k.known))
 	for _, id := range slices.Sorted(maps.Keys(k.known)) {
 		list = append(list, k.known[id])
@@ -137,7 +143,7 @@ func (k *imageKeeper) saveLocked() error {
 }
 
 // run removes expired images and polls the disk usage until ctx ends.
-func (k *imageKeeper) run(ctx context.Context) error {
+func (k *collector) run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
@@ -153,7 +159,7 @@ func (k *imageKeeper) run(ctx context.Context) error {
 			}
 		}
 		timer := time.NewTimer(diskPollInterval)
-		if k.pressure.exhausted {
+		if k.pressure.Exhausted {
 			timer.Reset(failedDiskPollInterval)
 		}
 		select {
@@ -162,7 +168,7 @@ func (k *imageKeeper) run(ctx context.Context) error {
 			due = time.Time{}
 		case <-k.pulled:
 			due = time.Time{}
-		case <-k.checkDisk:
+		case <-k.CheckDisk:
 		case <-timer.C:
 		}
 		timer.Stop()
@@ -174,38 +180,38 @@ func (k *imageKeeper) run(ctx context.Context) error {
 
 // pollDisk reports whether the disk is full, and notifies the loop when its state changes. The poll also
 // reveals a hung engine on an idle node.
-func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
-	disk, err := call(ctx, k.cfg.CallTimeout, k.Images.Disk)
+func (k *collector) pollDisk(ctx context.Context) (full bool) {
+	disk, err := engine.Call(ctx, k.cfg.CallTimeout, k.Store.Disk)
 	if errors.Is(err, context.DeadlineExceeded) {
-		wait.Wake(k.checkEngine)
+		wait.Wake(k.CheckEngine)
 	}
 	limit := diskFull
-	if k.pressure.reason != "" {
+	if k.pressure.Reason != "" {
 		limit = diskRecovered
 	}
 	// The messages omit the actual usage, because every change of the text costs a raft log entry.
 	const advice = "run `docker system df` to see Docker's usage; do not prune images, because a waiting replica may need one"
-	var now diskPressure
+	var now DiskPressure
 	switch {
 	case err != nil:
 		now = k.pressure
 	case disk.Fault == engine.DiskFull:
-		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), exhausted: true}
+		now = DiskPressure{Reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), Exhausted: true}
 	case disk.Fault != "":
-		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault),
-			exhausted: true}
+		now = DiskPressure{Reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault),
+			Exhausted: true}
 	case disk.Used >= limit:
-		now.reason = fmt.Sprintf("the disk that holds %s is more than %.0f%% full: %s", disk.Path, 100*diskFull, advice)
+		now.Reason = fmt.Sprintf("the disk that holds %s is more than %.0f%% full: %s", disk.Path, 100*diskFull, advice)
 	}
 	if now != k.pressure {
 		k.pressure = now
-		k.put(now)
+		k.ReportPressure(now)
 	}
-	return disk.Fault == engine.DiskFull || now.reason != "" && disk.Fault == ""
+	return disk.Fault == engine.DiskFull || now.Reason != "" && disk.Fault == ""
 }
 
 // collect removes the expired images, and returns when it should run next.
-func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
+func (k *collector) collect(ctx context.Context) (next time.Time, err error) {
 	later := time.Now().Add(k.cfg.KeepImages)
 	view := k.Views.View()
 	k.mu.Lock()
@@ -223,7 +229,7 @@ func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
 		return time.Now(), err
 	}
 	keep := k.cfg.KeepImages
-	if k.pressure.reason != "" {
+	if k.pressure.Reason != "" {
 		keep = 0
 	}
 	k.mu.Lock()
@@ -249,7 +255,7 @@ func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
 
 // needed returns the IDs of the images that each deployment uses in its current and previous
 // revision, or would use after a rollback.
-func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[string]bool, error) {
+func (k *collector) needed(ctx context.Context, view *verified.View) (map[string]bool, error) {
 	references, out := map[string]bool{}, map[string]bool{}
 	keep := func(a *verified.Accepted) {
 		if a == nil || a.Desired == nil {
@@ -265,7 +271,7 @@ func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[stri
 		keep(a)
 		keep(a.Previous)
 	}
-	for _, status := range k.State.Read().DeploymentStatuses() {
+	for _, status := range k.ReadState().DeploymentStatuses() {
 		a := view.Deployments[status.Name]
 		keep(a.RollbackTarget(status))
 		if len(status.Releases) > 0 {
@@ -274,7 +280,7 @@ func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[stri
 	}
 	delete(references, "")
 	for _, reference := range slices.Sorted(maps.Keys(references)) {
-		image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Image, error) { return k.Engine.Image(ctx, reference) })
+		image, err := engine.Call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Image, error) { return k.Engine.Image(ctx, reference) })
 		if err != nil && !errors.Is(err, engine.ErrNotFound) {
 			return nil, fmt.Errorf("look up image %s: %w", reference, err)
 		}
@@ -312,13 +318,13 @@ func expire(known map[string]PulledImage, stored map[string]engine.StoredImage, 
 
 // remove removes an image with all its tags. The engine refuses if a container has started to use
 // the image.
-func (k *imageKeeper) remove(ctx context.Context, image engine.StoredImage) error {
+func (k *collector) remove(ctx context.Context, image engine.StoredImage) error {
 	names := image.Tags
 	if len(names) == 0 {
 		names = []string{image.ID}
 	}
 	for _, name := range names {
-		_, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (struct{}, error) { return struct{}{}, k.Images.RemoveImage(ctx, name) })
+		_, err := engine.Call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (struct{}, error) { return struct{}{}, k.Store.RemoveImage(ctx, name) })
 		if err != nil {
 			return fmt.Errorf("remove image %s: %w", name, err)
 		}

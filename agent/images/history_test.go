@@ -1,4 +1,4 @@
-package agent
+package images
 
 import (
 	"context"
@@ -25,8 +25,7 @@ func (e *localImages) Image(context.Context, string) (engine.Image, error) {
 
 func TestImageWithoutDigestIsLookedUpOnce(t *testing.T) {
 	local := &localImages{}
-	a := &Agent{Deps: Deps{Engine: local, ImageDeps: ImageDeps{Digests: &movingRegistry{}, SpecImages: &movingRegistry{}}}, cfg: DefaultConfig("node-1", testCluster)}
-	h := newImageHistory(a, newPreparer(local, a.cfg, nil))
+	h := New(newDeps(local), testConfig).history
 	for i := range 100 {
 		image := SpecImage{Deployment: fmt.Sprint("app", i), Reference: "web:1", ID: "sha256:local"}
 		h.records[image.key()] = image
@@ -38,9 +37,8 @@ func TestImageWithoutDigestIsLookedUpOnce(t *testing.T) {
 }
 
 func TestOnlyChangedImageRecordsAreSaved(t *testing.T) {
-	local, store := &localImages{}, &movingRegistry{}
-	a := &Agent{Deps: Deps{Engine: local, ImageDeps: ImageDeps{Digests: store, SpecImages: store}}, cfg: DefaultConfig("node-1", testCluster)}
-	h := newImageHistory(a, newPreparer(local, a.cfg, nil))
+	local := &localImages{}
+	h := New(newDeps(local), testConfig).history
 	revision := func(name string, number byte) *verified.Accepted {
 		s := desired.Service{Name: "web", SpecHash: fmt.Sprint(number)}
 		s.Container.Image = "web:1"
@@ -48,7 +46,7 @@ func TestOnlyChangedImageRecordsAreSaved(t *testing.T) {
 	}
 	accept := func(want string, deployments map[string]*verified.Accepted) {
 		t.Helper()
-		h.resolveAll(t.Context(), &verified.View{Deployments: deployments}, fakeSnapshot{})
+		h.resolveAll(t.Context(), &verified.View{Deployments: deployments}, emptyState())
 		counts := map[string]int{}
 		for name, list := range h.takeDirty() {
 			counts[name] = len(list)

@@ -1,4 +1,4 @@
-package agent
+package images
 
 import (
 	"cmp"
@@ -55,10 +55,11 @@ func (i *SpecImage) key() specKey { return specKey{i.Deployment, i.Service, i.Sp
 // pinnedImage is the image to run in place of a tag. The zero value selects the tag.
 type pinnedImage struct{ id, digest string }
 
-// imageHistory records the image of each spec that names its image by tag.
-type imageHistory struct {
-	*Agent
-	prep    *preparer
+// history records the image of each spec that names its image by tag.
+type history struct {
+	Deps
+	cfg     Config
+	puller  *puller
 	unsaved chan struct{} // signalled when the records change
 	stale   chan struct{} // signalled when the revisions or their outcomes change
 
@@ -79,13 +80,13 @@ type imageHistory struct {
 	observed map[string]bool
 }
 
-func newImageHistory(a *Agent, prep *preparer) *imageHistory {
-	h := &imageHistory{Agent: a, prep: prep, unsaved: make(chan struct{}, 1), stale: make(chan struct{}, 1), records: map[specKey]SpecImage{}}
+func newHistory(deps Deps, cfg Config, puller *puller) *history {
+	h := &history{Deps: deps, cfg: cfg, puller: puller, unsaved: make(chan struct{}, 1), stale: make(chan struct{}, 1), records: map[specKey]SpecImage{}}
 	h.lookedUp, h.noDigest = map[string]lookupAttempt{}, map[taggedImage]time.Time{}
 	h.dirty, h.observed = map[string]bool{}, map[string]bool{}
-	list, err := a.SpecImages.Load()
+	list, err := h.SpecImages.Load()
 	if err != nil {
-		a.Log.Error("cannot load the images of earlier revisions; a rollback may run a newer image under the same tag", "error", err)
+		h.Log.Error("cannot load the images of earlier revisions; a rollback may run a newer image under the same tag", "error", err)
 	}
 	for _, image := range list {
 		h.records[image.key()] = image
@@ -93,10 +94,10 @@ func newImageHistory(a *Agent, prep *preparer) *imageHistory {
 	return h
 }
 
-// imageKey returns the key of the image for a spec in one revision of a deployment. The newest
+// key returns the key of the image for a spec in one revision of a deployment. The newest
 // revision follows its pull policy, and earlier revisions use their recorded image.
-func (h *imageHistory) imageKey(deployment string, revision signing.Hash, s *desired.Service) imageKey {
-	key := imageKey{reference: s.Container.Image, policy: s.Container.PullPolicy, revision: revision}
+func (h *history) key(deployment string, revision signing.Hash, s *desired.Service) Key {
+	key := Key{reference: s.Container.Image, policy: s.Container.PullPolicy, revision: revision}
 	if view := h.Views.View(); view != nil && view.Deployments[deployment] != nil && view.Deployments[deployment].Revision != revision {
 		key.pinned = h.pinned(deployment, s)
 	}
@@ -104,13 +105,13 @@ func (h *imageHistory) imageKey(deployment string, revision signing.Hash, s *des
 }
 
 // pinned returns the recorded image of a spec, or the zero value.
-func (h *imageHistory) pinned(deployment string, s *desired.Service) pinnedImage {
+func (h *history) pinned(deployment string, s *desired.Service) pinnedImage {
 	image, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
 	return pinnedImage{image.ID, image.Digest}
 }
 
 // imageThatRan returns the local image with which a spec has already run on this node.
-func (h *imageHistory) imageThatRan(ctx context.Context, deployment string, s *desired.Service) (pinned pinnedImage, image engine.Image, found bool) {
+func (h *history) imageThatRan(ctx context.Context, deployment string, s *desired.Service) (pinned pinnedImage, image engine.Image, found bool) {
 	record, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
 	switch {
 	case hasDigest(s.Container.Image):
@@ -118,12 +119,12 @@ func (h *imageHistory) imageThatRan(ctx context.Context, deployment string, s *d
 	case record.StartedAt.IsZero():
 		return pinned, image, false
 	}
-	image, err := h.prep.lookup(ctx, record.ID)
+	image, err := h.puller.lookup(ctx, record.ID)
 	image.Digest = cmp.Or(record.Digest, image.Digest)
 	return pinnedImage{id: image.ID}, image, err == nil
 }
 
-func (h *imageHistory) record(key specKey) (SpecImage, bool) {
+func (h *history) record(key specKey) (SpecImage, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	image, found := h.records[key]
@@ -132,50 +133,36 @@ func (h *imageHistory) record(key specKey) (SpecImage, bool) {
 
 // observe records the images of the containers that run successfully. The loop calls it in every
 // pass.
-func (h *imageHistory) observe(in *input) {
-	if in.view == nil {
+func (h *history) observe(in Observation) {
+	if in.View == nil {
 		return
 	}
 	sameOutcome := func(a, b cluster.DeploymentStatus) bool {
 		return a.Converged == b.Converged && a.RolledBack == b.RolledBack
 	}
-	if in.view != h.lastView || !slices.EqualFunc(in.deployments, h.lastStatuses, sameOutcome) {
-		h.lastView, h.lastStatuses = in.view, in.deployments
+	if in.View != h.lastView || !slices.EqualFunc(in.Statuses, h.lastStatuses, sameOutcome) {
+		h.lastView, h.lastStatuses = in.View, in.Statuses
 		wait.Wake(h.stale)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for id := range in.containers {
-		c := in.containers[id]
+	for id := range in.Containers {
+		c := in.Containers[id]
 		key := specKey{c.Labels[engine.LabelDeployment], c.Labels[engine.LabelService], c.Labels[engine.LabelSpec]}
 		old := h.records[key]
 		if c.ImageID == "" || !c.StartedAt.After(old.StartedAt) || c.ImageID == old.ID && !old.StartedAt.IsZero() {
 			continue
 		}
-		if s, _ := in.view.Spec(key.deployment, key.service, key.hash); s != nil && !hasDigest(s.Container.Image) && in.runsSuccessfully(&c, s) {
+		if s, _ := in.View.Spec(key.deployment, key.service, key.hash); s != nil && !hasDigest(s.Container.Image) && in.RunsSuccessfully(&c, s) {
 			h.recordContainerLocked(key, s, &c)
 		}
 	}
 }
 
-// runsSuccessfully reports whether a container is healthy, has stayed up without a healthcheck, or
-// has completed its job.
-func (in *input) runsSuccessfully(c *engine.Container, s *desired.Service) bool {
-	switch {
-	case s.Job:
-		return c.Status == engine.StatusExited && c.ExitCode == 0
-	case c.Status != engine.StatusRunning:
-		return false
-	case c.Health == engine.HealthNone:
-		return in.now.Sub(c.StartedAt) >= s.Update.Monitor
-	}
-	return c.Health == engine.HealthHealthy || in.memory[c.Labels[engine.LabelReplica]].passed == c.ID
-}
-
 // recordContainerLocked records the image of a spec's container. If a service writes to a volume,
 // its other specs with the same tag get that image too, because an older image may be unable to
 // read the data.
-func (h *imageHistory) recordContainerLocked(key specKey, s *desired.Service, c *engine.Container) {
+func (h *history) recordContainerLocked(key specKey, s *desired.Service, c *engine.Container) {
 	writes := !s.Job && slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Writable && m.Volume != "" })
 	image := SpecImage{
 		Deployment: key.deployment, Service: key.service, SpecHash: key.hash, Reference: s.Container.Image,
@@ -192,7 +179,7 @@ func (h *imageHistory) recordContainerLocked(key specKey, s *desired.Service, c 
 }
 
 // persist saves the records after each change, until ctx ends.
-func (h *imageHistory) persist(ctx context.Context) error {
+func (h *history) persist(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -206,7 +193,7 @@ func (h *imageHistory) persist(ctx context.Context) error {
 
 // save saves the records of the deployments that have changed. After a failure, the next call tries
 // again.
-func (h *imageHistory) save() {
+func (h *history) save() {
 	var failure error
 	for deployment, images := range h.takeDirty() {
 		if err := h.SpecImages.Save(deployment, images); err != nil {
@@ -230,7 +217,7 @@ const digestRetryDelay = 10 * time.Minute
 
 // addDigests looks up the registry digests of the images that were recorded from containers, so
 // that an image can be pulled again after it was removed.
-func (h *imageHistory) addDigests(ctx context.Context) {
+func (h *history) addDigests(ctx context.Context) {
 	maps.DeleteFunc(h.noDigest, func(_ taggedImage, at time.Time) bool { return time.Since(at) >= digestRetryDelay })
 	digests := map[taggedImage]string{}
 	h.mu.Lock()
@@ -244,9 +231,9 @@ func (h *imageHistory) addDigests(ctx context.Context) {
 		return
 	}
 	for image := range digests {
-		local, err := h.prep.lookup(ctx, image.reference) // the tag selects the right repository if the image is in several
+		local, err := h.puller.lookup(ctx, image.reference) // the tag selects the right repository if the image is in several
 		if err != nil || local.ID != image.id {
-			local, err = h.prep.lookup(ctx, image.id)
+			local, err = h.puller.lookup(ctx, image.id)
 		}
 		if err == nil && hasDigest(local.Digest) {
 			digests[image] = local.Digest
@@ -265,7 +252,7 @@ func (h *imageHistory) addDigests(ctx context.Context) {
 }
 
 // takeDirty returns the records of each deployment in h.dirty, and empties that set.
-func (h *imageHistory) takeDirty() map[string][]SpecImage {
+func (h *history) takeDirty() map[string][]SpecImage {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	lists := make(map[string][]SpecImage, len(h.dirty))

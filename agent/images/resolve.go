@@ -1,4 +1,4 @@
-package agent
+package images
 
 import (
 	"context"
@@ -27,14 +27,14 @@ type lookupAttempt struct {
 }
 
 // resolve resolves the tags of each new revision until ctx ends.
-func (h *imageHistory) resolve(ctx context.Context) error {
+func (h *history) resolve(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-h.stale:
 		}
-		if view := h.Views.View(); view != nil && h.resolveAll(ctx, view, h.State.Read()) {
+		if view := h.Views.View(); view != nil && h.resolveAll(ctx, view, h.ReadState()) {
 			wait.Wake(h.unsaved)
 		}
 	}
@@ -42,7 +42,7 @@ func (h *imageHistory) resolve(ctx context.Context) error {
 
 // resolveAll drops obsolete records, and resolves the tags of the specs that need a record. It
 // reports whether the records have changed.
-func (h *imageHistory) resolveAll(ctx context.Context, view *verified.View, state Snapshot) (changed bool) {
+func (h *history) resolveAll(ctx context.Context, view *verified.View, state Snapshot) (changed bool) {
 	changed = h.dropObsolete(view, state)
 	maps.DeleteFunc(h.lookedUp, func(name string, _ lookupAttempt) bool {
 		return view.Deployments[name] == nil || view.Deployments[name].Desired == nil
@@ -54,7 +54,7 @@ func (h *imageHistory) resolveAll(ctx context.Context, view *verified.View, stat
 		}
 	}
 	slices.Sort(open)
-	answers := map[imageKey]pinnedImage{}
+	answers := map[Key]pinnedImage{}
 	for _, name := range open {
 		a := view.Deployments[name]
 		status, _ := state.DeploymentStatus(name)
@@ -69,8 +69,8 @@ func (h *imageHistory) resolveAll(ctx context.Context, view *verified.View, stat
 
 // resolveRevision resolves the tags of one deployment's specs that need a record, given the previous
 // attempt. It reports whether the records have changed.
-func (h *imageHistory) resolveRevision(ctx context.Context, a *verified.Accepted, status cluster.DeploymentStatus,
-	last lookupAttempt, answers map[imageKey]pinnedImage) (changed bool) {
+func (h *history) resolveRevision(ctx context.Context, a *verified.Accepted, status cluster.DeploymentStatus,
+	last lookupAttempt, answers map[Key]pinnedImage) (changed bool) {
 	for i := range a.Desired.Services {
 		s := &a.Desired.Services[i]
 		if hasDigest(s.Container.Image) || writesVolume(s) {
@@ -109,8 +109,8 @@ func writesVolume(s *desired.Service) bool {
 
 // expectedImage returns the image that a spec's replicas are expected to run, or the zero value if
 // it is unknown. The map answers caches the lookups of one pass.
-func (h *imageHistory) expectedImage(ctx context.Context, deployment string, s, proven *desired.Service, answers map[imageKey]pinnedImage) pinnedImage {
-	key := imageKey{reference: s.Container.Image, policy: s.Container.PullPolicy}
+func (h *history) expectedImage(ctx context.Context, deployment string, s, proven *desired.Service, answers map[Key]pinnedImage) pinnedImage {
+	key := Key{reference: s.Container.Image, policy: s.Container.PullPolicy}
 	if key.policy != desired.PullAlways && proven != nil && proven.Container.Image == key.reference {
 		if image := h.pinned(deployment, proven); image != (pinnedImage{}) {
 			return image // the nodes that run the service do not pull the tag again
@@ -129,9 +129,9 @@ func (h *imageHistory) expectedImage(ctx context.Context, deployment string, s, 
 
 // resolveTag returns the image that this node would run for a tag now. Docker Hub counts a lookup
 // as a pull, so its images are looked up only with the pull policy "always".
-func (h *imageHistory) resolveTag(ctx context.Context, key imageKey) (pinnedImage, error) {
+func (h *history) resolveTag(ctx context.Context, key Key) (pinnedImage, error) {
 	if key.policy != desired.PullAlways {
-		local, err := h.prep.lookup(ctx, key.reference)
+		local, err := h.puller.lookup(ctx, key.reference)
 		if err == nil {
 			return pinnedImage{id: local.ID}, nil
 		}
@@ -139,8 +139,8 @@ func (h *imageHistory) resolveTag(ctx context.Context, key imageKey) (pinnedImag
 			return pinnedImage{}, err
 		}
 	}
-	return call(ctx, h.cfg.CallTimeout, func(ctx context.Context) (pinnedImage, error) {
-		account, err := h.prep.account(ctx, key.reference)
+	return engine.Call(ctx, h.cfg.CallTimeout, func(ctx context.Context) (pinnedImage, error) {
+		account, err := h.Account(ctx, key.reference)
 		if err != nil {
 			return pinnedImage{}, err
 		}
@@ -157,7 +157,7 @@ func onDockerHub(image string) bool {
 // replace stores the result of a lookup, and reports whether the record has changed. It keeps a
 // record that a container has replaced during the lookup. After a failed lookup, it drops the old
 // record.
-func (h *imageHistory) replace(key specKey, old SpecImage, tag string, image pinnedImage) bool {
+func (h *history) replace(key specKey, old SpecImage, tag string, image pinnedImage) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now, found := h.records[key]
@@ -179,7 +179,7 @@ func (h *imageHistory) replace(key specKey, old SpecImage, tag string, image pin
 // dropObsolete drops the records of specs that the view no longer has. It also drops the records of
 // a service whose data has moved to another node, where a newer image may write it. It reports
 // whether it dropped any record.
-func (h *imageHistory) dropObsolete(view *verified.View, state Snapshot) bool {
+func (h *history) dropObsolete(view *verified.View, state Snapshot) bool {
 	if len(view.Deployments) == 0 {
 		return false // the node may not have verified a commit yet
 	}
