@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -29,58 +29,23 @@ type State interface {
 // Snapshot is the part of a state snapshot that the agent reads. The caller owns the returned
 // slices.
 type Snapshot interface {
+	protection.Snapshot
 	// Index returns the raft index of the last applied entry.
 	Index() uint64
-	// Assignments lists the assignments of a node, sorted by ID. The records must not be modified.
-	Assignments(node string) []*cluster.Replica
 	// MovesTo lists the services that have a replica moving to a node.
 	MovesTo(node string) []cluster.Service
-	// ReplicasOf lists the assignments of a deployment on all nodes.
-	ReplicasOf(deployment string) []cluster.Replica
-	// ClaimsAfter lists, in order, the claims (the leader's statements that a commit is approved)
-	// that follow the claim with the given number, except retired claims.
-	ClaimsAfter(number uint64) []cluster.Claim
-	// DeploymentStatus returns the status record of a deployment.
-	DeploymentStatus(name string) (cluster.DeploymentStatus, bool)
-	// DeploymentStatuses lists the status records of deployments, which include rollbacks.
-	DeploymentStatuses() []cluster.DeploymentStatus
 	// DeploymentStatusesVersion identifies the result of DeploymentStatuses. Zero means unknown.
 	DeploymentStatusesVersion() cluster.Version
-	// Format returns the log format. Volume records require cluster.FormatRelease2 or later.
-	Format() uint32
-	// VolumesOnNode lists the volume records of a node.
-	VolumesOnNode(node string) []cluster.Volume
 	// HasInventory reports whether a node has reported its complete volume inventory.
 	HasInventory(node string) bool
-	// UnnamedElsewhere checks whether a replica may start with an empty unnamed volume at the given
-	// mount path. It returns "" if so, and otherwise the reason.
-	UnnamedElsewhere(r cluster.Replica, target string) string
-	// Volumes lists the volume records of all nodes.
-	Volumes() []cluster.Volume
 	// VolumesVersion identifies the result of Volumes. Zero means unknown.
 	VolumesVersion() cluster.Version
-	// HostPaths lists the host path records of all nodes.
-	HostPaths() []cluster.HostPath
 	// HostPathsVersion identifies the result of HostPaths.
 	HostPathsVersion() cluster.Version
-	// Era returns the period since the cluster was created or recovered.
-	Era() cluster.Era
-	Secret() cluster.SecretState
-	// Backup returns the backup record of a volume.
-	Backup(deployment, volume string) (cluster.Backup, bool)
-	// Backups lists the backup records of all volumes.
-	Backups() []cluster.Backup
-	verified.WitnessState
 	// HadCommit reports whether the raft log has ever contained a commit.
 	HadCommit(id signing.Hash) (bool, error)
 	// TagRequest returns the run or backup tag with the given ID.
 	TagRequest(id cluster.RunID) (cluster.TagRequest, bool)
-	// TagRequests lists the run and backup tags, oldest first.
-	TagRequests() []cluster.TagRequest
-	// BackupResults lists the outcomes of unscheduled backups.
-	BackupResults() []cluster.BackupResult
-	// Services lists the scheduler's service records.
-	Services() []cluster.Service
 }
 
 var _ Snapshot = (*cluster.Snapshot)(nil)
@@ -100,27 +65,11 @@ type Views interface {
 // committed or refused. The agent retries failed calls, except Backup. Report, Record and NodeState
 // are called from a single goroutine. The other methods may be called concurrently.
 type Reporter interface {
+	protection.Reporter
 	// Report proposes a report on this node's replicas.
 	Report(ctx context.Context, r *cluster.ReportReplicas) error
 	// Record proposes events for the audit log.
 	Record(ctx context.Context, events []cluster.Event) error
-	// Volumes proposes a report on this node's volumes. It returns once the local state includes
-	// the report.
-	Volumes(ctx context.Context, r *cluster.ReportVolumes) error
-	// Backup proposes the outcome of a backup.
-	Backup(ctx context.Context, r *cluster.ReportBackup) error
-	// BackupList proposes the list of a volume's backups in its target.
-	BackupList(ctx context.Context, r *cluster.ReportBackupList) error
-	// BackupChoice proposes the backup that this node is about to restore.
-	BackupChoice(ctx context.Context, r *cluster.ReportBackupChoice) error
-	// BackupResult proposes the outcome of an unscheduled backup.
-	BackupResult(ctx context.Context, r *cluster.ReportBackupResult) error
-	// Copy proposes the progress of a volume copy to this node. It returns once the local state
-	// includes the report.
-	Copy(ctx context.Context, r *cluster.ReportCopy) error
-	// Fencing proposes the list of volumes whose writers this node will stop if it loses contact
-	// with the cluster.
-	Fencing(ctx context.Context, r *cluster.ReportFencing) error
 	// NodeState proposes whether this node can run replicas. It should not write a log entry if the
 	// status is unchanged.
 	NodeState(ctx context.Context, s NodeStatus) error
@@ -208,18 +157,16 @@ func (c Config) Validate() error {
 
 // Agent runs this node's replicas.
 type Agent struct {
-	demands *backup.Demands // set by Run
-
 	Deps
 	cfg      Config
 	clean    atomic.Uint64                           // the index that CleanIndex returns
 	local    atomic.Pointer[[]cluster.ReplicaReport] // the result of LocalReports
-	volumes  volumeLocks
+	in       *inbox
+	data     *protection.Keeper
+	exec     *executor // set by Run
 	foreign  foreignWriters
 	reporter atomic.Pointer[reporter] // nil until Run starts
 	commands commandHistory
-	lister   *backupLister
-	checker  *copyChecker
 	// stoppedAtShutdown is the result of Deps.StoppedAtShutdown.
 	stoppedAtShutdown []string
 	// checkEngine makes the watcher check that the engine responds, after a call has timed out.
@@ -239,15 +186,15 @@ func New(deps Deps, cfg Config) (*Agent, error) {
 	a := &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}
 	a.checkEngine, a.checkDisk = make(chan struct{}, 1), make(chan struct{}, 1)
 	a.stoppedAtShutdown = deps.StoppedAtShutdown()
-	a.lister = newBackupLister(a)
-	a.checker = newCopyChecker(a)
+	a.in, a.data = newInbox(), newDataKeeper(a)
 	return a, nil
 }
 
 // Run runs the agent until ctx ends, and then returns nil. It leaves containers running.
 func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	in := newInbox()
+	in := a.in
+	a.exec = newExecutor(a, in.put)
 	rep := newReporter(a.Reporter, a.cfg, a.Log)
 	a.reporter.Store(rep)
 	rep.backoff.Random = a.Jitter
@@ -255,20 +202,12 @@ func (a *Agent) Run(ctx context.Context) error {
 	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg, check: a.checkEngine, foreign: &a.foreign}
 	a.foreign.engine, a.foreign.cfg, a.foreign.wake = a.Engine, a.cfg, make(chan struct{}, 1)
 	g.Go(func() error { return a.foreign.run(ctx) })
-	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put), ports: newPortWatcher(a, in.put)}
+	l := &loop{Agent: a, reports: rep, inspect: insp, ports: newPortWatcher(a, in.put)}
 	l.reset()
 	g.Go(func() error { return l.hostNames.persist(ctx) })
-	l.exec.fence = newFence(a, in.put)
-	g.Go(func() error { return l.exec.fence.run(ctx) })
-	g.Go(func() error { return l.exec.images.Run(ctx) })
-	backups := newBackupKeeper(a, l.exec)
-	a.demands = backup.NewDemands(backup.DemandsDeps{Node: a.cfg.Node, VerifyTag: a.VerifyTag, Propose: a.Reporter.BackupResult})
-	g.Go(func() error { return a.demands.Report(ctx) })
-	g.Go(func() error { return backups.run(ctx) })
-	g.Go(func() error { return a.lister.run(ctx, a.Ready, a.Cluster.Complete) })
+	g.Go(func() error { return a.exec.images.Run(ctx) })
+	g.Go(func() error { return a.data.Run(ctx) })
 	g.Go(func() error { return a.pruneLogs(ctx) })
-	copies := newCopyKeeper(a, in.put)
-	g.Go(func() error { return copies.run(ctx) })
 	g.Go(func() error { return newPathChecker(a).run(ctx, a.Ready) })
 	g.Go(func() error { return watch.run(ctx) })
 	g.Go(func() error { return insp.run(ctx) })

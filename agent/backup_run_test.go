@@ -55,7 +55,7 @@ func (w *world) expectNoScratch() {
 }
 
 // storeBackup adds a backup to the repository.
-func (w *world) storeBackup(clusterID string, name DataName, at time.Time, text string, v cluster.Verification) {
+func (w *world) storeBackup(clusterID string, name cluster.DataName, at time.Time, text string, v cluster.Verification) {
 	w.archive.set(func() {
 		saved := backup.Info{ID: "stored " + text, Name: name, Cluster: clusterID, At: at, Size: int64(len(text)), Verification: v}
 		w.archive.saved["main"] = append(w.archive.saved["main"], fakeBackup{Info: saved, name: name, text: text})
@@ -104,7 +104,7 @@ func TestRepairAfterDamage(t *testing.T) {
 // TestResultsOfEarlierRelease starts from a record whose results are not in the repository.
 func TestResultsOfEarlierRelease(t *testing.T) {
 	withBackupDetails(t, keepOne(commands), func(w *world) {
-		name, good, bad := DataName{Deployment: "shop", Volume: "data"}, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Minute)
+		name, good, bad := cluster.DataName{Deployment: "shop", Volume: "data"}, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Minute)
 		w.storeBackup(testCluster, name, good, "good", cluster.NotVerified)
 		skipped := good.Add(time.Hour)
 		w.storeBackup(testCluster, name, skipped, "unknown", cluster.NotVerified)
@@ -121,11 +121,11 @@ func TestResultsOfEarlierRelease(t *testing.T) {
 func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 	view := backedUp(func(b *desired.VolumeBackup) { b.Keep.Last = 2 })
 	withBackupDetails(t, view, func(w *world) {
-		former, now := DataName{Deployment: "store", Volume: "data"}, time.Now()
+		former, now := cluster.DataName{Deployment: "store", Volume: "data"}, time.Now()
 		w.state.Backup(t.Context(), &cluster.ReportBackup{DockerName: "jaco_shop_data", Backup: cluster.Backup{Deployment: "store", Volume: "data", DockerName: "jaco_shop_data"}})
 		w.store("oldest", 3*time.Hour, backup.Info{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.store("renamed", 2*time.Hour, backup.Info{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
-		w.storeBackup("staging", DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
+		w.storeBackup("staging", cluster.DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
 		w.advance(time.Hour)
 		w.expectStored("renamed:read-back", "staging:checked", "3 orders:read-back")
 		if b := w.backup(); len(b.Kept) != 2 || len(b.Entries) != 3 || b.Entries[0].Cluster != "" || b.Entries[1].Cluster != "staging" || b.Entries[2].FormerName != "store/data" {
@@ -149,12 +149,12 @@ func TestFormerNameDoesNotAdmitOtherVolumes(t *testing.T) {
 	view := backedUp(nil)
 	view.Deployments["shop"].Desired.Volumes[0].Engine = "jaco_pilot_data"
 	withBackupDetails(t, backedUp(nil), func(w *world) {
-		former := DataName{Deployment: "pilot", Volume: "data"}
+		former := cluster.DataName{Deployment: "pilot", Volume: "data"}
 		w.store("old", 3*time.Hour, backup.Info{Name: former})
 		w.store("own", 2*time.Hour, backup.Info{Name: former, Engine: "jaco_pilot_data"})
 		w.store("forged", time.Hour, backup.Info{Name: former, Engine: "jaco_pilot_other"})
-		target, _ := backupTargetOf(view, &view.Deployments["shop"].Desired.Volumes[0])
-		all, err := backup.List(w.t.Context(), w.archive, target, view, nil, DataName{Deployment: "shop", Volume: "data"})
+		target, _ := view.Cluster.BackupTarget("main")
+		all, err := backup.List(w.t.Context(), w.archive, target, view, nil, cluster.DataName{Deployment: "shop", Volume: "data"})
 		if err != nil || len(all) != 2 || all[1].Engine != "jaco_pilot_data" {
 			t.Errorf("the backups are %+v, %v", all, err)
 		}
@@ -164,7 +164,7 @@ func TestFormerNameDoesNotAdmitOtherVolumes(t *testing.T) {
 func TestRestoreIgnoresBackupsAfterItsApproval(t *testing.T) {
 	const restored = "jaco_shop_data.latest"
 	withBackupDetails(t, backedUp(nil), func(w *world) {
-		source := backup.Info{Name: DataName{Deployment: "billing", Volume: "data"}, Verification: cluster.VerifiedReadBack}
+		source := backup.Info{Name: cluster.DataName{Deployment: "billing", Volume: "data"}, Verification: cluster.VerifiedReadBack}
 		w.store("approved", 3*time.Hour, source)
 		w.store("later", time.Hour, source)
 		view := backedUp(nil)
@@ -206,7 +206,7 @@ func TestVerificationChecksSpace(t *testing.T) {
 			w.state.mu.Unlock()
 			w.advance(time.Hour)
 			w.archive.write("jaco_shop_data", "4 orders")
-			w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-diskReserve(fakeDiskSize)-5, 0 })
+			w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-fakeDiskSize/50-5, 0 })
 			w.advance(3 * time.Hour)
 			w.expectStored("3 orders:read-back", "4 orders:")
 			b := w.backup()
@@ -273,7 +273,7 @@ func TestDumpWaitsForInitialization(t *testing.T) {
 			t.Errorf("the dump was loaded after %s, during initialization", after)
 		}
 		w.archive.set(func() { w.archive.initTime = time.Hour })
-		w.advance(time.Hour + scratchStartTimeout)
+		w.advance(time.Hour + 10*time.Minute)
 		if b := w.backup(); !strings.Contains(fmt.Sprint(b.Warnings), "must start the server with exec") {
 			t.Errorf("with an entrypoint that never ends: %+v", b)
 		}
@@ -286,7 +286,7 @@ func TestKilledContainerFailsRestore(t *testing.T) {
 			w.archive.onLoad = func(_ context.Context, id string) error {
 				w.engine.mu.Lock()
 				defer w.engine.mu.Unlock()
-				w.engine.dieLocked(w.engine.containers[id], exitKilled)
+				w.engine.dieLocked(w.engine.containers[id], 137)
 				return nil
 			}
 		})
@@ -339,7 +339,7 @@ func TestShrinkHoldSurvivesLostReport(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
 		w.archive.write("jaco_shop_data", strings.Repeat("many ", 1000))
 		w.advance(time.Hour)
-		w.storeBackup(testCluster, DataName{Deployment: "shop", Volume: "data"}, time.Now(), "unreported", cluster.VerifiedReadBack)
+		w.storeBackup(testCluster, cluster.DataName{Deployment: "shop", Volume: "data"}, time.Now(), "unreported", cluster.VerifiedReadBack)
 		w.archive.write("jaco_shop_data", "just a few")
 		w.advance(time.Hour)
 		w.expectStored("many many many many :read-back", "just a few:read-back")

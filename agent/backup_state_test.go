@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -20,7 +21,7 @@ type fakeCluster struct {
 	keys    cluster.Keyring
 }
 
-var _ ClusterState = (*fakeCluster)(nil)
+var _ protection.ClusterState = (*fakeCluster)(nil)
 
 func (c *fakeCluster) Complete() bool { return c.votes }
 
@@ -59,7 +60,7 @@ func TestStateBackups(t *testing.T) {
 		own := func() cluster.Backup {
 			w.state.mu.Lock()
 			defer w.state.mu.Unlock()
-			return w.state.backups[DataName{Deployment: cluster.StateBackup, Volume: "node-1"}]
+			return w.state.backups[cluster.DataName{Deployment: cluster.StateBackup, Volume: "node-1"}]
 		}
 		w.advance(time.Hour)
 		if b := own(); !b.Began.IsZero() {
@@ -124,7 +125,7 @@ func TestNewKeysStartStateBackup(t *testing.T) {
 			w.start()
 			w.advance(time.Hour)
 			w.kill()
-			if kept := w.state.backups[DataName{Deployment: cluster.StateBackup, Volume: "node-1"}].Kept; len(kept) != step.backups {
+			if kept := w.state.backups[cluster.DataName{Deployment: cluster.StateBackup, Volume: "node-1"}].Kept; len(kept) != step.backups {
 				t.Errorf("after %s there are %d backups, want %d", step.name, len(kept), step.backups)
 			}
 		}

@@ -59,7 +59,7 @@ func (a *fakeArchive) breaks(target string, err error) {
 func (w *world) backup() cluster.Backup {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
-	return w.state.backups[DataName{Deployment: "shop", Volume: "data"}]
+	return w.state.backups[cluster.DataName{Deployment: "shop", Volume: "data"}]
 }
 
 func commands(b *desired.VolumeBackup) {
@@ -288,7 +288,7 @@ func TestPartialRestoreIsDiscarded(t *testing.T) {
 		w.kill()
 		w.archive = newFakeArchive()
 		w.state.format = cluster.FormatNewest
-		labels := map[string]string{engine.LabelCluster: "earlier", engine.LabelDeployment: "shop", engine.LabelVolume: "data", LabelRestored: noon.Format(time.RFC3339)}
+		labels := map[string]string{engine.LabelCluster: "earlier", engine.LabelDeployment: "shop", engine.LabelVolume: "data", engine.LabelRestored: noon.Format(time.RFC3339)}
 		w.engine.volumes["jaco_shop_data"] = engine.Volume{Name: "jaco_shop_data", Labels: labels, Mark: engine.CopyMark{Partial: true, Restoring: true}}
 		w.state.accept(backedUp(nil))
 		w.start()
@@ -300,7 +300,7 @@ func TestPartialRestoreIsDiscarded(t *testing.T) {
 		w.state.assign(assigned("a")...)
 		w.advance(10 * time.Second)
 		w.expect("a=Running")
-		if v := w.engine.volumes["jaco_shop_data"]; v.Mark != (engine.CopyMark{}) || v.Labels[LabelRestored] != "" {
+		if v := w.engine.volumes["jaco_shop_data"]; v.Mark != (engine.CopyMark{}) || v.Labels[engine.LabelRestored] != "" {
 			t.Errorf("the replica uses a restored or marked volume: %+v", v)
 		}
 	})
@@ -347,7 +347,7 @@ func TestDueBackups(t *testing.T) {
 	later.CreatedAt = at("14:00:00")
 	elsewhere := held
 	elsewhere.Node, elsewhere.UsedAt = "node-2", at("10:00:00")
-	jitter := DataName{Deployment: "shop", Volume: "data"}.Jitter(time.Hour)
+	jitter := cluster.DataName{Deployment: "shop", Volume: "data"}.Jitter(time.Hour)
 	if jitter <= 0 || jitter >= time.Hour {
 		t.Fatalf("jitter %s", jitter)
 	}
@@ -377,22 +377,9 @@ func TestDueBackups(t *testing.T) {
 		{"live copy on another node", "10:00:00", nil, []cluster.Volume{held, elsewhere}, cluster.Backup{}, false, time.Time{}},
 		{"missing volume", "10:00:00", nil, nil, cluster.Backup{}, false, time.Time{}},
 	} {
-		due, wake := backup.Due(backup.Input{Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(DataName) cluster.Backup { return test.last }})
+		due, wake := backup.Due(backup.Input{Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(cluster.DataName) cluster.Backup { return test.last }})
 		if (len(due) == 1) != test.due || !wake.Equal(test.wake) {
 			t.Errorf("%s: %d due, wake at %s; want %t, %s", test.name, len(due), wake, test.due, test.wake)
-		}
-	}
-}
-
-// TestIsFalseResult checks that a false query result is detected, although database clients exit
-// with status 0.
-func TestIsFalseResult(t *testing.T) {
-	for answer, want := range map[string]bool{
-		"": false, "f": true, "t\n": false, " ?column? \n----------\n f\n(1 row)\n\n": true, " count \n-------\n     0\n(1 row)\n": true, " count \n-------\n    10\n(1 row)\n": false,
-		"count(*)\n0\n": true, "+---+\n| 0 |\n+---+\n| 0 |\n+---+\n": false, "FALSE": true, "no such thing": false,
-	} {
-		if got := isFalseResult(answer); got != want {
-			t.Errorf("isFalseResult(%q) = %t", answer, got)
 		}
 	}
 }

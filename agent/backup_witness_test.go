@@ -110,7 +110,7 @@ func TestLongestDueBackupRunsFirst(t *testing.T) {
 	view.Deployments["wiki"] = &other
 	saved := map[string]time.Time{"shop": noon.Add(-time.Hour), "wiki": noon.Add(-5 * time.Hour)}
 	due, _ := backup.Due(backup.Input{
-		Node: "node-1", Now: noon.Add(time.Minute), View: view, Last: func(n DataName) cluster.Backup { return cluster.Backup{Saved: saved[n.Deployment]} },
+		Node: "node-1", Now: noon.Add(time.Minute), View: view, Last: func(n cluster.DataName) cluster.Backup { return cluster.Backup{Saved: saved[n.Deployment]} },
 		Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent}, {Node: "node-1", DockerName: "jaco_wiki_data", State: cluster.VolumePresent}},
 	})
 	if len(due) != 2 || due[0].Name.Deployment != "wiki" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -40,16 +41,16 @@ func (d *differ) borrowedUnnamed(r cluster.Replica) map[string]string {
 
 // applyCommand sets the action's one-off command, if it has one. The unnamed volumes must already be
 // mounted. It makes them read-only, and replaces each volume that does not exist with a tmpfs.
-func (a *action) applyCommand(spec *engine.ContainerSpec, unnamed []replicaVolume) {
+func (a *action) applyCommand(spec *engine.ContainerSpec, unnamed []protection.Volume) {
 	if a.command == nil {
 		return
 	}
 	spec.Container.Command = a.command.Args
 	for _, v := range unnamed {
-		m := &spec.Container.Mounts[slices.IndexFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Target == v.target })]
+		m := &spec.Container.Mounts[slices.IndexFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Target == v.Target })]
 		m.ReadOnly = true
-		if a.unnamed[v.target] == "" {
-			*m = desired.Mount{Kind: desired.TmpfsMount, Target: v.target}
+		if a.unnamed[v.Target] == "" {
+			*m = desired.Mount{Kind: desired.TmpfsMount, Target: v.Target}
 			delete(spec.Volumes, v.Name)
 		}
 	}
@@ -57,10 +58,10 @@ func (a *action) applyCommand(spec *engine.ContainerSpec, unnamed []replicaVolum
 
 // findCommandVolumes is prepareVolumes for a command. It checks that this node has the live copy of
 // each volume.
-func (x *executor) findCommandVolumes(ctx context.Context, a *action, volumes []replicaVolume) error {
+func (x *executor) findCommandVolumes(ctx context.Context, a *action, volumes []protection.Volume) error {
 	for i := range volumes {
 		v, record := &volumes[i], a.records[volumes[i].Name]
-		if v.target != "" && a.unnamed[v.target] == "" {
+		if v.Target != "" && a.unnamed[v.Target] == "" {
 			continue
 		}
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
@@ -70,7 +71,7 @@ func (x *executor) findCommandVolumes(ctx context.Context, a *action, volumes []
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
-		if err := x.checker.checkCopy(ctx, v.Name); err != nil {
+		if err := x.data.CheckCopy(ctx, v.Name); err != nil {
 			return x.retryLater(err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -25,7 +26,7 @@ type fakeCopies struct {
 	passes []string // "last" or "while it runs"
 }
 
-func (f *fakeCopies) NewCopier(string, string, string) Copier { return f }
+func (f *fakeCopies) NewCopier(string, string, string) protection.Copier { return f }
 
 func (*fakeCopies) CopyDirectory(context.Context, string, string) error { return errors.ErrUnsupported }
 
@@ -252,13 +253,13 @@ func TestServeVolume(t *testing.T) {
 		w.state.assign(assignmentOf("web", "a", 1))
 		w.advance(time.Second)
 		w.expect("a=Running")
-		if _, err := give("node-3", 7, false); !errors.Is(err, ErrMoveNotAccepted) {
-			t.Errorf("request from a node that no revision names: %v, want ErrMoveNotAccepted", err)
+		if _, err := give("node-3", 7, false); !errors.Is(err, protection.ErrMoveNotAccepted) {
+			t.Errorf("request from a node that no revision names: %v, want protection.ErrMoveNotAccepted", err)
 		}
 		away := copying(cluster.CopyRuns, 7)
 		away.Node, away.Source = "node-3", "node-1"
 		w.record(away)
-		if given, err := give("node-3", 7, false); given || !errors.Is(err, ErrMoveNotAccepted) {
+		if given, err := give("node-3", 7, false); given || !errors.Is(err, protection.ErrMoveNotAccepted) {
 			t.Errorf("with only the leader's record: served %t, error %v; want a refusal", given, err)
 		}
 		w.state.mu.Lock()

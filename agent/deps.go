@@ -7,9 +7,9 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/agent/images"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/signing"
@@ -95,31 +95,7 @@ type ImageDeps struct {
 }
 
 // DataDeps holds the dependencies for backups, restores, copies and the checks of data before a start.
-type DataDeps struct {
-	// Data gives access to the files and marks of volumes.
-	Data engine.DataEngine
-	// Inspector checks the free space for a restore, and finds data that a backup misses.
-	Inspector engine.Inspector
-	// SyncMarks reveals a disk that was reverted to a snapshot.
-	SyncMarks engine.SyncMarks
-	// HostPaths reveals a host path that is empty, or whose disk is not mounted.
-	HostPaths engine.HostPaths
-	// Directories opens host paths for backups and copies.
-	Directories engine.DirectoryOpener
-	// Archive stores the backups.
-	Archive backup.Archive
-	// Cluster is the source of the backups of the cluster's own state.
-	Cluster ClusterState
-	// ConfirmedCopies keeps a restart of jacod from repeating the check of volumes after a recovery.
-	ConfirmedCopies ConfirmedCopies
-	// Fetch returns once this node has verified the newest commit of the repository, or cannot get it.
-	Fetch func(context.Context)
-	// Copies fetches volumes from other nodes, and copies host paths into volumes.
-	Copies Copies
-	// Contact tracks this node's contact with the leader, so that the node can stop the writers of
-	// its volumes when it is cut off (fencing).
-	Contact Contact
-}
+type DataDeps = protection.Storage
 
 // validate returns an error that names the missing dependencies.
 func (d Deps) validate() error {

@@ -8,7 +8,8 @@
 // time. A pass leaves out the deployments whose plan was empty and whose inputs have not changed since
 // (see settledSet).
 //
-// Package images manages the images.
+// Package images manages the images. Package protection makes backups, restores and copies, and
+// prepares the volumes of each start. Neither package can access the loop's state.
 //
 // The package keeps these invariants:
 //   - A container's spec comes from the node's own View, looked up by the hash in the assignment.
@@ -32,8 +33,7 @@
 //   - Container output stays on the node. Reasons and events never quote it.
 //   - A volume has one writer, unless an accepted revision shares it deliberately. Before every
 //     start, the agent asks the engine which containers mount the volume, regardless of the plan or
-//     its own memory, and waits for possible writers to end. A volume that held data and has
-//     disappeared is not recreated automatically.
+//     its own memory, and waits for possible writers to end.
 //   - No container is created or started until the mesh confirms that its networks are isolated on
 //     this node (guarantee G6). This never affects running containers or delays a stop. The mesh
 //     creates and removes networks. The agent only checks that external networks exist.

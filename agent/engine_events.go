@@ -108,3 +108,10 @@ func isTerminating(signal int) bool {
 		return false
 	}
 }
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/agent/images"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -39,37 +40,24 @@ type executor struct {
 	starts       chan struct{}      // semaphore for create and start
 	stops        *deploymentLimiter // limits concurrent stops
 	others       *deploymentLimiter // limits all other operations on a container or volume
-	volumes      *volumeLocks
 	commands     *commandHistory
-	data         engine.DataEngine
-	scratch      *scratch
-	lister       *backupLister
-	checker      *copyChecker
-	paths        *pathReader
+	data         *protection.Keeper
 	host         engine.HostPaths
 	checkedPaths sync.Map // the host paths that have passed checkHostPaths
-	choices      backupChoices
-	fence        *fence
 	state        State
-	// reportVolumes commits a volume report to the state.
-	reportVolumes func(context.Context, *cluster.ReportVolumes) error
-	measuring     chan struct{} // semaphore for measuring volumes
-	wg            sync.WaitGroup
+	measuring    chan struct{} // semaphore for measuring volumes
+	wg           sync.WaitGroup
 }
 
 func newExecutor(a *Agent, put func(message)) *executor {
 	secrets := newSecretKeeper(a.Keys, a.SecretFiles)
-	x := &executor{
+	return &executor{
 		engine:   a.Engine,
 		cfg:      a.cfg,
 		cluster:  a.cfg.Cluster,
-		volumes:  &a.volumes,
 		commands: &a.commands,
-		data:     a.Data,
+		data:     a.data,
 		put:      put,
-		lister:   a.lister,
-		checker:  a.checker,
-		paths:    newPathReader(a),
 		host:     a.HostPaths,
 		gate:     a.Gate,
 		state:    a.State,
@@ -86,11 +74,8 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		stops:    newDeploymentLimiter(4 * a.cfg.Workers),
 		others:   newDeploymentLimiter(4 * a.cfg.Workers),
 
-		reportVolumes: func(ctx context.Context, r *cluster.ReportVolumes) error { return a.Reporter.Volumes(ctx, r) },
-		measuring:     make(chan struct{}, 1),
+		measuring: make(chan struct{}, 1),
 	}
-	x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, inspector: a.Inspector, names: map[string]bool{}}
-	return x
 }
 
 func newImageManager(a *Agent, secrets *secretKeeper, put func(message)) *images.Manager {
@@ -172,7 +157,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	}
 	d.digest = img.Digest
 	unnamed := a.unnamedVolumes(x.cluster, img)
-	volumes := append(volumesOf(x.cluster, a.replica, a.accepted, a.service), unnamed...)
+	volumes := append(protection.NamedVolumes(x.cluster, a.replica, a.accepted, a.service), unnamed...)
 	spec := containerSpec(x.cluster, a.replica, a.service, a.accepted)
 	spec.Container.Image = x.images.ContainerImage(ctx, key, img)
 	mountUnnamed(&spec, unnamed)

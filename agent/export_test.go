@@ -2,6 +2,7 @@ package agent
 
 import (
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -22,11 +23,14 @@ func EngineRequests(clusterID string, accepted *verified.Accepted, service *desi
 		replica.Networks = append(replica.Networks, desired.Attachment{Network: at.network})
 	}
 	specs := []engine.ContainerSpec{replica}
-	s := &scratch{executor: &executor{cluster: clusterID}}
 	for i := range accepted.Desired.Volumes {
 		volume := &accepted.Desired.Volumes[i]
 		name := engine.VerifyPrefix + accepted.Name + "_" + volume.Name
-		specs = append(specs, s.spec(&restoration{volume: volume, into: name, container: name}, &a, image))
+		specs = append(specs, temporarySpec(Config{Cluster: clusterID}, &protection.TemporaryContainer{Volume: volume, Into: name, Name: name}, &a, image))
 	}
-	return specs, engineVolumes(append(volumesOf(clusterID, a.replica, accepted, service), unnamed...))
+	var volumes []engine.Volume
+	for _, v := range append(protection.NamedVolumes(clusterID, a.replica, accepted, service), unnamed...) {
+		volumes = append(volumes, v.Volume)
+	}
+	return specs, volumes
 }

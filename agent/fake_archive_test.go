@@ -41,7 +41,7 @@ type fakeArchive struct {
 
 type fakeBackup struct {
 	backup.Info
-	name DataName
+	name cluster.DataName
 	text string
 }
 
@@ -64,7 +64,7 @@ func (a *fakeArchive) do(ctx context.Context, target string) error {
 	return a.faults[target]
 }
 
-func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of DataName, from backup.Contents) (backup.Info, error) {
+func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of cluster.DataName, from backup.Contents) (backup.Info, error) {
 	began, text := cmp.Or(from.At, time.Now()), ""
 	if from.Stream != nil {
 		all, err := io.ReadAll(from.Stream)
@@ -106,7 +106,7 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 	return b.Info, nil
 }
 
-func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of DataName) (out []backup.Info, err error) {
+func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of cluster.DataName) (out []backup.Info, err error) {
 	if err := a.do(ctx, at.Name); err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of Dat
 	return out, err
 }
 
-func (a *fakeArchive) Locked(context.Context, *desired.BackupTarget, DataName) ([]backup.LockedRepository, error) {
+func (a *fakeArchive) Locked(context.Context, *desired.BackupTarget, cluster.DataName) ([]backup.LockedRepository, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.locked, nil
@@ -182,7 +182,7 @@ func (a *fakeArchive) SetVerification(_ context.Context, at *desired.BackupTarge
 	return nil
 }
 
-func (a *fakeArchive) Remove(ctx context.Context, at *desired.BackupTarget, _ DataName, ids []string) error {
+func (a *fakeArchive) Remove(ctx context.Context, at *desired.BackupTarget, _ cluster.DataName, ids []string) error {
 	if err := a.do(ctx, at.Name); err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ type fakeState struct {
 	// forgotten holds the commits that a restored state lacks.
 	forgotten map[signing.Hash]bool
 	elsewhere string // see fakeSnapshot
-	backups   map[DataName]cluster.Backup
+	backups   map[cluster.DataName]cluster.Backup
 	arriving  []cluster.Service // see fakeSnapshot
 	statuses  []cluster.DeploymentStatus
 	demanded  fakeDemands
@@ -96,7 +96,7 @@ type fakeSnapshot struct {
 	// elsewhere is the result of UnnamedElsewhere.
 	elsewhere string
 	requests  map[cluster.RunID]cluster.TagRequest
-	backups   map[DataName]cluster.Backup
+	backups   map[cluster.DataName]cluster.Backup
 	arriving  []cluster.Service // the result of MovesTo
 	statuses  []cluster.DeploymentStatus
 	fakeDemands
@@ -115,7 +115,7 @@ func (s fakeSnapshot) VolumesOnNode(string) []cluster.Volume {
 }
 func (s fakeSnapshot) Volumes() []cluster.Volume { return s.volumes }
 func (s fakeSnapshot) Backup(deployment, volume string) (cluster.Backup, bool) {
-	b, found := s.backups[DataName{Deployment: deployment, Volume: volume}]
+	b, found := s.backups[cluster.DataName{Deployment: deployment, Volume: volume}]
 	return b, found
 }
 func (s fakeSnapshot) Backups() []cluster.Backup               { return slices.Collect(maps.Values(s.backups)) }
@@ -324,13 +324,13 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 		return err
 	}
 	if s.backups == nil {
-		s.backups = map[DataName]cluster.Backup{}
+		s.backups = map[cluster.DataName]cluster.Backup{}
 	}
 	b := r.Backup
 	if s.format >= cluster.FormatRelease4 && r.Node != "" {
 		b.Node, b.DockerName = r.Node, r.DockerName
 	}
-	s.backups[DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
+	s.backups[cluster.DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
 	s.changedLocked()
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -83,7 +84,7 @@ func findForeignWriter(clusterID string, all []engine.Container) string {
 			others = append(others, c)
 		case c.Labels[engine.LabelReplica] != "":
 			for j := range c.Mounts {
-				if m := &c.Mounts[j]; m.Writable && (m.Volume != "" || m.Source != "" && !isTransient(m.Source)) {
+				if m := &c.Mounts[j]; m.Writable && (m.Volume != "" || m.Source != "" && !protection.IsTransient(m.Source)) {
 					replicas[key(m, c.Labels[engine.LabelService])] = c
 				}
 			}

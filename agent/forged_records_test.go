@@ -164,16 +164,16 @@ func (w *world) forgeBackupRecord(b cluster.Backup) {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
 	if w.state.backups == nil {
-		w.state.backups = map[DataName]cluster.Backup{}
+		w.state.backups = map[cluster.DataName]cluster.Backup{}
 	}
-	w.state.backups[DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
+	w.state.backups[cluster.DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
 	w.state.changedLocked()
 }
 
 // TestRecordCannotAdoptOtherBackups claims that a removed deployment was an earlier name of the
 // volume.
 func TestRecordCannotAdoptOtherBackups(t *testing.T) {
-	bank := DataName{Deployment: "bank", Volume: "data"}
+	bank := cluster.DataName{Deployment: "bank", Volume: "data"}
 	t.Run("retention", func(t *testing.T) {
 		withBackupDetails(t, keepOne(nil), func(w *world) {
 			w.store("accounts", time.Hour, backup.Info{Name: bank, Engine: "jaco_bank_data", Verification: cluster.VerifiedReadBack})

@@ -103,7 +103,7 @@ func (x *executor) runHook(ctx context.Context, id string, h *desired.Hook, priv
 	case err != nil:
 		return fmt.Errorf("%s: %w", command, err)
 	case ran.status != 0:
-		return errorWithOutput(x.log, x.cfg.Node, fmt.Sprintf("%s: exit status %d", command, ran.status), ran.output)
+		return engine.ErrorWithOutput(x.log, x.cfg.Node, fmt.Sprintf("%s: exit status %d", command, ran.status), ran.output)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-var pathName = DataName{Deployment: "shop", Volume: "host-srv-db"}
+var pathName = cluster.DataName{Deployment: "shop", Volume: "host-srv-db"}
 
 // namedPaths gives each host path its own name as its directory in the fake archive.
 type namedPaths struct{}

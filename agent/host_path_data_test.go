@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -31,7 +32,7 @@ func (d diskData) OpenDirectory(_ context.Context, host engine.HostDirectory) (s
 	return filepath.Join(d.dir, host.Path), func() {}, nil
 }
 
-type localCopies struct{ Copies }
+type localCopies struct{ protection.Copies }
 
 func (localCopies) CopyDirectory(_ context.Context, from, to string) error {
 	return os.CopyFS(to, os.DirFS(from))

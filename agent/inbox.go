@@ -127,3 +127,8 @@ func (b *inbox) drain() []message {
 	b.messages = nil
 	return ms
 }
+
+// replicaFenced notifies the loop that the fence is stopping a replica's container.
+type replicaFenced struct{ replica string }
+
+func (replicaFenced) message() {}

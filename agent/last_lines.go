@@ -179,37 +179,16 @@ func (a *Agent) keptLines(replica string, o engine.LogOptions) ([]engine.LogLine
 	return lines, nil
 }
 
-// maxLoggedOutput limits how much of a command's output is logged, in bytes.
-const maxLoggedOutput = 1000
-
-// errorWithOutput logs the output of a failed command or container, and returns an error that
-// refers to that log. The output must not be part of the error: errors reach status, the audit
-// log, notifications and the dashboard pages that need no login.
-func errorWithOutput(log *slog.Logger, node, problem, output string) error {
-	logged := display.Cut(engine.Sanitize(strings.TrimSpace(output)), maxLoggedOutput)
-	if logged == "" {
-		return errors.New(problem)
-	}
-	log.Warn("a command in a container failed", "problem", problem, "output", logged)
-	return outputError{fmt.Errorf("%s (for its output, run `journalctl -u jacod` on node %s)", problem, node), output}
-}
-
-// outputError carries the output of a failed command outside of its text.
-type outputError struct {
-	error
-	output string
-}
-
 // saveBackupOutput saves the output of the command that has failed a backup, if there is any. Clients read it
 // like the log of a removed container, and need the same permission.
 func saveBackupOutput(files LogFiles, log *slog.Logger, r *backup.Run, failure error) {
-	var failed outputError
+	var failed engine.OutputError
 	if !errors.As(failure, &failed) {
 		return
 	}
 	about := SavedLog{Container: r.Name.LogName() + "@" + r.Name.Deployment, Deployment: r.Name.Deployment, Service: r.Volume.Backup.Service, Replica: r.Name.LogName()}
 	if err := files.Save(about, func(line func(engine.LogLine) error) (err error) {
-		for text := range strings.Lines(strings.TrimSpace(failed.output)) {
+		for text := range strings.Lines(strings.TrimSpace(failed.Output)) {
 			err = errors.Join(err, line(engine.LogLine{Time: time.Now(), Stderr: true, Text: strings.TrimSuffix(text, "\n")}))
 		}
 		return err

@@ -22,10 +22,8 @@ import (
 // memory. It runs in one goroutine, and other goroutines send it messages through the inbox.
 type loop struct {
 	*Agent
-	in      *inbox
 	reports *reporter
 	inspect *inspector
-	exec    *executor
 	ports   *portWatcher
 
 	observed        bool   // the containers have been listed, and the engine is reachable
@@ -316,7 +314,7 @@ func (l *loop) forget(in *input, assigned map[string]bool, waiting map[string]ti
 	}
 	// A replica without a container needs no files, because its next start writes them again.
 	needed := func(replica string) bool {
-		return l.settled.isActive(replica) || present[replica] || l.memory[replica].busy != "" || l.exec.scratch.holds(replica)
+		return l.settled.isActive(replica) || present[replica] || l.memory[replica].busy != "" || l.data.UsesContainer(replica)
 	}
 	if err := l.exec.secrets.sweep(needed); err != nil {
 		l.Log.Error("cannot delete the decrypted secrets of removed replicas", "error", err)

@@ -19,8 +19,9 @@ import (
 func idleLoop(t *testing.T) *loop {
 	t.Helper()
 	a := &Agent{cfg: DefaultConfig("node-1", testCluster), Deps: MemoryDeps()}
-	a.Engine = &fakeHandle{}
-	l := &loop{Agent: a, in: newInbox(), inspect: newInspector(nil, nil, nil)}
+	a.Engine, a.Reporter = &fakeHandle{}, &fakeState{}
+	a.in, a.data = newInbox(), newDataKeeper(a)
+	l := &loop{Agent: a, inspect: newInspector(nil, nil, nil)}
 	l.reports = newReporter(nil, a.cfg, a.Log)
 	l.exec = newExecutor(a, l.in.put)
 	l.reset()

@@ -38,8 +38,8 @@ func (w *world) store(text string, age time.Duration, s backup.Info) time.Time {
 	w.archive.mu.Lock()
 	defer w.archive.mu.Unlock()
 	s.ID, s.At = text, time.Now().Add(-age)
-	if s.Name == (DataName{}) {
-		s.Name = DataName{Deployment: "shop", Volume: "data"}
+	if s.Name == (cluster.DataName{}) {
+		s.Name = cluster.DataName{Deployment: "shop", Volume: "data"}
 	}
 	if s.Cluster == "" {
 		s.Cluster = testCluster
@@ -173,7 +173,7 @@ func TestRestoreKeepsUnmarkedVolume(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
 		w.store("3 orders", time.Hour, backup.Info{})
 		w.plan(latestVolume)
-		w.engine.volume(engine.ActionCreate, engine.Volume{Name: latestVolume, Labels: map[string]string{engine.LabelDeployment: "shop", LabelRestored: "2026-01-01T00:00:00Z"}})
+		w.engine.volume(engine.ActionCreate, engine.Volume{Name: latestVolume, Labels: map[string]string{engine.LabelDeployment: "shop", engine.LabelRestored: "2026-01-01T00:00:00Z"}})
 		w.archive.write(latestVolume, "4000 orders")
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
@@ -183,7 +183,7 @@ func TestRestoreKeepsUnmarkedVolume(t *testing.T) {
 }
 
 func TestRestoreSources(t *testing.T) {
-	old := DataName{Deployment: "old", Volume: "data"}
+	old := cluster.DataName{Deployment: "old", Volume: "data"}
 	for name, change := range map[string]func(*desired.Volume){
 		"after a rename":    func(v *desired.Volume) { v.From, v.Engine = "old/data", "jaco_old_data.latest" },
 		"of another volume": func(v *desired.Volume) { v.Restore.Volume = "old/data" },
@@ -233,7 +233,7 @@ func TestMoveKeepsLiveData(t *testing.T) {
 		w.state.stop("a")
 		refused("holds data that was never moved away")
 
-		w.agent.markMovedAway(t.Context(), movedVolume)
+		w.markMovedAway(movedVolume)
 		w.advance(time.Minute)
 		if len(w.copies.passes) == 0 {
 			t.Error("the move did not overwrite a volume that had been moved away")
@@ -248,7 +248,7 @@ func TestRestartClearsMovedAway(t *testing.T) {
 		w.advance(5 * time.Second)
 		w.state.stop("a")
 		w.advance(time.Minute)
-		w.agent.markMovedAway(t.Context(), movedVolume)
+		w.markMovedAway(movedVolume)
 		w.state.assign(assignmentOf("web", "b", 1))
 		w.advance(time.Minute)
 		w.expect("a=Stopped b=Running")
@@ -256,4 +256,13 @@ func TestRestartClearsMovedAway(t *testing.T) {
 			t.Errorf("the mark is %+v", mark)
 		}
 	})
+}
+
+// markMovedAway sets the mark that the final pass of a move leaves on its source.
+func (w *world) markMovedAway(name string) {
+	mark := w.mark(name)
+	mark.MovedAway = true
+	if err := w.agent.Data.MarkVolume(w.t.Context(), name, mark); err != nil {
+		w.t.Fatal(err)
+	}
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"strings"
 	"sync"
@@ -10,8 +11,8 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -193,7 +194,7 @@ func TestRevertDuringMoveLeavesNoSource(t *testing.T) {
 		if err := w.agent.Data.MarkVolume(t.Context(), movedVolume, engine.CopyMark{Partial: true}); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.agent.checker.checkCopy(t.Context(), movedVolume); err == nil || !strings.Contains(err.Error(), "is an incomplete copy") {
+		if err := w.agent.data.CheckCopy(t.Context(), movedVolume); err == nil || !strings.Contains(err.Error(), "is an incomplete copy") {
 			t.Errorf("the check before a move or a backup returned %v", err)
 		}
 	})
@@ -261,22 +262,6 @@ func TestReplacedCopyMakesNoBackup(t *testing.T) {
 	}
 }
 
-func TestListingPrefersTheCurrentCopy(t *testing.T) {
-	view := backedUp(func(b *desired.VolumeBackup) { b.Target = "second" })
-	view.Cluster.Backup.Targets = append(view.Cluster.Backup.Targets, desired.BackupTarget{Name: "second", Path: "/second"})
-	withBackupDetails(t, backedUp(nil), func(w *world) {
-		name := DataName{Deployment: "shop", Volume: "data"}
-		w.store("restored", time.Hour, backup.Info{Engine: latestVolume})
-		w.archive.set(func() { w.archive.saved["second"], w.archive.saved["main"] = w.archive.saved["main"], nil })
-		w.store("replaced", time.Minute, backup.Info{Engine: movedVolume})
-		w.recoverCluster()
-		listed := w.agent.lister.read(w.t.Context(), verified.NewWitness(w.state.Read(), view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
-		if listed.report.Target != "second" {
-			t.Errorf("the listing is %+v", listed.report)
-		}
-	})
-}
-
 func TestNewVolumeChecksItsPreviousTarget(t *testing.T) {
 	view := backedUp(func(b *desired.VolumeBackup) { b.Target = "second" })
 	view.Cluster.Backup.Targets = append(view.Cluster.Backup.Targets, desired.BackupTarget{Name: "second", Path: "/second"})
@@ -291,7 +276,10 @@ func TestNewVolumeChecksItsPreviousTarget(t *testing.T) {
 					s.extra.recovered = time.Now()
 				}
 			})
-			why := w.agent.lister.objection(w.t.Context(), "shop", &view.Deployments["shop"].Desired.Volumes[0])
+			w.engine.set("the volume is lost", func() { delete(w.engine.volumes, movedVolume) })
+			shop, r := view.Deployments["shop"], replica("b", cluster.Assigned)
+			start := &protection.Start{Replica: r, Service: &shop.Desired.Services[0], Accepted: shop, View: view}
+			why := fmt.Sprint(w.agent.data.PrepareVolumes(w.t.Context(), start, protection.NamedVolumes(testCluster, r, shop, start.Service)))
 			if !strings.Contains(why, restoreLine(saved)) || !strings.Contains(why, "from: main") {
 				t.Errorf("after a recovery: %t; the objection is %q", recovered, why)
 			}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -42,7 +43,7 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	slices.Sort(report.Removed)
 	told := d.reportableVolumes(func(name string) bool {
 		r, size := d.recorded[name], d.sizes[name]
-		return report.Complete || r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || size != 0 && sizeDiffers(r.Size, size))
+		return report.Complete || r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || size != 0 && protection.SizeDiffers(r.Size, size))
 	})
 	for _, name := range slices.Sorted(maps.Keys(told)) {
 		report.Volumes = append(report.Volumes, told[name])
@@ -104,10 +105,10 @@ func (d *differ) reportableVolumes(wanted func(name string) bool) map[string]clu
 // awaitsRestore reports whether a volume must be left out of the inventory because its restore may
 // be incomplete. The replica start that completes the restore reports the volume instead.
 func awaitsRestore(v engine.Volume, record *cluster.Volume) bool {
-	if record == nil || !unused(record) {
+	if record == nil || record.State != cluster.VolumePlanned {
 		return record == nil && v.Mark.Restoring
 	}
-	planned := record.Origin == cluster.OriginBackup || !record.Restored.IsZero() || v.Labels[LabelRestored] != ""
+	planned := record.Origin == cluster.OriginBackup || !record.Restored.IsZero() || v.Labels[engine.LabelRestored] != ""
 	return planned || v.Mark.Discardable()
 }
 

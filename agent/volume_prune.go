@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
@@ -55,4 +56,19 @@ func (in *input) recordsByName() map[string]*cluster.Volume {
 // pruned reports whether a signed commit requested the removal of a volume.
 func (in *input) pruned(engineName string) bool {
 	return slices.ContainsFunc(in.view.Prune, func(p verified.PrunedVolume) bool { return p.DockerName == engineName })
+}
+
+// planRestoreCleanup plans the removal of volumes left by abandoned restores. It skips a volume
+// that a replica on this node is waiting for.
+func (d *differ) planRestoreCleanup() {
+	for i := range d.records {
+		name := d.records[i].DockerName
+		if v, present := d.volumes[name]; !present || !protection.IsAbandonedRestore(v.Mark, &d.records[i]) {
+			continue
+		}
+		waits := func(r *cluster.Replica) bool { return slices.Contains(d.view.EngineVolumes(r), name) }
+		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool { return !r.Phase.Final() && waits(&r) }) && !d.settled.anyActive(waits) {
+			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: verified.PrunedVolume{DockerName: name}, why: "its restore was abandoned"})
+		}
+	}
 }

@@ -120,12 +120,3 @@ func (x *executor) measure(ctx context.Context, a action) (d actionResult) {
 	})
 	return d
 }
-
-// sizeDiffers reports whether a volume's size has changed enough to justify a raft log entry. The
-// change must exceed 25% of the recorded size, or exceed both 10% and 64 MiB. It is always true if
-// no size is recorded.
-func sizeDiffers(recorded, measured int64) bool {
-	const large = 64 << 20
-	change := max(recorded, measured) - min(recorded, measured)
-	return recorded == 0 || change > recorded/4 || change > large && change > recorded/10
-}

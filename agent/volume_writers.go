@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -24,50 +24,6 @@ const (
 	writerRetryDelay   = 5 * time.Second
 	handoverRetryDelay = 250 * time.Millisecond
 )
-
-// volumeLocks holds a lock for each volume, so that checking that a volume is free and starting a
-// container on it is atomic.
-type volumeLocks struct {
-	mu   sync.Mutex // guards the field below
-	held map[string]chan struct{}
-}
-
-// lock locks the named volumes, in sorted order to avoid deadlocks.
-func (l *volumeLocks) lock(ctx context.Context, names []string) (unlock func(), err error) {
-	var taken []string
-	unlock = func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		for _, name := range taken {
-			close(l.held[name])
-			delete(l.held, name)
-		}
-	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		for {
-			l.mu.Lock()
-			if l.held == nil {
-				l.held = map[string]chan struct{}{}
-			}
-			busy, isHeld := l.held[name]
-			if !isHeld {
-				l.held[name] = make(chan struct{})
-				taken = append(taken, name)
-			}
-			l.mu.Unlock()
-			if !isHeld {
-				break
-			}
-			select {
-			case <-busy:
-			case <-ctx.Done():
-				unlock()
-				return nil, ctx.Err()
-			}
-		}
-	}
-	return unlock, nil
-}
 
 // writableMounts returns the engine volume names and host paths that the container mounts
 // read-write.
@@ -89,7 +45,7 @@ func writableMounts(c *engine.ContainerSpec) (volumes, paths []string) {
 // because the container would block other starts.
 func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engine.ContainerSpec, id string) error {
 	volumes, paths := writableMounts(spec)
-	unlock, err := x.volumes.lock(ctx, append(volumes, paths...))
+	unlock, err := x.data.Lock(ctx, append(volumes, paths...))
 	if err != nil {
 		return err
 	}
@@ -100,7 +56,7 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 	}
 	for _, name := range volumes {
 		if err == nil { // a move may have changed the mark since the volume was prepared
-			err = x.markInUse(ctx, a.view, name, x.recordOf(name))
+			err = x.data.MarkInUse(ctx, a.view, name)
 		}
 	}
 	if wait := (*retry.AfterError)(nil); errors.As(err, &wait) && (a.container == nil || a.retry) {
@@ -124,10 +80,10 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 	if len(volumes)+len(paths) == 0 {
 		return nil
 	}
-	if why := x.movedAway(volumes); why != "" {
+	if why := x.data.MovedAway(volumes); why != "" {
 		return retry.Blocked(writerRetryDelay, errors.New(why))
 	}
-	if why := x.fence.blockReason(volumes); why != "" {
+	if why := x.data.Fenced(volumes); why != "" {
 		return retry.Blocked(handoverRetryDelay, errors.New(why))
 	}
 	others, err := engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) ([]engine.Container, error) {
@@ -146,7 +102,7 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 			continue
 		}
 		if what := a.sharedWith(x.cluster, other, volumes, paths); what != "" {
-			wait := retry.Blocked(writerRetryDelay, inUseError(x.cluster, a.replica.Deployment, what, other))
+			wait := retry.Blocked(writerRetryDelay, protection.InUseError(x.cluster, a.replica.Deployment, what, other))
 			if other.Labels[engine.LabelCluster] == x.cluster {
 				wait.Writer = other.ID
 			}
@@ -206,21 +162,4 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 func (a *action) tookOver(volume, other string) bool {
 	external := slices.ContainsFunc(a.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Engine == volume && v.External })
 	return other != a.replica.Deployment && !external && !a.view.MayMount(other, volume)
-}
-
-// inUseError returns an error that names the container that uses a volume or path. If the agent
-// may not stop that container itself, the error includes a remedy.
-func inUseError(clusterID, deployment, what string, other *engine.Container) error {
-	switch {
-	case other.Labels[engine.LabelReplica] == "":
-		return fmt.Errorf("%s is in use by container %s, which JACO did not create: stop it (docker stop %s)", what, other.Name, other.Name)
-	case other.Labels[engine.LabelCluster] != clusterID:
-		return fmt.Errorf("%s is in use by container %s of another cluster, %s: stop it (docker stop %s)",
-			what, other.Name, other.Labels[engine.LabelCluster], other.Name)
-	case other.Labels[engine.LabelDeployment] != deployment:
-		return fmt.Errorf("%s is in use by container %s; waiting for it to stop; "+
-			"if deployment %s keeps it running, run `docker stop -t 60 %[2]s` on this replica's node",
-			what, other.Name, other.Labels[engine.LabelDeployment])
-	}
-	return fmt.Errorf("%s is in use by container %s; waiting for it to stop", what, other.Name)
 }

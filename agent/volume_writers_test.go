@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -506,7 +507,7 @@ func TestWithheldUnnamedVolume(t *testing.T) {
 			w.engine.images["web:1"] = engine.Image{ID: "sha256:one", Digest: "web@sha256:d1", Volumes: []string{"/data"}}
 		})
 		assignment, view := assignmentOf("web", "a", 1), *w.state.View()
-		view.Withheld = map[string]string{unnamedName(assignment, "/data"): "vault"}
+		view.Withheld = map[string]string{protection.UnnamedName(assignment, "/data"): "vault"}
 		w.state.accept(&view)
 		w.state.assign(assignment)
 		w.advance(3 * time.Second)

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/backup"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -38,7 +38,7 @@ func (workerState) Verify(context.Context, func(string) error) error    { return
 // noPeers fails every copy.
 type noPeers struct{}
 
-func (p noPeers) NewCopier(_, _, _ string) agent.Copier             { return p }
+func (p noPeers) NewCopier(_, _, _ string) protection.Copier        { return p }
 func (noPeers) CopyDirectory(context.Context, string, string) error { return errors.ErrUnsupported }
 
 func (noPeers) Pass(context.Context, uint64, bool, func(done, all int64)) (int64, error) {

@@ -2,8 +2,8 @@
 // volume's history, retention, and the warnings that the history implies. It also defines Archive,
 // the contract with the backup store, and prepares dump commands.
 //
-// The package never writes or deletes a backup, and never calls the container engine. Package agent
-// carries out its decisions, because saving and verifying need the agent's volume locks and fence.
+// The package never writes or deletes a backup, and never calls the container engine. Package
+// protection carries out its decisions.
 package backup
 
 import (

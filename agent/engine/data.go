@@ -82,6 +82,9 @@ const (
 	LabelRestoring = "sh.jaco.restoring"
 )
 
+// LabelRestored is on volumes that were created from a backup. Its value is the backup's time.
+const LabelRestored = "sh.jaco.restored"
+
 // EffectiveMark returns the CopyMark that applies to a volume. If no mark is stored yet, a volume
 // labelled as the destination of a move or a restore is treated as incomplete.
 func EffectiveMark(labels map[string]string, mark CopyMark) CopyMark {

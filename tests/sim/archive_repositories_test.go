@@ -12,7 +12,6 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	repos "github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -44,7 +43,7 @@ func (b *savedBackup) opensWith(passwords []string) bool {
 	return b.password == "" || slices.Contains(passwords, b.password)
 }
 
-func (s saver) Locked(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (locked []backup.LockedRepository, err error) {
+func (s saver) Locked(ctx context.Context, at *desired.BackupTarget, name cluster.DataName) (locked []backup.LockedRepository, err error) {
 	passwords, err := s.targetPasswords(ctx, at)
 	if err != nil {
 		return nil, err

@@ -15,7 +15,6 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
@@ -84,7 +83,7 @@ func (a *archive) holds() int {
 	return a.restored
 }
 
-func (a *archive) addLocked(clusterID string, name agent.DataName, at time.Time, holds int) *savedBackup {
+func (a *archive) addLocked(clusterID string, name cluster.DataName, at time.Time, holds int) *savedBackup {
 	saved := backup.Info{ID: strconv.Itoa(len(a.saved)), At: at, Name: name, Cluster: clusterID, Size: 4096, Files: 1}
 	a.saved = append(a.saved, savedBackup{Info: saved, holds: holds})
 	return &a.saved[len(a.saved)-1]
@@ -136,7 +135,7 @@ func (s saver) with(ctx context.Context, id string, effect func(i int, b *savedB
 	})
 }
 
-func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.DataName, from backup.Contents) (saved backup.Info, err error) {
+func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name cluster.DataName, from backup.Contents) (saved backup.Info, err error) {
 	began := cmp.Or(from.At, time.Now())
 	passwords, err := s.targetPasswords(ctx, to)
 	var files fstest.MapFS
@@ -170,7 +169,7 @@ func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.Da
 	return saved, err
 }
 
-func (s saver) List(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (all []backup.Info, err error) {
+func (s saver) List(ctx context.Context, at *desired.BackupTarget, name cluster.DataName) (all []backup.Info, err error) {
 	passwords, err := s.targetPasswords(ctx, at)
 	if err != nil {
 		return nil, err
@@ -240,7 +239,7 @@ func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id 
 	})
 }
 
-func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ agent.DataName, ids []string) error {
+func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ cluster.DataName, ids []string) error {
 	return s.do(ctx, func() error {
 		for i := range s.saved {
 			if b := &s.saved[i]; b.Cluster == s.config.Cluster && !b.removed && slices.Contains(ids, b.ID) {

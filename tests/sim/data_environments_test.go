@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -27,7 +26,7 @@ func TestRebuiltClusterRestoresItsEnvironment(t *testing.T) {
 		d.archive.set(func() {
 			for i, environment := range environments[:2] {
 				holds := []int{own, d.writes.add(write{at: simStart, foreign: true})}[i]
-				b := d.archive.addLocked(fmt.Sprintf("%016d", i), agent.DataName{Deployment: c.name(), Volume: "data"}, simStart.Add(time.Duration(i-2)*time.Hour), holds)
+				b := d.archive.addLocked(fmt.Sprintf("%016d", i), cluster.DataName{Deployment: c.name(), Volume: "data"}, simStart.Add(time.Duration(i-2)*time.Hour), holds)
 				b.Environment, b.Verification = environment, cluster.VerifiedReadBack
 			}
 		})

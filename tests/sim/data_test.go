@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
@@ -554,7 +553,7 @@ func (d *dataRun) otherClusterBacksUp() {
 	holds := d.writes.add(write{at: time.Now(), foreign: true})
 	d.archive.set(func() {
 		for _, folder := range folders {
-			b := d.archive.addLocked("staging", agent.DataName{Deployment: folder, Volume: "data"}, time.Now(), holds)
+			b := d.archive.addLocked("staging", cluster.DataName{Deployment: folder, Volume: "data"}, time.Now(), holds)
 			b.Verification = cluster.VerifiedReadBack
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -51,9 +51,9 @@ type savedState struct {
 // stateKeeper lets the agent back up and verify the cluster state.
 type stateKeeper struct{ member *member }
 
-var _ agent.ClusterState = stateKeeper{}
+var _ protection.ClusterState = stateKeeper{}
 
-// Complete implements agent.ClusterState. It reports whether this node may back up the cluster state
+// Complete implements protection.ClusterState. It reports whether this node may back up the cluster state
 // now. The backup is useful only if this node is a voter that can decrypt the CA key. The backup is
 // safe only if no rotation of the cluster secret is due.
 func (k stateKeeper) Complete() bool {
@@ -62,10 +62,10 @@ func (k stateKeeper) Complete() bool {
 	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && m.raftLog.IsVoter(m.info.Node)
 }
 
-// Keys implements agent.ClusterState.
+// Keys implements protection.ClusterState.
 func (k stateKeeper) Keys() cluster.Keyring { return k.member.state.Read().Meta().Keys }
 
-// Save implements agent.ClusterState.
+// Save implements protection.ClusterState.
 func (k stateKeeper) Save(ctx context.Context, save func(directory string, gaps int) error) error {
 	return withDirectory(k.member.config.DataDir, "save", func(directory string) error {
 		gaps, err := k.member.writeState(ctx, directory)
@@ -76,7 +76,7 @@ func (k stateKeeper) Save(ctx context.Context, save func(directory string, gaps 
 	})
 }
 
-// Verify implements agent.ClusterState. It checks the backup without loading it, because the node
+// Verify implements protection.ClusterState. It checks the backup without loading it, because the node
 // may lack the memory for a second state.
 func (k stateKeeper) Verify(_ context.Context, restore func(directory string) error) error {
 	return withDirectory(k.member.config.DataDir, "prove", func(directory string) error {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/agent/transfer"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -15,15 +15,15 @@ import (
 // copies pulls volumes from other nodes over the existing peer connections.
 type copies struct{ peers *rpc.Peers }
 
-var _ agent.Copies = copies{}
+var _ protection.Copies = copies{}
 
-// CopyDirectory implements agent.Copies.
+// CopyDirectory implements protection.Copies.
 func (copies) CopyDirectory(ctx context.Context, from, to string) error {
 	return transfer.Copy(ctx, from, to)
 }
 
-// NewCopier implements agent.Copies.
-func (c copies) NewCopier(node, volume, into string) agent.Copier {
+// NewCopier implements protection.Copies.
+func (c copies) NewCopier(node, volume, into string) protection.Copier {
 	return &follower{peers: c.peers, node: node, volume: volume, into: into}
 }
 
@@ -33,7 +33,7 @@ type follower struct {
 	memory             transfer.Memory
 }
 
-// Pass implements agent.Copier.
+// Pass implements protection.Copier.
 func (f *follower) Pass(ctx context.Context, generation uint64, last bool, progress func(done, all int64)) (int64, error) {
 	open := func(ctx context.Context) (transfer.Requests, error) { return f.peers.Copy(ctx, f.node) }
 	pass, err := transfer.Pull(ctx, f.into, transfer.Of{Volume: f.volume, Generation: generation, Last: last}, open, &f.memory, progress)
@@ -45,7 +45,7 @@ func (n peerService) Copy(ctx context.Context, node string, of rpc.CopyOf, strea
 	err := n.member.agent.ServeVolume(ctx, node, of.Volume, of.Generation, of.Last, func(directory string) error {
 		return transfer.Serve(ctx, directory, of.Last, stream)
 	})
-	if errors.Is(err, agent.ErrMoveNotAccepted) {
+	if errors.Is(err, protection.ErrMoveNotAccepted) {
 		return fmt.Errorf("%w: %w", rpc.ErrForbidden, explainLag(n.member.info.Node, n.member.diskFault(), err))
 	}
 	return err

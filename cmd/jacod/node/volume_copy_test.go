@@ -6,11 +6,11 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/protection"
 )
 
 func TestRefusalNamesFullDisk(t *testing.T) {
-	refusal := agent.ErrMoveNotAccepted
+	refusal := protection.ErrMoveNotAccepted
 	for fault, want := range map[error]string{
 		syscall.ENOSPC: "node n2 is behind the cluster because its disk is full",
 		syscall.EROFS:  "node n2 is behind the cluster: read-only file system",

@@ -45,13 +45,13 @@ type confirmedCopiesList struct {
 	Volumes map[string]time.Time `json:"volumes"`
 }
 
-// Load implements agent.ConfirmedCopies.
+// Load implements protection.ConfirmedCopies.
 func (c ConfirmedCopies) Load() (map[string]time.Time, error) {
 	list, err := datadir.LoadNote[confirmedCopiesList](c.DataDir, confirmedCopiesFile)
 	return list.Volumes, err
 }
 
-// Save implements agent.ConfirmedCopies.
+// Save implements protection.ConfirmedCopies.
 func (c ConfirmedCopies) Save(volumes map[string]time.Time) error {
 	return datadir.SaveNote(c.DataDir, confirmedCopiesFile, confirmedCopiesList{volumes})
 }

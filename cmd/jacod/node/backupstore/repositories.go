@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -28,7 +27,7 @@ const sharedRepository = "shared"
 
 // backupID locates one backup. Its text form is backup.Info.ID, which nodes exchange.
 type backupID struct {
-	name       agent.DataName
+	name       cluster.DataName
 	repository string // the last element of the repository's folder, or sharedRepository
 	snapshot   string
 }
@@ -42,7 +41,7 @@ func parseBackupID(text string) (backupID, error) {
 	if len(parts) != 4 {
 		return backupID{}, fmt.Errorf("%w: %q is not the ID of a backup", cluster.ErrInvalid, text)
 	}
-	return backupID{agent.DataName{Deployment: parts[0], Volume: parts[1]}, parts[2], parts[3]}, nil
+	return backupID{cluster.DataName{Deployment: parts[0], Volume: parts[1]}, parts[2], parts[3]}, nil
 }
 
 // repositoryKey returns the name of a place's repository in a backupID.
@@ -69,7 +68,7 @@ func NewReader(directory string) Reader {
 // Repositories holds the locations and passwords with which this node opens the backup repositories
 // of one volume.
 type Repositories struct {
-	name   agent.DataName
+	name   cluster.DataName
 	target *desired.BackupTarget
 	Top    archive.Place // the target, without a password
 	// Own holds the deployment's repositories, newest first. It is empty before log format 10. It
@@ -87,7 +86,7 @@ type Repositories struct {
 //
 // A backup or a restore keeps the target's settings from its start. A key rotation may have made their secrets
 // unreadable since, so locate falls back to the current settings of the same location.
-func (a *Store) locate(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*Repositories, error) {
+func (a *Store) locate(ctx context.Context, t *desired.BackupTarget, name cluster.DataName, refresh bool) (*Repositories, error) {
 	r, err := a.locateWith(ctx, t, name, refresh)
 	if err == nil || a.Target == nil {
 		return r, err
@@ -98,7 +97,7 @@ func (a *Store) locate(ctx context.Context, t *desired.BackupTarget, name agent.
 	return nil, err
 }
 
-func (a *Store) locateWith(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*Repositories, error) {
+func (a *Store) locateWith(ctx context.Context, t *desired.BackupTarget, name cluster.DataName, refresh bool) (*Repositories, error) {
 	r := &Repositories{name: name, target: t}
 	isolated := a.Isolated()
 	var passwords []string
@@ -229,7 +228,7 @@ func (r *Repositories) list(ctx context.Context, client Reader, keys []string) (
 		err := r.open(ctx, client, key, func(place archive.Place) error {
 			found, err := client.Snapshots(ctx, place, archive.Source{Deployment: r.name.Deployment, Volume: r.name.Volume})
 			for _, s := range found {
-				s.ID = backupID{agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, key, s.ID}.String()
+				s.ID = backupID{cluster.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, key, s.ID}.String()
 				all = append(all, s)
 			}
 			return err

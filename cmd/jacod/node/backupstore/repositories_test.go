@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -63,7 +62,7 @@ func (f *archiveFixture) worker(runs string) *Store {
 }
 
 // saveFile backs up a directory with one file, and records the backup as the agent does.
-func (f *archiveFixture) saveFile(a *Store, name agent.DataName, content string) backup.Info {
+func (f *archiveFixture) saveFile(a *Store, name cluster.DataName, content string) backup.Info {
 	f.t.Helper()
 	directory := f.t.TempDir()
 	f.must(os.WriteFile(filepath.Join(directory, "file"), []byte(content), 0o600))
@@ -82,7 +81,7 @@ func (f *archiveFixture) wantFile(a *Store, saved backup.Info, want string) {
 	}
 }
 
-func (f *archiveFixture) wantListed(a *Store, name agent.DataName, want ...backup.Info) []backup.Info {
+func (f *archiveFixture) wantListed(a *Store, name cluster.DataName, want ...backup.Info) []backup.Info {
 	f.t.Helper()
 	listed, err := a.List(f.t.Context(), f.target, name)
 	if f.must(err); !slices.EqualFunc(listed, want, func(a, b backup.Info) bool { return a.ID == b.ID }) {
@@ -154,7 +153,7 @@ func TestArchiveVoterServesOneVolume(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	f.isolated = false
-	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
+	state := cluster.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
 	secret := f.saveFile(f.Store, state, "the CA's key")
 	f.isolated = true
 	worker := f.worker("shop")
@@ -239,7 +238,7 @@ func TestArchiveLostRepositoryIsNoticed(t *testing.T) {
 func TestArchiveStateRepositories(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
-	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
+	state := cluster.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
 	f.isolated = false
 	f.saveFile(f.Store, state, "shared")
 	f.isolated = true

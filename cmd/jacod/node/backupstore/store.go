@@ -17,7 +17,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -70,7 +69,7 @@ func New(config Config) *Store {
 const thisProgram = "/proc/self/exe"
 
 // Save implements backup.Archive.
-func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of agent.DataName, from backup.Contents) (backup.Info, error) {
+func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of cluster.DataName, from backup.Contents) (backup.Info, error) {
 	// If from.At is set, containers are paused during this save. The save must then use the cached
 	// passwords: it must not wait for a voter, and must write to the same repository as the draft
 	// that preceded it.
@@ -106,7 +105,7 @@ func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of agent.Dat
 }
 
 // List implements backup.Archive.
-func (a *Store) List(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]backup.Info, error) {
+func (a *Store) List(ctx context.Context, at *desired.BackupTarget, of cluster.DataName) ([]backup.Info, error) {
 	r, err := a.locate(ctx, at, of, true)
 	if err != nil {
 		return nil, err
@@ -138,7 +137,7 @@ func (a *Store) List(ctx context.Context, at *desired.BackupTarget, of agent.Dat
 }
 
 // Locked implements backup.Archive.
-func (a *Store) Locked(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]backup.LockedRepository, error) {
+func (a *Store) Locked(ctx context.Context, at *desired.BackupTarget, of cluster.DataName) ([]backup.LockedRepository, error) {
 	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
 		return nil, err
@@ -214,7 +213,7 @@ func (a *Store) SetVerification(ctx context.Context, at *desired.BackupTarget, t
 }
 
 // Remove implements backup.Archive.
-func (a *Store) Remove(ctx context.Context, at *desired.BackupTarget, of agent.DataName, ids []string) error {
+func (a *Store) Remove(ctx context.Context, at *desired.BackupTarget, of cluster.DataName, ids []string) error {
 	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
 		return err
@@ -285,7 +284,7 @@ func (a *Store) maintenanceDue(t *desired.BackupTarget, key string) bool {
 
 func savedData(s *archive.Snapshot) backup.Info {
 	return backup.Info{
-		ID: s.ID, Name: agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
+		ID: s.ID, Name: cluster.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
 		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
 		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Generation: s.Labels.Generation, Verification: verificationOf(s),
 		KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,

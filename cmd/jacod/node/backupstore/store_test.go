@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -32,7 +31,7 @@ type archiveFixture struct {
 	isolated  bool
 }
 
-var archivedVolume = agent.DataName{Deployment: "shop", Volume: "data"}
+var archivedVolume = cluster.DataName{Deployment: "shop", Volume: "data"}
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Helper()

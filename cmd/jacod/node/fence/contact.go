@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
@@ -67,7 +67,7 @@ type Contact struct {
 	confirmed bool   // a leader has confirmed contact with this process
 }
 
-var _ agent.Contact = (*Contact)(nil)
+var _ protection.Contact = (*Contact)(nil)
 
 // NewContact loads the time of the last contact that an earlier process saved.
 func NewContact(deps Deps) *Contact {
@@ -107,7 +107,7 @@ func Uptime(proc fs.FS) (uptime time.Duration, known bool) {
 	return time.Duration(seconds * float64(time.Second)), err == nil
 }
 
-// SetFencedVolumes implements agent.Contact.
+// SetFencedVolumes implements protection.Contact.
 func (c *Contact) SetFencedVolumes(volumes []string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,21 +120,21 @@ func (c *Contact) SetFencedVolumes(volumes []string) error {
 	return datadir.SaveNote(c.Directory, c.file, note)
 }
 
-// FencedVolumes implements agent.Contact.
+// FencedVolumes implements protection.Contact.
 func (c *Contact) FencedVolumes() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.record.Volumes
 }
 
-// Silence implements agent.Contact.
+// Silence implements protection.Contact.
 func (c *Contact) Silence() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return max(0, c.uptime()-c.record.Heard)
 }
 
-// Current implements agent.Contact. It reports whether this node's cluster state includes every
+// Current implements protection.Contact. It reports whether this node's cluster state includes every
 // failover that started while the node was out of contact. These conditions must hold:
 //   - A leader has confirmed contact within desired.FenceAfter.
 //   - The state has reached that leader's read index.
@@ -149,7 +149,7 @@ func (c *Contact) Current() bool {
 	return known && c.Silence() < desired.FenceAfter && snapshot.Index() >= index && found && node.State != cluster.NodeDown
 }
 
-// Changed implements agent.Contact.
+// Changed implements protection.Contact.
 func (c *Contact) Changed() <-chan struct{} { return c.changed.Changed() }
 
 // SendTime returns the timestamp for a heartbeat that is about to be sent. Pass the timestamp to

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -15,22 +15,28 @@ import (
 // backupKeeper backs up this node's volumes and its copy of the cluster's state. It uses the node's
 // own clock and works without a leader.
 type backupKeeper struct {
-	*Agent
+	*node
 	scratch *scratch
+	checker *copyChecker
+	paths   *pathReader
+	fence   *fence
+	demands *backup.Demands
 
 	wg    sync.WaitGroup
 	ended chan struct{} // signalled when a backup finishes
 
-	mu       sync.Mutex                  // guards the fields below
-	busy     map[string]bool             // the targets with a backup in progress, keyed by backup.Run.Lane
-	last     map[DataName]cluster.Backup // the latest backup result of each volume in this process
-	verified map[DataName]backup.Info    // the last backup that this process verified
+	mu       sync.Mutex                          // guards the fields below
+	busy     map[string]bool                     // the targets with a backup in progress, keyed by backup.Run.Lane
+	last     map[cluster.DataName]cluster.Backup // the latest backup result of each volume in this process
+	verified map[cluster.DataName]backup.Info    // the last backup that this process verified
 }
 
-func newBackupKeeper(a *Agent, x *executor) *backupKeeper {
+func newBackupKeeper(n *node, scratch *scratch, checker *copyChecker, paths *pathReader, fence *fence) *backupKeeper {
 	return &backupKeeper{
-		Agent: a, scratch: x.scratch, ended: make(chan struct{}, 1), busy: map[string]bool{}, last: map[DataName]cluster.Backup{},
-		verified: map[DataName]backup.Info{},
+		node: n, scratch: scratch, checker: checker, paths: paths, fence: fence,
+		demands: backup.NewDemands(backup.DemandsDeps{Node: n.cfg.Node, VerifyTag: n.VerifyTag, Propose: n.Reporter.BackupResult}),
+		ended:   make(chan struct{}, 1), busy: map[string]bool{}, last: map[cluster.DataName]cluster.Backup{},
+		verified: map[cluster.DataName]backup.Info{},
 	}
 }
 
@@ -73,7 +79,7 @@ func (k *backupKeeper) startDue(ctx context.Context) time.Time {
 		if slices.ContainsFunc(set.Runs, func(r *backup.Run) bool { return k.busy[r.Lane()] }) {
 			continue // the loop wakes again when the running backup finishes
 		}
-		if slices.ContainsFunc(set.Runs, func(r *backup.Run) bool { return k.scratch.fence.blockReason([]string{r.DockerName}) != "" }) {
+		if slices.ContainsFunc(set.Runs, func(r *backup.Run) bool { return k.fence.blockReason([]string{r.DockerName}) != "" }) {
 			// The volume may have failed over to another node.
 			wake = backup.Earliest(wake, time.Now().Add(fenceCheckInterval))
 			continue
@@ -137,7 +143,7 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	if in.HasFullState {
 		in.Keys = k.Cluster.Keys()
 	}
-	in.Last = func(name DataName) cluster.Backup {
+	in.Last = func(name cluster.DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)
 		if a := in.View.Deployments[name.Deployment]; a != nil && a.Desired != nil && !known.Describes(a.Desired.EngineVolume(name.Volume)) {
 			known = cluster.Backup{}
@@ -161,6 +167,3 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	k.demands.ForgetClosed(in.Open)
 	return in
 }
-
-// DataName identifies the volume that a backup belongs to.
-type DataName = cluster.DataName

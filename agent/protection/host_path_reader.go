@@ -1,15 +1,19 @@
-package agent
+package protection
 
 import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
+
+// pathTimeout limits the access to one host path, which may be on a file system that hangs.
+const pathTimeout = 10 * time.Second
 
 // pathReader opens host paths for backups and copies, and finds the containers that write to them.
 type pathReader struct {
@@ -21,8 +25,8 @@ type pathReader struct {
 	state     State
 }
 
-func newPathReader(a *Agent) *pathReader {
-	return &pathReader{cfg: a.cfg, inspector: a.HostPaths, opener: a.Directories, copier: a.Copies, views: a.Views, state: a.State}
+func newPathReader(n *node) *pathReader {
+	return &pathReader{cfg: n.cfg, inspector: n.HostPaths, opener: n.Directories, copier: n.Copies, views: n.Views, state: n.State}
 }
 
 // content returns the content of a host path.

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -42,8 +42,8 @@ type copyChecker struct {
 	targets   map[string]targetCheck // by Docker volume name
 }
 
-func newCopyChecker(a *Agent) *copyChecker {
-	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log, fetch: a.Fetch, started: time.Now(),
+func newCopyChecker(n *node, lister *backupLister) *copyChecker {
+	return &copyChecker{lister: lister, data: n.Data, store: n.ConfirmedCopies, marks: n.SyncMarks, log: n.Log, fetch: n.Fetch, started: time.Now(),
 		targets: map[string]targetCheck{}, unchecked: map[string]bool{}, locked: map[string]bool{}}
 }
 
@@ -125,7 +125,7 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 	if !v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second)) {
 		return true, nil
 	}
-	listed := c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
+	listed := c.lister.readInto(ctx, w, target, cluster.DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	why := w.CopyObjection(deployment, v, held, &listed.report.Listing, listed.own)
 	if why == "" && held.Node == c.lister.node {
 		why = c.revertedObjection(ctx, w, deployment, v, held, listed.own)

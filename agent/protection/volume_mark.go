@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -16,25 +16,25 @@ import (
 // It refuses a volume that is marked Partial. The only exception is a finished copy: the mark must
 // be Copied, and must have the same generation as the cluster's record. The record by itself can
 // never override the mark. The parameter record is nil if the cluster has no record of the volume.
-func (x *executor) markInUse(ctx context.Context, view *verified.View, engineName string, record *cluster.Volume) error {
-	mark, err := x.data.VolumeMark(ctx, engineName)
+func (p *preparer) markInUse(ctx context.Context, view *verified.View, engineName string, record *cluster.Volume) error {
+	mark, err := p.Data.VolumeMark(ctx, engineName)
 	if err != nil {
 		return fmt.Errorf("read the copy status of volume %s: %w", engineName, err)
 	}
 	if mark.Partial && (!mark.Copied || record == nil || mark.Generation != record.Generation) {
-		return x.retryLater(fmt.Errorf("volume %s is an incomplete copy, so no container may start on it: see jaco status volumes", engineName))
+		return p.retryLater(fmt.Errorf("volume %s is an incomplete copy, so no container may start on it: see jaco status volumes", engineName))
 	}
-	want := engine.CopyMark{Generation: mark.Generation, Restored: mark.Restored, UsedAfter: giveUpCommit(view, x.cfg.Node, engineName)}
+	want := engine.CopyMark{Generation: mark.Generation, Restored: mark.Restored, UsedAfter: giveUpCommit(view, p.cfg.Node, engineName)}
 	if record != nil {
 		want.Generation = max(record.Generation, mark.Generation)
 	}
 	if mark == want {
 		return nil
 	}
-	if _, err := x.data.VolumePath(ctx, engineName); err != nil && mark == (engine.CopyMark{}) && want.Generation == 0 {
+	if _, err := p.Data.VolumePath(ctx, engineName); err != nil && mark == (engine.CopyMark{}) && want.Generation == 0 {
 		return nil //nolint:nilerr // a volume with a driver has no mark, and no move can overwrite it
 	}
-	if err := x.data.MarkVolume(ctx, engineName, want); err != nil {
+	if err := p.Data.MarkVolume(ctx, engineName, want); err != nil {
 		return fmt.Errorf("mark volume %s as in use: %w", engineName, err)
 	}
 	return nil
@@ -54,13 +54,13 @@ func giveUpCommit(view *verified.View, node, engineName string) string {
 // markMovedAway marks a volume as moved to another node, after the final pass has read it. A later
 // move back to this node may overwrite the volume only if it has this mark. A failure to write the
 // mark, as on a full disk, does not stop the move.
-func (a *Agent) markMovedAway(ctx context.Context, engineName string) {
-	mark, err := a.Data.VolumeMark(ctx, engineName)
+func (s *copySource) markMovedAway(ctx context.Context, engineName string) {
+	mark, err := s.Data.VolumeMark(ctx, engineName)
 	if err == nil {
 		mark.MovedAway = true
-		err = a.Data.MarkVolume(ctx, engineName, mark)
+		err = s.Data.MarkVolume(ctx, engineName, mark)
 	}
 	if err != nil {
-		a.Log.Warn("cannot mark a volume as moved", "volume", engineName, "error", err)
+		s.Log.Warn("cannot mark a volume as moved", "volume", engineName, "error", err)
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -41,9 +41,8 @@ const fenceCheckInterval = 5 * time.Second
 // fence stops the containers that write to volumes with failover when this node loses contact with
 // the cluster, because the cluster may then restore those volumes on another node.
 type fence struct {
-	*Agent
-	put func(message)
-	wg  sync.WaitGroup
+	*node
+	wg sync.WaitGroup
 
 	mu        sync.Mutex // guards the fields below
 	volumes   []string   // the volumes to fence, sorted
@@ -53,8 +52,8 @@ type fence struct {
 	reporting bool       // a fencing report is in flight
 }
 
-func newFence(a *Agent, put func(message)) *fence {
-	return &fence{Agent: a, put: put, volumes: a.Contact.FencedVolumes()}
+func newFence(n *node) *fence {
+	return &fence{node: n, volumes: n.Contact.FencedVolumes()}
 }
 
 // run checks the contact with the leader until ctx is done. It does not wait for Deps.Ready,
@@ -209,7 +208,7 @@ func (f *fence) stopWriters(ctx context.Context, volumes []string) {
 			!slices.ContainsFunc(volumes, c.WritesTo) {
 			continue
 		}
-		f.put(replicaFenced{replica: c.Labels[engine.LabelReplica]})
+		f.Containers.Fenced(c.Labels[engine.LabelReplica])
 		stops.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout+c.StopGrace)
 			defer cancel()
@@ -236,11 +235,6 @@ func (f *fence) blockReason(volumes []string) string {
 	}
 	return ""
 }
-
-// replicaFenced notifies the loop that the fence is stopping a replica's container.
-type replicaFenced struct{ replica string }
-
-func (replicaFenced) message() {}
 
 // isClosed reports whether c is closed.
 func isClosed(c <-chan struct{}) bool {

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -40,7 +40,7 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents bac
 			return err
 		}
 		if strings.TrimSpace(stderr) != "" {
-			return errorWithOutput(k.Log, k.cfg.Node, commandText(plan.Dump)+": the dump is empty", stderr)
+			return engine.ErrorWithOutput(k.Log, k.cfg.Node, commandText(plan.Dump)+": the dump is empty", stderr)
 		}
 		return fmt.Errorf("%s: the dump is empty: dump.command must write the dump to its standard output", commandText(plan.Dump))
 	}}

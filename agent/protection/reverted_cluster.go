@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -87,7 +87,7 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
 	defer cancel()
 	w := verified.NewWitness(snapshot, view, time.Now())
-	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
+	listed := c.lister.readInto(limited, w, target, cluster.DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	why := c.revertedObjection(ctx, w, deployment, v, held, listed.own)
 	for _, r := range listed.locked {
 		// Another cluster that shares the target keeps changing its repository.

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -49,6 +49,8 @@ const (
 	// copyRefreshInterval is how often a ready copy is refreshed while it waits for the service's
 	// other volumes.
 	copyRefreshInterval = time.Minute
+	// destinationRetryDelay is the time between checks while this node lacks a requirement of a moving service.
+	destinationRetryDelay = 5 * time.Second
 	// maxFinalPassBackoff caps the backoff after a failed final pass. It is long because every attempt
 	// stops the service.
 	maxFinalPassBackoff = 15 * time.Minute
@@ -56,8 +58,8 @@ const (
 
 // copyKeeper copies the volumes that are moving to this node, driven by their volume records.
 type copyKeeper struct {
-	*Agent
-	put   func(message)
+	*node
+	locks *volumeLocks
 	wg    sync.WaitGroup
 	ended chan struct{} // signalled when a copy returns, so that run can restart it if needed
 
@@ -65,8 +67,8 @@ type copyKeeper struct {
 	busy map[string]bool // copies in progress, by engine volume name
 }
 
-func newCopyKeeper(a *Agent, put func(message)) *copyKeeper {
-	return &copyKeeper{Agent: a, put: put, ended: make(chan struct{}, 1), busy: map[string]bool{}}
+func newCopyKeeper(n *node, locks *volumeLocks) *copyKeeper {
+	return &copyKeeper{node: n, locks: locks, ended: make(chan struct{}, 1), busy: map[string]bool{}}
 }
 
 func (k *copyKeeper) run(ctx context.Context) error {
@@ -200,7 +202,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 		if ctx.Err() == nil && (r.Step != v.Step || r.Problem != v.Problem) {
 			f.sendReport(ctx, r)
 		}
-		return mountRetryDelay, true
+		return destinationRetryDelay, true
 	}
 	size, err := f.pass(ctx, v)
 	f.passes++
@@ -214,7 +216,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 	case err != nil:
 		r.Problem = display.Cut(engine.ErrorReason(err), cluster.MaxCopyProblem)
 		f.failures++
-		delay = f.cfg.backoff(f.failures)
+		delay = wait.Backoff{Min: f.cfg.BackoffMin, Max: f.cfg.BackoffMax}.Delay(f.failures - 1)
 	case last:
 		r.Step, r.Copied, r.Size = cluster.CopyWhole, size, size
 		delay = f.cfg.BackoffMin // this node's state may not show the report yet
@@ -224,7 +226,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 			r.Step, f.readyAt = cluster.CopyReady, time.Now()
 		}
 	}
-	if r.Step == v.Step && r.Problem == v.Problem && !sizeDiffers(r.Size, v.Size) {
+	if r.Step == v.Step && r.Problem == v.Problem && !SizeDiffers(r.Size, v.Size) {
 		return delay, err != nil // the record is already up to date
 	}
 	if !f.sendReport(ctx, r) && delay == 0 {
@@ -238,7 +240,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 func (k *copyKeeper) checkServices(ctx context.Context, v *cluster.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
 	defer cancel()
-	return checkDestination(ctx, k.Engine, k.HostPaths, k.Views.View().InForce(k.State.Read().DeploymentStatuses()), v)
+	return k.Containers.CheckDestination(ctx, k.Views.View().InForce(k.State.Read().DeploymentStatuses()), v)
 }
 
 // sendReport sends a copy report to the cluster, and returns true if it was accepted.
@@ -272,7 +274,7 @@ func (f *volumeCopy) ensureTarget(ctx context.Context, v *cluster.Volume) error 
 	}
 	// Notify the loop of the new volume now. A small volume may be copied completely before the
 	// next volume listing, and the loop would then report it as missing.
-	f.put(volumesMade{at: time.Now(), volumes: []engine.Volume{made}})
+	f.Containers.VolumesMade(time.Now(), []engine.Volume{made})
 	if f.copier != nil {
 		return nil
 	}
@@ -298,8 +300,8 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 		a := view.Deployments[name]
 		for i := 0; a != nil && a.Desired != nil && i < len(a.Desired.Services); i++ {
 			r.Deployment = name
-			volumes := volumesOf(k.cfg.Cluster, r, a, &a.Desired.Services[i])
-			if at := slices.IndexFunc(volumes, func(o replicaVolume) bool { return o.Name == v.DockerName && (name == v.Deployment || !o.External) }); at >= 0 {
+			volumes := NamedVolumes(k.cfg.Cluster, r, a, &a.Desired.Services[i])
+			if at := slices.IndexFunc(volumes, func(o Volume) bool { return o.Name == v.DockerName && (name == v.Deployment || !o.External) }); at >= 0 {
 				return volumes[at].Volume, nil
 			}
 		}
@@ -313,7 +315,7 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 // If the record asks for a final pass that has already succeeded, prepareTarget keeps the mark and
 // returns true. This node's state may be behind, and the cluster may have made this copy the live copy.
 func (f *volumeCopy) prepareTarget(ctx context.Context, v *cluster.Volume, mark engine.CopyMark) (complete bool, err error) {
-	unlock, err := f.volumes.lock(ctx, []string{v.DockerName})
+	unlock, err := f.locks.lock(ctx, []string{v.DockerName})
 	if err != nil {
 		return false, err
 	}
@@ -391,7 +393,7 @@ func movesTo(view *verified.View, v *cluster.Volume, node string) bool {
 		for i := range a.Desired.Services {
 			s := &a.Desired.Services[i]
 			owns := v.Unnamed() && name == v.Deployment && s.Name == v.Service &&
-				v.DockerName == unnamedName(cluster.Replica{Deployment: name, Service: s.Name, Slot: v.Slot}, v.Target)
+				v.DockerName == UnnamedName(cluster.Replica{Deployment: name, Service: s.Name, Slot: v.Slot}, v.Target)
 			if slices.ContainsFunc(verified.VolumesOf(a.Desired, s),
 				func(u verified.VolumeUse) bool { return u.Node == node && (owns || u.DockerName == v.DockerName) }) {
 				return true
@@ -409,31 +411,31 @@ func movesTo(view *verified.View, v *cluster.Volume, node string) bool {
 //   - No replica has used the volume since a signed commit discarded it.
 //
 // The caller holds the volume's lock.
-func (a *Agent) checkTarget(ctx context.Context, engineName string) error {
-	if err := a.Engine.FindVolume(ctx, engineName); errors.Is(err, engine.ErrNotFound) {
+func (k *copyKeeper) checkTarget(ctx context.Context, engineName string) error {
+	if err := k.Engine.FindVolume(ctx, engineName); errors.Is(err, engine.ErrNotFound) {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("look up volume %s: %w", engineName, err)
 	}
-	if writer, _, err := a.writerOf(ctx, engineName); err != nil {
+	if writer, _, err := k.writerOf(ctx, engineName); err != nil {
 		return err
 	} else if writer != "" {
-		return fmt.Errorf("container %s on node %s can write to volume %s, which the move would overwrite", writer, a.cfg.Node, engineName)
+		return fmt.Errorf("container %s on node %s can write to volume %s, which the move would overwrite", writer, k.cfg.Node, engineName)
 	}
-	mark, err := a.Data.VolumeMark(ctx, engineName)
+	mark, err := k.Data.VolumeMark(ctx, engineName)
 	if err != nil {
 		return fmt.Errorf("read the copy status of volume %s: %w", engineName, err)
 	}
-	giveUp := giveUpCommit(a.Views.View(), a.cfg.Node, engineName)
+	giveUp := giveUpCommit(k.Views.View(), k.cfg.Node, engineName)
 	if mark.Partial || mark.MovedAway || mark.Unused || giveUp != "" && giveUp != mark.UsedAfter {
 		return nil
 	}
-	if path, err := a.Data.VolumePath(ctx, engineName); err == nil {
+	if path, err := k.Data.VolumePath(ctx, engineName); err == nil {
 		if files, err := os.ReadDir(path); err == nil && len(files) == 0 {
 			return nil
 		}
 	}
-	existing := cluster.Volume{Node: a.cfg.Node, DockerName: engineName}
+	existing := cluster.Volume{Node: k.cfg.Node, DockerName: engineName}
 	return fmt.Errorf("volume %s on node %s holds data that was never moved away, and the move would overwrite it: to discard that data, %s",
-		engineName, a.cfg.Node, verified.GiveUpAdvice(&existing, a.Views.View()))
+		engineName, k.cfg.Node, verified.GiveUpAdvice(&existing, k.Views.View()))
 }

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -103,7 +103,7 @@ func (k *backupKeeper) missedPath(ctx context.Context, r *backup.Run, c *engine.
 		declared := slices.ContainsFunc(service.Container.Mounts, func(d desired.Mount) bool {
 			return d.Target == m.Target && (d.Kind != desired.VolumeMount || d.Volume != "")
 		})
-		if declared || m.Volume == "" || !m.Writable || isTransient(m.Target) {
+		if declared || m.Volume == "" || !m.Writable || IsTransient(m.Target) {
 			continue
 		}
 		scan, err := k.scanVolume(ctx, m.Volume, time.Now())
@@ -125,15 +125,15 @@ func (k *backupKeeper) missedPath(ctx context.Context, r *backup.Run, c *engine.
 			slices.ContainsFunc(service.Container.Mounts, func(m desired.Mount) bool { return isBelow(m.Target, name) })
 		next, _ := slices.BinarySearch(added[i:], name+"/")
 		parent := i+next < len(added) && isBelow(added[i+next], name)
-		if !mountPoint && !parent && !isTransient(name) {
+		if !mountPoint && !parent && !IsTransient(name) {
 			return name, "the container's writable layer"
 		}
 	}
 	return "", ""
 }
 
-// isTransient reports whether a path in a container holds temporary files, logs or caches.
-func isTransient(name string) bool {
+// IsTransient reports whether a path in a container holds temporary files, logs or caches.
+func IsTransient(name string) bool {
 	return slices.ContainsFunc(transientPaths, func(directory string) bool { return isBelow(name, directory) }) ||
 		strings.Contains(name, "/__pycache__") || strings.Contains(name, "/.cache") || slices.Contains([]string{".log", ".pid", ".sock", ".lock"}, path.Ext(name))
 }

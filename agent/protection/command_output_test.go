@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"log/slog"

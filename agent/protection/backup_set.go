@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"cmp"
@@ -65,7 +65,7 @@ func (k *backupKeeper) freeze(ctx context.Context, runs []*backup.Run) (thaw fun
 				k.Log.Error("cannot unpause a container after a backup; run docker unpause", "container", c.Name, "error", err)
 			}
 			cancel()
-			k.scratch.put(frozenChanged{c.Labels[engine.LabelReplica], false})
+			k.Containers.Frozen(c.Labels[engine.LabelReplica], false)
 		}
 	}
 	writers, err := k.runningWriters(ctx, runs...)
@@ -73,7 +73,7 @@ func (k *backupKeeper) freeze(ctx context.Context, runs []*backup.Run) (thaw fun
 		return thaw, err
 	}
 	for _, c := range writers {
-		k.scratch.put(frozenChanged{c.Labels[engine.LabelReplica], true})
+		k.Containers.Frozen(c.Labels[engine.LabelReplica], true)
 		frozen = append(frozen, c)
 		if err := k.Data.Pause(ctx, c.ID); err != nil {
 			return thaw, fmt.Errorf("pause container %s: %w", c.Name, err)

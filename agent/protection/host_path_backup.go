@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -18,10 +18,10 @@ import (
 // release is called.
 func (k *backupKeeper) openSource(ctx context.Context, r *backup.Run) (directory string, release func(), err error) {
 	if p := r.Volume.HostPath; p != nil {
-		if err := k.scratch.paths.checkCurrent(p.Path); err != nil {
+		if err := k.paths.checkCurrent(p.Path); err != nil {
 			return "", nil, err
 		}
-		return k.scratch.paths.open(ctx, r.Accepted, p.Path)
+		return k.paths.open(ctx, r.Accepted, p.Path)
 	}
 	if directory, err = k.Data.VolumePath(ctx, r.DockerName); err != nil {
 		return "", nil, fmt.Errorf("volume %s: %w", r.DockerName, err)
@@ -32,23 +32,23 @@ func (k *backupKeeper) openSource(ctx context.Context, r *backup.Run) (directory
 // writesTo reports whether a container can write to the volume or host path that a run backs up.
 func (k *backupKeeper) writesTo(c *engine.Container, r *backup.Run) bool {
 	if p := r.Volume.HostPath; p != nil {
-		return k.scratch.paths.writes(c, p.Path)
+		return k.paths.writes(c, p.Path)
 	}
 	return c.WritesTo(r.DockerName)
 }
 
 // checkPathBackups returns an error if a start would write to an empty host path that has backups, as in a
 // rebuilt cluster.
-func (l *backupLister) checkPathBackups(ctx context.Context, paths *pathReader, a *action) error {
-	if a.format < cluster.FormatRelease5 {
+func (l *backupLister) checkPathBackups(ctx context.Context, paths *pathReader, s *Start) error {
+	if s.Format < cluster.FormatRelease5 {
 		return nil
 	}
-	for _, v := range a.accepted.Desired.BackedUp() {
-		writes := slices.ContainsFunc(a.service.Container.Mounts, func(m desired.Mount) bool { return v.IsMountedBy(m) && !m.ReadOnly })
+	for _, v := range s.Accepted.Desired.BackedUp() {
+		writes := slices.ContainsFunc(s.Service.Container.Mounts, func(m desired.Mount) bool { return v.IsMountedBy(m) && !m.ReadOnly })
 		if v.HostPath == nil || !writes || paths.content(ctx, v.HostPath.Path) != cluster.PathEmpty {
 			continue
 		}
-		if why := l.pathObjection(ctx, a.replica.Deployment, v); why != "" {
+		if why := l.pathObjection(ctx, s.Replica.Deployment, v); why != "" {
 			return errors.New(why)
 		}
 	}
@@ -64,7 +64,7 @@ func (l *backupLister) pathObjection(ctx context.Context, deployment string, v *
 	if err != nil || live == nil || live.Node != l.node || live.HadData() {
 		return "" // checkHostPaths decides about a path that has had data
 	}
-	name, w := DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
+	name, w := cluster.DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
 	record, _ := snapshot.Backup(deployment, v.Name)
 	if record.Listing.At.After(w.Cluster.Since) && w.PathObjection(deployment, v) == "" {
 		return ""

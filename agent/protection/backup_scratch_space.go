@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -28,12 +28,12 @@ func (s *scratch) checkSpace(ctx context.Context, volume string, need int64) err
 // spaceChecker returns a function that works like checkSpace for one volume. It resolves the
 // volume's path once, so that repeated checks do not call the engine.
 func (s *scratch) spaceChecker(ctx context.Context, volume string) func(need int64) error {
-	path, hidden := s.data.VolumePath(ctx, volume)
+	path, hidden := s.Data.VolumePath(ctx, volume)
 	return func(need int64) error {
 		if hidden != nil {
 			return nil //nolint:nilerr // the volume's driver keeps its files elsewhere
 		}
-		free, total, err := s.inspector.DiskSpace(path)
+		free, total, err := s.Inspector.DiskSpace(path)
 		if err != nil {
 			return fmt.Errorf("measure the free space for volume %s: %w", volume, err)
 		}

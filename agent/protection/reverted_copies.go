@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -19,6 +19,8 @@ import (
 const (
 	// revertCheckTimeout limits how long a start waits for the backup target, or for the repository.
 	revertCheckTimeout = 15 * time.Second
+	// markTimeout limits the writing of a mark.
+	markTimeout = 10 * time.Second
 	// saveSlack is how far ahead the mark is set while a backup is saved. It covers the time until the archive
 	// dates the backup, so that a crash during the backup does not look like a revert.
 	saveSlack = 2 * time.Minute
@@ -57,7 +59,7 @@ func (c *copyChecker) setMark(ctx context.Context, engineName string, at time.Ti
 	if snapshot.Format() < cluster.FormatRelease4 {
 		return // an older version would make backups without updating the mark
 	}
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	// The clock may have been set back since the last backup.
 	at = latest(at, newestBackupOf(snapshot, c.lister.node, engineName, func(*cluster.BackupEntry) bool { return true }))
@@ -122,7 +124,7 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 	}
 	w := verified.NewWitness(snapshot, view, time.Now())
 	if target, err := backupTargetOf(view, v); err == nil {
-		c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
+		c.lister.readInto(ctx, w, target, cluster.DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	}
 	if why := w.RevertedObjection(deployment, v, held, synced, newest); why != "" {
 		return errors.New(why)

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"cmp"
@@ -30,7 +30,7 @@ func (k *backupKeeper) runSet(ctx context.Context, set backup.Set) {
 		if result.err == nil {
 			result.err = k.complete(ctx, r, &result.saved, &b)
 		}
-		saveBackupOutput(k.SavedLogs, k.Log, r, result.err)
+		k.SaveOutput(r, result.err)
 		b.Problem, b.Ended = engine.ErrorReason(result.err), time.Now()
 		k.finish(ctx, r, b)
 	}
@@ -162,7 +162,7 @@ func (k *backupKeeper) verify(ctx context.Context, r *backup.Run, saved *backup.
 	}
 	b.Unproved = ""
 	err := verify(ctx, r, saved)
-	saveBackupOutput(k.SavedLogs, k.Log, r, err)
+	k.SaveOutput(r, err)
 	switch {
 	case err == nil && r.Volume.Backup.Check != nil:
 		b.Proved = saved.At

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +35,8 @@ const (
 	// scratchStopTimeout is the minimum stop grace period for a container that loaded a dump. The
 	// database needs that time to write the loaded data to disk.
 	scratchStopTimeout = time.Minute
+	// scratchCheckTimeout limits one healthcheck of a temporary container.
+	scratchCheckTimeout = 5 * time.Second
 	// exitKilled is the exit status of a container that was killed by SIGKILL.
 	exitKilled = 128 + 9
 )
@@ -57,10 +58,7 @@ func isBadBackup(err error) bool {
 // scratch restores backups, either into a service's new volume or into a temporary volume for
 // verification. Dumps are loaded and checked in a temporary container without a network.
 type scratch struct {
-	*executor
-	archive   backup.Archive
-	data      engine.DataEngine
-	inspector engine.Inspector
+	*node
 
 	mu    sync.Mutex      // guards the field below
 	names map[string]bool // the temporary containers in use
@@ -87,20 +85,20 @@ func (s *scratch) use(name string) (release func()) {
 
 // sweep removes the temporary containers and volumes that an earlier process left behind.
 func (s *scratch) sweep(ctx context.Context) {
-	containers, err := engine.Call(ctx, s.cfg.CallTimeout, s.engine.ListAll)
+	containers, err := engine.Call(ctx, s.cfg.CallTimeout, s.Engine.ListAll)
 	for _, c := range containers {
 		if c.Labels[engine.LabelScratch] == s.cfg.Node && !s.holds(c.Name) {
-			err = errors.Join(err, s.engine.Destroy(ctx, c.ID))
+			err = errors.Join(err, s.Engine.Destroy(ctx, c.ID))
 		}
 	}
-	volumes, listed := engine.Call(ctx, s.cfg.CallTimeout, s.engine.ListVolumes)
+	volumes, listed := engine.Call(ctx, s.cfg.CallTimeout, s.Engine.ListVolumes)
 	for _, v := range volumes {
 		if v.Labels[engine.LabelScratch] == s.cfg.Node && !s.holds(v.Name) {
-			err = errors.Join(err, s.engine.RemoveVolume(ctx, v.Name))
+			err = errors.Join(err, s.Engine.RemoveVolume(ctx, v.Name))
 		}
 	}
 	if err = errors.Join(err, listed); err != nil && ctx.Err() == nil {
-		s.log.Warn("cannot remove the temporary data of a backup verification", "error", err)
+		s.Log.Warn("cannot remove the temporary data of a backup verification", "error", err)
 	}
 }
 
@@ -108,7 +106,7 @@ func (s *scratch) sweep(ctx context.Context) {
 func (s *scratch) verify(ctx context.Context, r *backup.Run, saved *backup.Info) error {
 	name := engine.VerifyPrefix + r.Name.Deployment + "_" + r.Name.Volume
 	remove := func(ctx context.Context) error {
-		return errors.Join(s.engine.Destroy(ctx, name), s.engine.RemoveVolume(ctx, name))
+		return errors.Join(s.Engine.Destroy(ctx, name), s.Engine.RemoveVolume(ctx, name))
 	}
 	if err := remove(ctx); err != nil {
 		return fmt.Errorf("remove the old temporary volume %s: %w", name, err)
@@ -117,10 +115,10 @@ func (s *scratch) verify(ctx context.Context, r *backup.Run, saved *backup.Info)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout)
 		defer cancel()
 		if err := remove(ctx); err != nil {
-			s.log.Warn("cannot remove the temporary data of a backup verification", "volume", name, "error", err)
+			s.Log.Warn("cannot remove the temporary data of a backup verification", "volume", name, "error", err)
 		}
 	}()
-	if err := s.engine.EnsureVolume(ctx, engine.Volume{Name: name, Labels: map[string]string{engine.LabelScratch: s.cfg.Node}}); err != nil {
+	if err := s.Engine.EnsureVolume(ctx, engine.Volume{Name: name, Labels: map[string]string{engine.LabelScratch: s.cfg.Node}}); err != nil {
 		return fmt.Errorf("create the temporary volume %s: %w", name, err)
 	}
 	to := restoration{name: r.Name, target: r.Target, volume: r.Volume, accepted: r.Accepted, into: name, container: name, checks: true}
@@ -129,7 +127,7 @@ func (s *scratch) verify(ctx context.Context, r *backup.Run, saved *backup.Info)
 
 // restoration describes one restore of a backup into a volume.
 type restoration struct {
-	name      DataName
+	name      cluster.DataName
 	target    *desired.BackupTarget
 	volume    *desired.Volume // the volume's definition in the deployment
 	accepted  *verified.Accepted
@@ -167,14 +165,14 @@ func (s *scratch) restore(ctx context.Context, r *restoration, saved *backup.Inf
 }
 
 func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *backup.Info) error {
-	path, err := s.data.VolumePath(ctx, r.into)
+	path, err := s.Data.VolumePath(ctx, r.into)
 	if err != nil {
 		return err
 	}
-	if err := s.archive.Restore(ctx, r.target, saved.ID, backup.Destination{Directory: path}); err != nil || !r.checks {
+	if err := s.Archive.Restore(ctx, r.target, saved.ID, backup.Destination{Directory: path}); err != nil || !r.checks {
 		return err
 	}
-	return s.archive.Compare(ctx, r.target, saved.ID, path)
+	return s.Archive.Compare(ctx, r.target, saved.ID, path)
 }
 
 // check runs verify.check in a container.
@@ -184,7 +182,7 @@ func (s *scratch) check(ctx context.Context, command []string, id string) error 
 		return err
 	}
 	if isFalseResult(answer.String()) {
-		return badBackupError{errorWithOutput(s.log, s.cfg.Node, commandText(command)+" printed a false value", answer.String())}
+		return badBackupError{engine.ErrorWithOutput(s.Log, s.cfg.Node, commandText(command)+" printed a false value", answer.String())}
 	}
 	return nil
 }
@@ -194,7 +192,7 @@ func (s *scratch) load(ctx context.Context, r *restoration, saved *backup.Info, 
 	reader, writer := io.Pipe()
 	read := make(chan error, 1)
 	go func() { // the goroutine exits when the reader is closed
-		err := s.archive.Restore(ctx, r.target, saved.ID, backup.Destination{Stream: writer})
+		err := s.Archive.Restore(ctx, r.target, saved.ID, backup.Destination{Stream: writer})
 		writer.CloseWithError(err)
 		read <- err
 	}()
@@ -212,11 +210,11 @@ var errReadEnough = errors.New("the command stopped reading the dump")
 // runOnBackup runs verify.restore or verify.check. A non-zero exit status is a badBackupError.
 func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) error {
 	strict := backup.WithPipefail(command)
-	status, stderr, err := s.data.Pipe(ctx, id, strict, in, out)
+	status, stderr, err := s.Data.Pipe(ctx, id, strict, in, out)
 	if status == backup.ExitBrokenPipe && !slices.Equal(strict, command) {
 		status = 0 // a later command succeeded without reading all its input, as grep -q does
 	}
-	failure := commandError(s.log, s.cfg.Node, command, status, stderr, err)
+	failure := commandError(s.Log, s.cfg.Node, command, status, stderr, err)
 	if failure != nil && err == nil {
 		return badBackupError{failure}
 	}
@@ -232,43 +230,31 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 		return fmt.Errorf("x-jaco-backup names service %s, which does not exist", r.volume.Backup.Service)
 	}
 	defer s.use(r.container)()
-	a := action{replica: cluster.Replica{ID: r.container, Deployment: r.name.Deployment, Service: service.Name}, service: service, accepted: r.accepted}
-	key := s.images.Key(r.name.Deployment, r.accepted.RevisionOf(service.Name), service)
-	img, err := s.images.Get(ctx, ctx, key)
+	spec, removeFiles, err := s.Containers.PrepareTemporary(ctx, &TemporaryContainer{
+		Name: r.container, Deployment: r.name.Deployment, Accepted: r.accepted, Service: service, Volume: r.volume, Into: r.into,
+	})
+	defer removeFiles()
 	if err != nil {
-		return err
-	}
-	spec := s.spec(r, &a, img)
-	spec.Container.Image = s.images.ContainerImage(ctx, key, img)
-	if err := s.checkSources(ctx, spec, desired.BindMount); err != nil {
 		return err
 	}
 	if loadsDump {
 		spec.Container.StopGrace = max(spec.Container.StopGrace, scratchStopTimeout)
 	}
-	defer func() {
-		if err := errors.Join(s.secrets.drop(r.container), s.files.drop(r.container)); err != nil {
-			s.log.Error("cannot remove the files of a temporary container", "container", r.container, "error", err)
-		}
-	}()
-	if err := s.completeSpec(ctx, &a, &spec); err != nil {
-		return err
-	}
-	if err := s.engine.Destroy(ctx, spec.Name); err != nil { // an earlier process may have left a container
+	if err := s.Engine.Destroy(ctx, spec.Name); err != nil { // an earlier process may have left a container
 		return fmt.Errorf("remove container %s: %w", spec.Name, err)
 	}
-	id, err := s.engine.Create(ctx, spec)
+	id, err := s.Engine.Create(ctx, spec)
 	if err != nil {
 		return fmt.Errorf("create container %s: %w", spec.Name, err)
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout)
 		defer cancel()
-		if err := s.engine.Destroy(ctx, id); err != nil {
-			s.log.Warn("cannot remove a temporary container", "container", spec.Name, "error", err)
+		if err := s.Engine.Destroy(ctx, id); err != nil {
+			s.Log.Warn("cannot remove a temporary container", "container", spec.Name, "error", err)
 		}
 	}()
-	if err := s.engine.Start(ctx, id); err != nil {
+	if err := s.Engine.Start(ctx, id); err != nil {
 		return fmt.Errorf("start container %s: %w", spec.Name, err)
 	}
 	if err := s.waitReady(ctx, id); err != nil {
@@ -287,14 +273,14 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 // skips a container that runs no server, as with SQLite. Such a container has no data to flush, and
 // often ignores its stop signal.
 func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace time.Duration) error {
-	if idle, _ := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Idle(ctx, id), nil }); idle {
+	if idle, _ := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.Inspector.Idle(ctx, id), nil }); idle {
 		return nil
 	}
 	c, err := engine.Call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (engine.Container, error) {
-		if err := s.engine.Stop(ctx, id); err != nil {
+		if err := s.Engine.Stop(ctx, id); err != nil {
 			return engine.Container{}, err
 		}
-		return s.engine.Inspect(ctx, id)
+		return s.Engine.Inspect(ctx, id)
 	})
 	switch {
 	case err != nil:
@@ -308,50 +294,17 @@ func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace tim
 	return nil
 }
 
-// spec returns the spec of a temporary container for the service. The container has no network,
-// ports or hooks. The restored volume is its only persistent writable mount.
-func (s *scratch) spec(r *restoration, a *action, img engine.Image) engine.ContainerSpec {
-	spec := containerSpec(s.cluster, a.replica, a.service, a.accepted)
-	spec.Name, spec.Labels = r.container, engine.MaskImageLabels(map[string]string{engine.LabelScratch: s.cfg.Node})
-	spec.Relabel = nil // a private label on a host path would lock out the running replica
-	c := &spec.Container
-	c.Ports, c.Networks, c.PostStart, c.PreStop, c.DNS = nil, nil, nil, nil, nil
-	c.Isolation.Network, c.Isolation.HostPID, c.Isolation.HostIPC, c.Isolation.HostUTS = desired.NoNetwork, false, false, false
-	c.Sysctls = maps.Clone(c.Sysctls)
-	maps.DeleteFunc(c.Sysctls, func(name, _ string) bool { return strings.HasPrefix(name, "net.") })
-	c.Mounts = slices.Clone(c.Mounts)
-	for i := range c.Mounts {
-		switch m := &c.Mounts[i]; {
-		case r.volume.IsMountedBy(*m):
-			if m.Kind == desired.BindMount {
-				*m = desired.Mount{Kind: desired.VolumeMount, Volume: r.volume.Name, Target: m.Target, ReadOnly: m.ReadOnly}
-			}
-			spec.Volumes[m.Volume] = r.into
-		case m.Kind == desired.VolumeMount:
-			c.Mounts[i] = desired.Mount{Kind: desired.TmpfsMount, Target: m.Target}
-		case m.Kind == desired.BindMount:
-			m.ReadOnly = true
-		}
-	}
-	for _, target := range unnamedTargets(a.service, img) {
-		if !slices.ContainsFunc(c.Mounts, func(m desired.Mount) bool { return m.Target == target }) {
-			c.Mounts = append(c.Mounts, desired.Mount{Kind: desired.TmpfsMount, Target: target})
-		}
-	}
-	return spec
-}
-
 // waitReady waits until a container has finished its first-time initialization and is healthy.
 func (s *scratch) waitReady(ctx context.Context, id string) error {
 	began := time.Now()
 	var initializingAt time.Time // when the entrypoint script was last seen running
 	for passes := 0; ; {
-		c, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.engine.Inspect(ctx, id) })
+		c, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.Engine.Inspect(ctx, id) })
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 		if c.Status != engine.StatusRunning {
-			return errorWithOutput(s.log, s.cfg.Node, fmt.Sprintf("the container exited with status %d", c.ExitCode), s.logTail(ctx, id))
+			return engine.ErrorWithOutput(s.Log, s.cfg.Node, fmt.Sprintf("the container exited with status %d", c.ExitCode), s.logTail(ctx, id))
 		}
 		switch {
 		case s.initializing(ctx, id):
@@ -361,7 +314,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 				return nil
 			}
 		default:
-			passed, err := engine.Call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return s.engine.Check(ctx, id) })
+			passed, err := engine.Call(ctx, scratchCheckTimeout, func(ctx context.Context) (bool, error) { return s.Engine.Check(ctx, id) })
 			if passes++; !passed || err != nil {
 				passes = 0
 			}
@@ -381,7 +334,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 
 // initializing reports whether a container's first-time initialization may still be running.
 func (s *scratch) initializing(ctx context.Context, id string) bool {
-	running, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.inspector.Initializing(ctx, id) })
+	running, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return s.Inspector.Initializing(ctx, id) })
 	return running || err != nil
 }
 
@@ -389,7 +342,7 @@ func (s *scratch) initializing(ctx context.Context, id string) bool {
 func (s *scratch) logTail(ctx context.Context, id string) string {
 	const lines = 3
 	var words []string
-	_ = s.engine.Logs(ctx, id, engine.LogOptions{Tail: lines}, func(l engine.LogLine) error { // the log is optional
+	_ = s.Engine.Logs(ctx, id, engine.LogOptions{Tail: lines}, func(l engine.LogLine) error { // the log is optional
 		words = append(words, strings.TrimSpace(l.Text))
 		return nil
 	})
@@ -440,7 +393,7 @@ func commandError(log *slog.Logger, node string, command []string, status int, s
 	case err != nil:
 		return fmt.Errorf("%s: %w", commandText(command), err)
 	case status != 0:
-		return errorWithOutput(log, node, fmt.Sprintf("%s: exit status %d", commandText(command), status), stderr)
+		return engine.ErrorWithOutput(log, node, fmt.Sprintf("%s: exit status %d", commandText(command), status), stderr)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"cmp"
@@ -25,45 +25,45 @@ type candidates struct {
 }
 
 // chooseBackup returns the target and the backup that a planned volume is restored from.
-func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volume, record *cluster.Volume) (*desired.BackupTarget, *backup.Info, error) {
+func (p *preparer) chooseBackup(ctx context.Context, s *Start, v *desired.Volume, record *cluster.Volume) (*desired.BackupTarget, *backup.Info, error) {
 	failover := !record.Restored.IsZero()
-	name, from := DataName{Deployment: a.replica.Deployment, Volume: v.Name}, v.RestoreTarget()
+	name, from := cluster.DataName{Deployment: s.Replica.Deployment, Volume: v.Name}, v.RestoreTarget()
 	switch {
 	case failover && (v.Failover == nil || v.Backup == nil):
 		return nil, nil, errors.New("the leader planned a failover, but the accepted revision has no x-jaco-failover for this volume")
 	case failover:
 		from = v.Backup.Target
 	default:
-		name = verified.RestoreSource(a.replica.Deployment, v)
+		name = verified.RestoreSource(s.Replica.Deployment, v)
 	}
-	target, err := a.view.Cluster.BackupTarget(from)
+	target, err := s.View.Cluster.BackupTarget(from)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := x.listCandidates(ctx, a.view, target, name)
+	c, err := p.listCandidates(ctx, s.View, target, name)
 	if err != nil {
 		return nil, nil, err
 	}
 	note := ""
 	for i := len(c.saved) - 1; i >= 0 && !failover; i-- {
-		if !a.accepted.MayRestore(v.Engine, c.saved[i].At) {
+		if !s.Accepted.MayRestore(v.Engine, c.saved[i].At) {
 			c.saved, c.entries = c.saved[i+1:], c.entries[i+1:]
 			note = " (backups made after the restore was approved do not count)"
 			break
 		}
 	}
-	if id := x.choices.of(record); id != "" {
+	if id := p.choices.of(record); id != "" {
 		if i := slices.IndexFunc(c.saved, func(b backup.Info) bool { return b.ID == id }); i >= 0 && c.entries[i].Verification != cluster.VerificationFailed {
 			return target, &c.saved[i], nil
 		}
 	}
 	var i int
 	if failover {
-		i, err = x.chooseForFailover(c.entries, v.Failover, record)
+		i, err = p.chooseForFailover(c.entries, v.Failover, record)
 	} else {
-		i, err = a.view.ChooseRestore(a.replica.Deployment, v.Restore, c.entries, cluster.Era{ID: x.cluster, Since: x.state.Read().Era().Since}, time.Now())
+		i, err = s.View.ChooseRestore(s.Replica.Deployment, v.Restore, c.entries, cluster.Era{ID: p.cfg.Cluster, Since: p.State.Read().Era().Since}, time.Now())
 	}
-	if c.incomplete != nil && (err != nil || !c.isExact(i, v, record, x.cluster)) {
+	if c.incomplete != nil && (err != nil || !c.isExact(i, v, record, p.cfg.Cluster)) {
 		return nil, nil, c.incomplete
 	}
 	if err != nil {
@@ -112,13 +112,13 @@ func (c *backupChoices) forget(engine string) {
 }
 
 // recordChoice records in the cluster's log from which backup a planned volume will be restored.
-func (x *executor) recordChoice(ctx context.Context, a *action, record *cluster.Volume, saved *backup.Info) error {
-	x.choices.remember(record, saved)
-	parent := saved.Parent(x.cluster)
-	if a.format < cluster.FormatRelease4 || record.AsOf.Equal(saved.At) && record.Parent == parent {
+func (p *preparer) recordChoice(ctx context.Context, s *Start, record *cluster.Volume, saved *backup.Info) error {
+	p.choices.remember(record, saved)
+	parent := saved.Parent(p.cfg.Cluster)
+	if s.Format < cluster.FormatRelease4 || record.AsOf.Equal(saved.At) && record.Parent == parent {
 		return nil
 	}
-	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, DockerName: record.DockerName, Parent: parent, AsOf: saved.At})
+	return p.Reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: p.cfg.Node, DockerName: record.DockerName, Parent: parent, AsOf: saved.At})
 }
 
 // isExact reports whether candidate i is exactly the backup that was requested. If so, the backups
@@ -140,10 +140,10 @@ func (c *candidates) isExact(i int, v *desired.Volume, record *cluster.Volume, s
 // listCandidates lists the backups of a volume under its current and former names. If the
 // repository stores no verification result for a backup, listCandidates consults the cluster's
 // record. It accepts a failure from that record, but not a success.
-func (x *executor) listCandidates(ctx context.Context, view *verified.View, target *desired.BackupTarget, name DataName) (candidates, error) {
+func (p *preparer) listCandidates(ctx context.Context, view *verified.View, target *desired.BackupTarget, name cluster.DataName) (candidates, error) {
 	var c candidates
-	records := x.state.Read().Backups()
-	saved, err := backup.List(ctx, x.scratch.archive, target, view, records, name)
+	records := p.State.Read().Backups()
+	saved, err := backup.List(ctx, p.Archive, target, view, records, name)
 	if err != nil && !errors.Is(err, backup.ErrListIncomplete) {
 		return c, err
 	}
@@ -154,7 +154,7 @@ func (x *executor) listCandidates(ctx context.Context, view *verified.View, targ
 	known := record.Listed()
 	for _, s := range c.saved {
 		e := cluster.BackupEntry{At: s.At, Cluster: s.Cluster, Environment: s.Environment, Branch: s.Branch, Verification: s.Verification}
-		if e.Cluster == x.cluster {
+		if e.Cluster == p.cfg.Cluster {
 			e.Cluster = ""
 		}
 		at := slices.IndexFunc(known, func(k cluster.BackupEntry) bool { return k.Cluster == e.Cluster && k.At.Equal(e.At) })
@@ -173,8 +173,8 @@ func (x *executor) listCandidates(ctx context.Context, view *verified.View, targ
 // chooseForFailover returns the index of the backup from which to restore a volume whose node was
 // lost. The choice may differ from the leader's plan, because the lost node may have made a newer
 // backup, or found the planned backup to be damaged.
-func (x *executor) chooseForFailover(entries []cluster.BackupEntry, f *desired.VolumeFailover, record *cluster.Volume) (int, error) {
-	all := x.state.Read().Volumes()
+func (p *preparer) chooseForFailover(entries []cluster.BackupEntry, f *desired.VolumeFailover, record *cluster.Volume) (int, error) {
+	all := p.State.Read().Volumes()
 	at := slices.IndexFunc(all, func(v cluster.Volume) bool { return v.DockerName == record.DockerName && v.FailingOver() })
 	if at < 0 {
 		return -1, errors.New("the failover was cancelled")

@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"cmp"
@@ -49,10 +49,10 @@ type recentListing struct {
 	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
 
-func newBackupLister(a *Agent) *backupLister {
+func newBackupLister(n *node) *backupLister {
 	return &backupLister{
-		node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State,
-		views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{},
+		node: n.cfg.Node, cluster: n.cfg.Cluster, archive: n.Archive, state: n.State,
+		views: n.Views, reporter: n.Reporter, recent: map[string]recentListing{},
 	}
 }
 
@@ -63,7 +63,7 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 	if snapshot.Format() < cluster.FormatRelease4 {
 		return ""
 	}
-	name, w := DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
+	name, w := cluster.DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
 	if newest := view.DeclaredVolume(name); newest != nil && newest.Engine == v.Engine {
 		v = newest // its settings may have changed without a new replica
 	}
@@ -96,7 +96,7 @@ func backupTargetOf(view *verified.View, v *desired.Volume) (*desired.BackupTarg
 }
 
 // readCached is like read, but reuses a result for relistDelay.
-func (l *backupLister) readCached(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+func (l *backupLister) readCached(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name cluster.DataName, engineName string) recentListing {
 	l.mu.Lock()
 	maps.DeleteFunc(l.recent, func(_ string, r recentListing) bool {
 		return time.Since(r.at) >= relistDelay || r.claim != w.View.Claim
@@ -117,7 +117,7 @@ func (l *backupLister) readCached(ctx context.Context, w *verified.Witness, targ
 }
 
 // readInto is like readCached, and adds the listing to w.Records.
-func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name cluster.DataName, engineName string) recentListing {
 	listed := l.readCached(ctx, w, target, name, engineName)
 	record, _ := l.state.Read().Backup(name.Deployment, name.Volume)
 	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
@@ -127,7 +127,7 @@ func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target
 // read lists the backups of a volume in its target, and in the targets that it may have used before. Those
 // are the target in its record or, after a recovery, all targets. The report describes the target with the
 // newest backup of the latest copy.
-func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name cluster.DataName, engineName string) recentListing {
 	best, record := l.readTarget(ctx, w, target, name, engineName), w.View.BackupsOf(w.Records, name)
 	if best.report.Listing.At.IsZero() {
 		return best
@@ -186,7 +186,7 @@ func (r recentListing) complete() *cluster.ReportBackupList {
 }
 
 // readTarget lists the backups of a volume in one target. A failure is returned in the report's Listing.
-func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name cluster.DataName, engineName string) recentListing {
 	report := &cluster.ReportBackupList{Node: l.node, Name: name, DockerName: engineName, Target: target.Name}
 	saved, err := backup.List(ctx, l.archive, target, w.View, w.Records, name)
 	if errors.Is(err, backup.ErrTargetUnused) || errors.Is(err, backup.ErrNoPassword) { // Locked reports such a repository
@@ -297,7 +297,7 @@ func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before
 			next := before[engineName]
 			if !next.at.After(time.Now()) {
 				next.delay = wait.Backoff{Min: relistDelay, Max: maxRelistDelay}.After(next.delay)
-				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engineName).complete(), w) != nil {
+				if l.report(ctx, l.read(ctx, w, target, cluster.DataName{Deployment: deployment, Volume: v.Name}, engineName).complete(), w) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)

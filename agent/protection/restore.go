@@ -1,4 +1,4 @@
-package agent
+package protection
 
 import (
 	"context"
@@ -15,9 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// LabelRestored is on volumes that were created from a backup. Its value is the backup's time.
-const LabelRestored = "sh.jaco.restored"
-
 // needsRestore reports whether a volume must still be filled from a backup, because of
 // x-jaco-restore or a failover. The volume's record stays in state VolumePlanned until a replica's
 // start has restored the data.
@@ -31,8 +28,8 @@ func unused(record *cluster.Volume) bool {
 }
 
 // recordOf returns the current record of one of this node's volumes, or nil.
-func (x *executor) recordOf(name string) *cluster.Volume {
-	for _, v := range x.state.Read().VolumesOnNode(x.cfg.Node) {
+func (p *preparer) recordOf(name string) *cluster.Volume {
+	for _, v := range p.State.Read().VolumesOnNode(p.cfg.Node) {
 		if v.DockerName == name {
 			return &v
 		}
@@ -41,25 +38,25 @@ func (x *executor) recordOf(name string) *cluster.Volume {
 }
 
 // lockToFill locks the volumes that no replica has used yet, so that only one replica at a time
-// prepares them. It then reloads their records into a.records, because another replica may have
+// prepares them. It then reloads their records into s.Records, because another replica may have
 // prepared the volumes while this call waited for the locks.
-func (x *executor) lockToFill(ctx context.Context, a *action, volumes []replicaVolume) (unlock func(), err error) {
+func (p *preparer) lockToFill(ctx context.Context, s *Start, volumes []Volume) (unlock func(), err error) {
 	var names []string
 	for _, v := range volumes {
-		if unused(a.records[v.Name]) {
+		if unused(s.Records[v.Name]) {
 			names = append(names, v.Name)
 		}
 	}
 	if len(names) == 0 {
 		return func() {}, nil
 	}
-	if unlock, err = x.volumes.lock(ctx, names); err != nil {
+	if unlock, err = p.locks.lock(ctx, names); err != nil {
 		return nil, err
 	}
-	a.records = maps.Clone(a.records)
-	for _, v := range x.state.Read().VolumesOnNode(x.cfg.Node) {
+	s.Records = maps.Clone(s.Records)
+	for _, v := range p.State.Read().VolumesOnNode(p.cfg.Node) {
 		if slices.Contains(names, v.DockerName) {
-			a.records[v.DockerName] = &v
+			s.Records[v.DockerName] = &v
 		}
 	}
 	return unlock, nil
@@ -68,62 +65,60 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []replicaV
 // restoreVolume creates a volume from the backup that x-jaco-restore or a failover selects, and
 // returns that backup. It returns nil if the record is out of date because this node has already
 // restored and used the volume. After a failure, restoreVolume removes the volume that it created.
-func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*backup.Info, error) {
-	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
+func (p *preparer) restoreVolume(ctx context.Context, s *Start, v *Volume, record *cluster.Volume) (*backup.Info, error) {
+	name := cluster.DataName{Deployment: s.Replica.Deployment, Volume: v.declared.Name}
 	if v.Driver == "" && len(v.Options) > 0 {
 		return nil, &retry.FinalError{Err: fmt.Errorf("restore volume %s: its driver_opts point at the existing data; remove them to restore into a volume on the node", name)}
 	}
-	if inUse, err := x.clearForRestore(ctx, v.Name, record); err != nil || inUse {
+	if inUse, err := p.clearForRestore(ctx, v.Name, record); err != nil || inUse {
 		return nil, err
 	}
-	report := func(what string) {
-		x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing, reason: "restoring volume " + what, code: cluster.ReplicaRestoring}})
-	}
+	report := func(what string) { s.ReportRestoring("restoring volume " + what) }
 	report(name.String() + " from a backup")
-	target, saved, err := x.chooseBackup(ctx, a, v.declared, record)
+	target, saved, err := p.chooseBackup(ctx, s, v.declared, record)
 	if err != nil {
 		return nil, restoreError(ctx, name, err)
 	}
-	if err := x.recordChoice(ctx, a, record, saved); err != nil {
+	if err := p.recordChoice(ctx, s, record, saved); err != nil {
 		return nil, fmt.Errorf("record the backup for volume %s in the cluster: %w", name, err)
 	}
 	source := "the backup of " + saved.At.UTC().Format(time.RFC3339)
-	if saved.Cluster != x.cluster {
+	if saved.Cluster != p.cfg.Cluster {
 		source += " made by cluster " + saved.Cluster
 	}
 	report(name.String() + " from " + source)
 	r := &restoration{
-		name: name, target: target, volume: v.declared, accepted: a.accepted, into: v.Name, container: engine.RestorePrefix + name.Deployment + "_" + name.Volume,
+		name: name, target: target, volume: v.declared, accepted: s.Accepted, into: v.Name, container: engine.RestorePrefix + name.Deployment + "_" + name.Volume,
 	}
-	v.Labels[LabelRestored] = saved.At.UTC().Format(time.RFC3339)
-	if err := x.fill(ctx, v, record.Generation, func() error { return x.scratch.restore(ctx, r, saved) }); err != nil {
-		x.discardRestore(ctx, v.Name)
+	v.Labels[engine.LabelRestored] = saved.At.UTC().Format(time.RFC3339)
+	if err := p.fill(ctx, v, record.Generation, func() error { return p.scratch.restore(ctx, r, saved) }); err != nil {
+		p.discardRestore(ctx, v.Name)
 		if err = restoreError(ctx, name, err); errors.As(err, new(*retry.FinalError)) {
-			x.choices.forget(v.Name)
+			p.choices.forget(v.Name)
 		}
 		return nil, err
 	}
-	x.choices.forget(v.Name)
-	x.log.Info("volume restored", "volume", v.Name, "backup", saved.At, "cluster", saved.Cluster)
+	p.choices.forget(v.Name)
+	p.Log.Info("volume restored", "volume", v.Name, "backup", saved.At, "cluster", saved.Cluster)
 	return saved, nil
 }
 
 // fill creates a volume and calls write to put its first data into it. At every step, the volume's on-disk status
 // (engine.CopyMark) shows whether that data is complete. A volume with a driver cannot store that
 // status.
-func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64, write func() error) error {
+func (p *preparer) fill(ctx context.Context, v *Volume, generation uint64, write func() error) error {
 	mark := func(m engine.CopyMark) error {
 		if v.Driver != "" {
 			return nil
 		}
 		v.Mark = m
-		return x.data.MarkVolume(ctx, v.Name, m)
+		return p.Data.MarkVolume(ctx, v.Name, m)
 	}
 	if v.Driver == "" {
 		v.Labels[engine.LabelRestoring] = "true"
 		v.Mark = engine.EffectiveMark(v.Labels, engine.CopyMark{})
 	}
-	if err := x.engine.EnsureVolume(ctx, v.Volume); err != nil {
+	if err := p.Engine.EnsureVolume(ctx, v.Volume); err != nil {
 		return fmt.Errorf("create volume %s: %w", v.Name, err)
 	}
 	if err := mark(engine.CopyMark{Generation: generation, Partial: true, Restoring: true}); err != nil {
@@ -140,8 +135,8 @@ func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64
 //   - If the requested restore has already succeeded and a replica has used the volume, inUse is
 //     true.
 //   - Any other existing volume causes a *retry.FinalError.
-func (x *executor) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
-	all, err := engine.Call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
+func (p *preparer) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
+	all, err := engine.Call(ctx, p.cfg.CallTimeout, p.Engine.ListVolumes)
 	if err != nil {
 		return false, fmt.Errorf("look up volume %s: %w", name, err)
 	}
@@ -150,7 +145,7 @@ func (x *executor) clearForRestore(ctx context.Context, name string, record *clu
 	case at < 0:
 		return false, nil
 	case all[at].Mark.Discardable() || all[at].Empty:
-		if err := x.engine.RemoveVolume(ctx, name); err != nil {
+		if err := p.Engine.RemoveVolume(ctx, name); err != nil {
 			return false, fmt.Errorf("remove volume %s, left by an earlier restore: %w", name, err)
 		}
 		return false, nil
@@ -158,12 +153,12 @@ func (x *executor) clearForRestore(ctx context.Context, name string, record *clu
 		return true, nil
 	}
 	return false, &retry.FinalError{Err: fmt.Errorf("cannot restore into volume %s: it exists on node %s and may hold data that exists nowhere else; "+
-		"inspect it there, or restore another backup, which gets a new volume", name, x.cfg.Node)}
+		"inspect it there, or restore another backup, which gets a new volume", name, p.cfg.Node)}
 }
 
 // restoreError wraps a restore's error in a *retry.FinalError, which fails the replica. The error stays
 // retryable if the restore was cancelled, or if the backup target or the engine is unreachable.
-func restoreError(ctx context.Context, name DataName, err error) error {
+func restoreError(ctx context.Context, name cluster.DataName, err error) error {
 	err = fmt.Errorf("restore volume %s: %w", name, err)
 	if ctx.Err() != nil || errors.Is(err, backup.ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
 		return err
