@@ -380,7 +380,8 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 	}
 }
 
-// largestTypes records the method counts of the largest types, so that their growth is a decision.
+// largestTypes records the method counts of the largest types, so that they do not grow. Lower a
+// count when its type shrinks, and never raise it.
 var largestTypes = map[string]int{
 	"scheduler.pass":            160,
 	"desired.builder":           144,
@@ -401,13 +402,16 @@ func TestLargestTypes(t *testing.T) {
 	}
 	smallest := slices.Min(slices.Collect(maps.Values(largestTypes)))
 	for name, recorded := range largestTypes {
-		if counts[name] != recorded {
-			t.Errorf("%s has %d methods, but largestTypes records %d: give new code its own type, or update the count", name, counts[name], recorded)
+		switch count := counts[name]; {
+		case count > recorded:
+			t.Errorf("%s has grown from %d to %d methods: split the type, and do not raise its count in largestTypes", name, recorded, count)
+		case count < recorded:
+			t.Errorf("%s has shrunk from %d to %d methods: lower its count in largestTypes", name, recorded, count)
 		}
 	}
 	for name, count := range counts {
 		if largestTypes[name] == 0 && count > smallest {
-			t.Errorf("%s has %d methods, and is now among the largest types: split it, or add it to largestTypes", name, count)
+			t.Errorf("%s has %d methods, and is now among the largest types: split the type", name, count)
 		}
 	}
 }
