@@ -79,7 +79,7 @@ func (l *changeList) explain(p *Pending) {
 	if more := len(parts) - len(commits); more > 0 {
 		commits = append(commits, fmt.Sprintf("and %d more", more))
 	}
-	p.Reason += "; an approval covers commit " + strings.Join(commits, ", ")
+	p.Reason += "; an approval would cover commit " + strings.Join(commits, ", ")
 }
 
 // origin describes who made the part.

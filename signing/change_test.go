@@ -14,7 +14,7 @@ func TestCommitDoesNotApproveWaitingLines(t *testing.T) {
 			earlier := b.add(by, edits{file: "evil"})
 			b.add("alice", edits{vaultFile: b.files[b.tip][vaultFile] + ",2"})
 			b.want("vault=1 vault?")
-			b.wantReason("an approval covers commit " + earlier.Short())
+			b.wantReason("an approval would cover commit " + earlier.Short())
 			b.approve("alice", "vault", b.tip)
 			b.want("")
 		}

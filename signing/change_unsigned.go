@@ -21,11 +21,3 @@ func (s *step) isAdmitted() (bool, error) {
 	}
 	return false, nil
 }
-
-// dropUnsigned returns to the state before the unsigned commits at the tip, and describes those commits.
-func (rv *rangeVerifier) dropUnsigned() *Unsigned {
-	before := rv.unsigned
-	dropped := rv.describeUnsigned(before)
-	rv.restore(before)
-	return dropped
-}

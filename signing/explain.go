@@ -13,9 +13,12 @@ type rootRequest interface {
 	pending(rv *rangeVerifier) *Pending
 }
 
-// explain sets Verdict.Pending and Refusal.Advice. It runs after all decisions have been made.
+// explain sets Verdict.Pending, Verdict.Unsigned and Refusal.Advice. It runs after all decisions have been made.
 func (rv *rangeVerifier) explain(v *Verdict) {
 	v.Pending = rv.pending()
+	if rv.dropped != nil {
+		v.Unsigned = rv.dropped.describeUnsigned()
+	}
 	if v.Refusal == nil {
 		return
 	}

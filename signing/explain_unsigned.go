@@ -8,9 +8,9 @@ import (
 )
 
 // describeUnsigned describes the unsigned commits at the tip, and the approvals that their changes need.
-// The parameter "before" is the state before those commits. It runs before the verdict is complete,
-// because the verdict discards the provisional state that it describes.
-func (rv *rangeVerifier) describeUnsigned(before *rangeVerifier) *Unsigned {
+// The receiver is the provisional state at the tip.
+func (rv *rangeVerifier) describeUnsigned() *Unsigned {
+	before := rv.unsigned
 	dropped := make(map[Hash]bool)
 	for _, c := range rv.commits[len(before.commits):] {
 		dropped[c.Commit] = true

@@ -79,7 +79,9 @@ func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 		at, err = rv.rollBackVouched(err)
 	}
 	if rv.unsigned != nil {
-		if dropped := rv.dropUnsigned(); err == nil {
+		dropped := rv.save()
+		rv.restore(rv.unsigned)
+		if err == nil {
 			rv.dropped = dropped
 		}
 	}
@@ -126,7 +128,7 @@ type rangeVerifier struct {
 	vouchHold *vouchHold         // the vouching commits that still have to be accepted, or nil
 
 	unsigned *rangeVerifier // the state before the unsigned commits that nothing has admitted yet, or nil
-	dropped  *Unsigned
+	dropped  *rangeVerifier // the state at an unsigned tip, which the walk has rolled back, or nil
 
 	reanchored *Reanchored
 	awaits     rootRequest // the request whose approval would resolve the refusal, or nil
@@ -220,7 +222,6 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		Tags:       sortedHashes(rv.counted),
 		Reanchored: rv.reanchored,
 		Policies:   rv.policies,
-		Unsigned:   rv.dropped,
 	}
 	for _, name := range v.Approved {
 		v.Computed = rv.history.exportTree(rv.units[name].tree, v.Computed)
