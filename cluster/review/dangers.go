@@ -39,7 +39,7 @@ func loginDangers(before, after *desired.Deployment) (list []string) {
 		case r.RedirectTo() != "":
 			continue
 		case was == nil && r.Auth == nil:
-			list = append(list, fmt.Sprintf("the new route %s exposes service %s without a login", r.Key(), r.Service))
+			list = append(list, fmt.Sprintf("route %s exposes service %s without a login", r.Key(), r.Service))
 			continue
 		case was == nil:
 			continue
@@ -91,22 +91,7 @@ func portDangers(before, after *desired.Deployment) (list []string) {
 
 func dataDangers(before, after *desired.Deployment) (list []string) {
 	for _, was := range before.Volumes {
-		switch v := after.Volume(was.Name); {
-		case v == nil && was.Prune:
-			list = append(list, fmt.Sprintf("volume %s is no longer used and has x-jaco-prune, so a commit with this change deletes its data", was.Name))
-		case v == nil:
-			list = append(list, fmt.Sprintf("volume %s is no longer used", was.Name))
-		case before.EngineVolume(was.Name) != after.EngineVolume(v.Name) && v.Restores():
-			list = append(list, fmt.Sprintf("the data of volume %s is replaced by a backup (x-jaco-restore)", v.Name))
-		case before.EngineVolume(was.Name) != after.EngineVolume(v.Name):
-			list = append(list, fmt.Sprintf("the data of volume %s is replaced: it becomes the Docker volume %s", v.Name, after.EngineVolume(v.Name)))
-		case was.Home != v.Home && v.Home != "":
-			list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home)", v.Name, v.Home))
-		case was.Backup != nil && v.Backup == nil:
-			list = append(list, fmt.Sprintf("volume %s is no longer backed up", v.Name))
-		case v.Prune && !was.Prune:
-			list = append(list, fmt.Sprintf("volume %s will be deleted once it is no longer used (x-jaco-prune)", v.Name))
-		}
+		list = append(list, volumeDangers(before, after, was.Name)...)
 	}
 	for _, was := range before.BackedUp() {
 		if was.HostPath != nil && after.PathBackup(was.HostPath.Path) == nil && !slices.ContainsFunc(after.BackedUp(), func(v *desired.Volume) bool {
@@ -132,6 +117,32 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 				list = append(list, fmt.Sprintf("service %s no longer sees the data that it has in %s", s.Name, was.Target))
 			}
 		}
+	}
+	return list
+}
+
+// volumeDangers lists the dangerous changes of one volume of the old revision.
+func volumeDangers(before, after *desired.Deployment, name string) (list []string) {
+	was, v := before.Volume(name), after.Volume(name)
+	switch {
+	case v == nil && was.Prune:
+		return []string{fmt.Sprintf("volume %s is no longer used and has x-jaco-prune, so a commit with this change deletes its data", name)}
+	case v == nil:
+		return []string{fmt.Sprintf("volume %s is no longer used", name)}
+	}
+	switch isReplaced := before.EngineVolume(name) != after.EngineVolume(name); {
+	case isReplaced && v.Restores():
+		list = append(list, fmt.Sprintf("the data of volume %s is replaced by a backup (x-jaco-restore)", name))
+	case isReplaced:
+		list = append(list, fmt.Sprintf("the data of volume %s is replaced: it becomes the Docker volume %s", name, after.EngineVolume(name)))
+	case was.Home != v.Home && v.Home != "":
+		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home)", name, v.Home))
+	}
+	if was.Backup != nil && v.Backup == nil {
+		list = append(list, fmt.Sprintf("volume %s is no longer backed up", name))
+	}
+	if v.Prune && !was.Prune {
+		list = append(list, fmt.Sprintf("volume %s will be deleted once it is no longer used (x-jaco-prune)", name))
 	}
 	return list
 }
