@@ -44,6 +44,24 @@ func TestVolumeIsNotCreatedBesideUnknownBackups(t *testing.T) {
 	})
 }
 
+func TestVolumeWithoutBackupSettingDoesNotWaitForTarget(t *testing.T) {
+	withRestore(t, func(*desired.Volume) {}, func(w *world) {
+		w.store("3 orders", time.Hour, backup.Info{Verification: cluster.VerifiedReadBack})
+		w.archive.breaks("main", backup.ErrTargetUnavailable)
+		w.plan("jaco_shop_data")
+		w.state.assign(assigned("a")...)
+		w.advance(time.Minute)
+		w.wantWait("jaco_shop_data", "to start empty even if backups exist, remove x-jaco-backup")
+
+		view := backedUp(nil)
+		view.Deployments["shop"].Desired.Volumes[0].Backup = nil
+		w.state.accept(view)
+		w.advance(time.Minute)
+		w.expect("a=Running")
+		w.wantContent("jaco_shop_data", "")
+	})
+}
+
 func TestFoundCopyDoesNotAllowAnEmptyStart(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
 		w.store("3 orders", time.Hour, backup.Info{Verification: cluster.VerifiedReadBack})

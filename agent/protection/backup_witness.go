@@ -72,8 +72,8 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 		report := listed.complete()
 		_ = l.report(ctx, report, w) // the objection below does not depend on it, and the next attempt repeats it
 		if report.Listing.At.IsZero() {
-			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup",
-				v.Name, report.Listing.Problem)
+			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; "+
+				"make the target available, or to start empty even if backups exist, remove x-jaco-backup", v.Name, report.Listing.Problem)
 		}
 		record, _ := snapshot.Backup(deployment, v.Name)
 		w.Records = slices.Insert(w.Records, 0, report.Update(record))
