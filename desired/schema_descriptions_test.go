@@ -51,7 +51,7 @@ var clusterDescriptions = map[string]string{
 	"dashboard.allow":  "The addresses and prefixes that may reach the login page. The default is all clients.",
 	"dashboard.domain": "The dashboard's domain. No deployment may have a route on it.",
 	"dashboard.login":  "The authentication method. The default is token.",
-	"dashboard.tls":    "The source of the certificate: an ACME CA (auto, the default), or the cluster's CA (internal).",
+	"dashboard.tls":    "The source of the certificate: an ACME CA (auto, the default), or the internal CA (internal).",
 
 	"ingress":                              "The settings of the reverse proxy.",
 	"ingress.acme":                         "The CA that issues certificates for routes with tls: auto.",
