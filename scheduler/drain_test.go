@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
@@ -70,6 +71,27 @@ func (m *sim) stays(node string) []string {
 		out = append(out, s.Replica+": "+s.Reason)
 	}
 	return out
+}
+
+// A drain does not prevent a failover, so it must not promise that the replica only waits for its node.
+func TestDrainWarnsOfFailover(t *testing.T) {
+	m, holder := newLossSim(t)
+	m.setAvailability(holder, desired.NodeDrain)
+	m.settled(t)
+	want := []string{"shop/db.1: volume jaco_shop_data is on this node, and a failover may replace it with its last backup while the node is off; " +
+		"to prevent that, remove x-jaco-failover until the node is back"}
+	if diff := cmp.Diff(want, m.stays(holder)); diff != "" {
+		t.Fatalf("staying replicas (-want +got):\n%s", diff)
+	}
+
+	m.volumeOf().Failover = nil
+	m.lose(holder, time.Hour)
+	for range 5 {
+		m.plan()
+	}
+	if v := m.record(holder, shopData); v.FailingOver() || len(m.volumes.records) != 1 {
+		t.Errorf("without x-jaco-failover, the volume has %d copies, and the node's copy is %+v", len(m.volumes.records), v)
+	}
 }
 
 // TestDrain drains a node, reboots it, and makes it active again.

@@ -119,6 +119,9 @@ func (l *failoverGroup) failoverOf(d *volumeCopy) *desired.Volume {
 	return nil
 }
 
+// failsOver reports whether a volume's declaration, which may be nil, enables failover.
+func failsOver(v *desired.Volume) bool { return v != nil && v.Failover != nil }
+
 // failoverBlocker returns why the failover cannot start now and what the user can do about it. It
 // returns "" if the failover can start.
 func (p *pass) failoverBlocker(l *failoverGroup) string {
@@ -296,7 +299,7 @@ func (p *pass) finishFailovers() {
 	}
 	for _, lost := range pending {
 		returned := p.nodes.isReady(lost.Node) && p.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
-		if v := p.declaration(lost.DockerName); lost.FailingOver() && (v == nil || v.Failover == nil || returned && !p.partlyFailedOver(lost)) {
+		if v := p.declaration(lost.DockerName); lost.FailingOver() && (!failsOver(v) || returned && !p.partlyFailedOver(lost)) {
 			p.cancelFailover(lost)
 		}
 	}
