@@ -23,8 +23,8 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	}
 	if !isEncrypted(name) {
 		rep.addf(at.line, at.name, "%s", refused(notPlanned,
-			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, "+
-				"and encrypt it: "+c.encryptCommand(file.Path)))
+			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt; "+
+				"then "+c.encryptAdvice("FILE")))
 		return none, nil, false
 	}
 	data, known := c.envFiles[layer]
@@ -45,8 +45,8 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	switch {
 	case errors.Is(err, sops.ErrNotEncrypted):
 		c.fileReport(name).addf(0, "",
-			"%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
-			err, c.encryptCommand(file.Path))
+			"%s, so anyone with access to the repository can read it: %s; if you have committed it, change its secrets, because the plaintext stays in the history",
+			err, c.encryptAdvice(file.Path))
 		return none, nil, false
 	case err != nil:
 		c.fileReport(name).addf(0, "", "%s", err)
@@ -94,10 +94,11 @@ func (c *compilation) parseEncrypted(layer string, data []byte) (*sops.File, err
 	return parsed.file, parsed.err
 }
 
-// encryptCommand returns the command that encrypts a file for this deployment. It ignores .sops.yaml, because sops
-// fails if that file has no rule for the folder.
-func (c *compilation) encryptCommand(file string) string {
-	return fmt.Sprintf(`sops --config /dev/null encrypt --in-place --age "$(jaco status recipient %s)" %s`, deploymentReference(c.name, c.folder, c.environmentName), file)
+// encryptAdvice explains how to encrypt a file for this deployment. It relies on .sops.yaml, because a file that is
+// encrypted only for the deployment can never be edited again.
+func (c *compilation) encryptAdvice(file string) string {
+	return fmt.Sprintf("list the output of `jaco status recipient %s` and your own key in .sops.yaml, and run `sops encrypt --in-place %s`",
+		deploymentReference(c.name, c.folder, c.environmentName), file)
 }
 
 // readEncryptedEnv is like readEncrypted for a file of variables. SOPS does not encrypt their names, so no

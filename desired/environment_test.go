@@ -187,7 +187,7 @@ func TestEnvironmentAdviceCanBePasted(t *testing.T) {
 	_, err := CompileWith(folder, "shop--staging", "deployments/shop", Options{Environment: "staging"})
 	for _, want := range []string{
 		"- {deployment: shop, environments: [staging], privileges: [clear-secrets, privileged]}",
-		`"$(jaco status recipient shop@staging)" deployments/shop/env/staging/db.txt`,
+		"`jaco status recipient shop@staging`",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("missing %s in:\n%v", want, err)

@@ -59,12 +59,13 @@ func newRecipient(global *globalFlags) *cobra.Command {
 		Use:   "recipient DEPLOYMENT|cluster",
 		Short: "Print the age recipient for encrypting secrets",
 		Long: `Print the age recipient (public key) for the secrets of a deployment, or of
-cluster.yaml. The deployment need not exist yet.
+cluster.yaml. The deployment need not exist yet. List the recipient in .sops.yaml
+together with your own key, so that you can edit the secrets later.
 
 Each deployment has its own recipient, and cannot decrypt secrets that were
 encrypted for another deployment. For one environment of a deployment, write
 DEPLOYMENT@ENVIRONMENT, and ask the cluster that runs the environment.`,
-		Example: "  sops --config /dev/null encrypt --in-place --age \"$(jaco status recipient shop)\" deployments/shop/db.sops.env",
+		Example: "  jaco status recipient shop\n  jaco status recipient shop@staging",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkUnitArgument(args[0]); err != nil {
