@@ -100,6 +100,8 @@ type reviewSession struct {
 	sign   bool
 	branch *branchForecaster
 	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
+	// requests has a line for each request tag that waits for approval, which a review cannot give.
+	requests []string
 }
 
 // reviewPullRequest reviews the commit that --head names. An empty name selects all changes.
@@ -153,6 +155,7 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 		groups, err = r.rollback(ctx, flags.to)
 	} else {
 		groups, err = r.waiting(ctx)
+		s.requests = waitingRequests(st, r.unit)
 	}
 	if err != nil {
 		return err
@@ -166,6 +169,19 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	}
 	_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
 	return err
+}
+
+// waitingRequests describes the one-off commands and rollbacks that lack an approval. An empty unit selects all deployments.
+func waitingRequests(st *status.Status, unit string) (lines []string) {
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		for _, action := range d.Actions {
+			if action.Approve != "" && (unit == "" || unit == d.Name) {
+				lines = append(lines, sanitize("The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName()))
+			}
+		}
+	}
+	return lines
 }
 
 // awaitHead makes the cluster poll the repository, and waits briefly until it has verified the branch head. If that
@@ -192,7 +208,10 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 	if s.output == "json" || s.output == "yaml" {
 		return nil, s.encode(groups)
 	}
-	if len(groups) == 0 {
+	for _, line := range s.requests {
+		fmt.Fprintln(s.out, line)
+	}
+	if len(groups)+len(s.requests) == 0 {
 		_, err := fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
 		return nil, err
 	}

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -76,13 +78,26 @@ func (g *globalFlags) checkSocket(goos string) error {
 	if g.changed("socket") || goos == "linux" && !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	hint := "To read from a cluster, set " + envServer + " and " + envToken + ", or run `jaco bootstrap context create`."
+	hint := remoteAccessHint()
 	if goos != "linux" {
 		return withHint(errors.New("no server is selected, and this machine is not a node: jacod runs only on Linux"),
 			hint+"\nRun commands that set up a node on that node.")
 	}
 	return withHint(fmt.Errorf("cannot reach jacod at %s: the socket does not exist", g.socket),
 		"On a node, check that jacod is running (systemctl status jacod).\n"+hint)
+}
+
+// remoteAccessHint explains how to select a cluster, with a stored context if there is one.
+func remoteAccessHint() string {
+	stored, err := loadContexts()
+	if err != nil || len(stored.Contexts) == 0 {
+		return "To read from a cluster, set " + envServer + " and " + envToken + ", or run `jaco bootstrap context create`."
+	}
+	var commands []string
+	for _, name := range slices.Sorted(maps.Keys(stored.Contexts)) {
+		commands = append(commands, "`jaco bootstrap context use "+name+"`")
+	}
+	return "To read from a cluster, run " + strings.Join(commands, " or ") + "."
 }
 
 // checkRemote validates a remote endpoint and --ca-hash, and returns the endpoint's read token.

@@ -232,6 +232,7 @@ type verifyingNode struct {
 	tip      signing.Hash
 	pending  []signing.Pending
 	outdated []signing.Reapproval
+	actions  map[string][]status.Action // by deployment
 }
 
 func (n *verifyingNode) Position() rpc.Position {
@@ -254,7 +255,7 @@ func (n *verifyingNode) Status() *status.Status {
 		Sync:    status.Sync{Branch: "main", Head: n.tip.String(), Accepted: n.at.Commit.String(), Signers: []string{"alice"}},
 	}
 	for name, u := range n.at.Units {
-		st.Deployments = append(st.Deployments, status.Deployment{Name: name, Environment: u.Environment})
+		st.Deployments = append(st.Deployments, status.Deployment{Name: name, Environment: u.Environment, Actions: n.actions[name]})
 	}
 	for _, o := range n.outdated {
 		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})

@@ -72,6 +72,7 @@ func TestPlanReadsWhatGitWouldCommit(t *testing.T) {
 }
 
 func TestMissingSocketExplainsRemoteAccess(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	present := filepath.Join(t.TempDir(), "jaco.sock")
 	check(t, os.WriteFile(present, nil, 0o600))
 	for _, test := range []struct {

@@ -54,6 +54,11 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 	if outcome.note != "" {
 		defer fmt.Fprintln(retry.notes, outcome.note)
 	}
+	if flags.revision == "" {
+		if warning := unpushedWarning(ctx, ".", last.Sync.Branch); warning != "" {
+			defer fmt.Fprintln(retry.notes, warning)
+		}
+	}
 	addFailedLogs(ctx, client, last, t, flags.output)
 	if err = showStatus(last, t, flags.output, out); err != nil && outcome.converged {
 		return err

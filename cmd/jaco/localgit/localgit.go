@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"strconv"
 	"strings"
 
 	"github.com/jaco-sh/jaco/signing"
@@ -79,6 +80,17 @@ func MergeTree(ctx context.Context, dir string, tip, head signing.Hash) (tree si
 		return tree, false, fmt.Errorf("git merge-tree: %w", cmp.Or(err, errParse))
 	}
 	return tree, err != nil, nil // git exits with 1 after a conflict
+}
+
+// Unpushed counts the commits of a local branch that its upstream lacks. It returns 0 if the branch is not checked
+// out, or has no upstream.
+func Unpushed(ctx context.Context, dir, branch string) int {
+	if current, _ := Output(ctx, dir, "symbolic-ref", "--quiet", "HEAD"); strings.TrimSpace(current) != "refs/heads/"+branch {
+		return 0
+	}
+	out, _ := Output(ctx, dir, "rev-list", "--count", "@{upstream}..HEAD", "--")
+	count, _ := strconv.Atoi(strings.TrimSpace(out))
+	return count
 }
 
 // IgnoredFiles lists the existing files and folders that git ignores, below the given paths or else below

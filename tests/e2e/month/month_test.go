@@ -30,6 +30,7 @@ var steps = []step{
 	{"move-blog", moveBlog, after{"team", "second-node"}},
 	{"stop-first", updateStopFirst, after{"team", "second-node"}},
 	{"pull-request", mergeAfterOthers, after{"team"}},
+	{"forgotten-push", forgetToPush, after{"team"}},
 	{"bad-releases", pushBadReleases, after{"team"}},
 	{"floor", failAfterUnrelatedFloor, after{"team"}},
 	{"rollback-setting", rollBackSetting, after{"bad-releases"}},

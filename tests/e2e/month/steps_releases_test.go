@@ -2,6 +2,7 @@ package month
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 )
@@ -33,6 +34,20 @@ func mergeAfterOthers(m *month) {
 
 	m.alice.Run("git merge -q --squash new-greeting")
 	m.push("Greet readers")
+	m.blog.waitForRollout()
+}
+
+// forgetToPush waits for a commit that exists only in alice's clone. The wait must not look like a successful release.
+func forgetToPush(m *month) {
+	m.alice.Run("git pull -q --ff-only")
+	m.blog.configure("late", "none")
+	m.alice.Run("git commit -qaS -m 'Greet late readers'")
+	wait := "jaco status " + m.blog.name + " --wait"
+	m.alice.Run(m.mustPrint(wait, `1 commit on main that is not pushed.* run: (.*)`)[1])
+	m.bob.Run("yes | jaco audit review " + m.blog.name + " --sign")
+	if out := m.alice.Run(wait); strings.Contains(out, "not pushed") {
+		m.t.Errorf("the warning remains after the push:\n%s", out)
+	}
 	m.blog.waitForRollout()
 }
 

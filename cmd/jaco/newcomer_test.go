@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// The tests in this file make the mistakes of a first day, and follow the printed advice.
+
+func TestAuthorCanEditSecretAfterAdvice(t *testing.T) {
+	m := newSecretsTeam(t, "{signers: [alice]}")
+	const file = "deployments/shop/root.sops.txt"
+	check(t, m.Write(map[string]string{file: "n3w-s3cr3t"}))
+	plan := strings.Join(strings.Fields(m.run("", "status plan --offline")), " ")
+	command := regexp.MustCompile("sops [^`]*encrypt [^`]*" + file).FindString(plan)
+	if command == "" {
+		t.Fatalf("the plan has no command that encrypts the file:\n%s", plan)
+	}
+	m.sh(command)
+	wantParts(t, m.run("", "status plan --offline"), "!not encrypted")
+	wantParts(t, m.readableBy("alice"), file)
+}
+
+func TestUnpushedCommitsAreReported(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	m.sh("git push -qu origin main")
+	warning := func() string { return unpushedWarning(t.Context(), m.Dir, "main") }
+	m.propose("deployments/shop/compose.yaml", "s/a0/a1/")
+	m.sh("git checkout -q pr && git branch -qu origin/main")
+	if got := warning(); got != "" {
+		t.Errorf("a commit on another branch gives the warning %q", got)
+	}
+	m.sh("git checkout -q main")
+	m.edit("deployments/shop/compose.yaml", "s/b0/b1/").edit("deployments/shop/compose.yaml", "s/b1/b2/")
+	wantParts(t, warning(), "2 commits on main that are not pushed")
+	m.obey(warning())
+	if got := warning(); got != "" {
+		t.Errorf("after the push, the warning is %q", got)
+	}
+
+	m.sh("git rm -q trust.yaml && git commit -qm 'Become another project'")
+	for _, dir := range []string{m.Dir, t.TempDir()} {
+		if got := unpushedWarning(t.Context(), dir, "main"); got != "" {
+			t.Errorf("outside of a fleet repository, the warning is %q", got)
+		}
+	}
+}
+
+func TestReviewNamesWaitingCommand(t *testing.T) {
+	m := newTeam(t, teamRules(2))
+	m.node.actions = map[string][]status.Action{"shop": {
+		{Tag: "exec/shop/web/2", Action: signing.ActionExec, State: status.TagPending, Approve: "git tag -s …"},
+		{Tag: "exec/shop/web/1", Action: signing.ActionExec, State: status.TagDone},
+	}}
+	m.serve()
+	for _, line := range []string{"audit review", "audit review shop --sign"} {
+		wantParts(t, m.run("", line), "The tag exec/shop/web/2 waits for approval", "run: jaco status shop", "!web/1", "!Nothing to approve")
+	}
+	wantParts(t, m.run("", "audit review cluster"), "Nothing to approve")
+}
+
+func TestUnselectedContextIsNamed(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	check(t, updateContexts(func(f *contextFile) error {
+		f.Contexts["prod"] = storedContext{Server: "127.0.0.1:1"}
+		return nil
+	}))
+	global := globalFlags{socket: filepath.Join(t.TempDir(), "missing.sock"), changed: func(string) bool { return false }}
+	hint := fmt.Sprint(global.checkSocket("linux"))
+	command := regexp.MustCompile("`jaco (bootstrap context use [^`]*)`").FindStringSubmatch(hint)
+	if command == nil {
+		t.Fatalf("the error does not select the stored context:\n%s", hint)
+	}
+	root := newRoot()
+	root.SetArgs(strings.Fields(command[1]))
+	root.SetOut(t.Output())
+	check(t, root.ExecuteContext(t.Context()))
+	if selected, err := global.selectEndpoint(); err != nil || selected.context != "prod" {
+		t.Errorf("after %q, the endpoint is %+v, %v", command[1], selected, err)
+	}
+}
