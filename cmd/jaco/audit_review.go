@@ -100,7 +100,7 @@ type reviewSession struct {
 	sign   bool
 	branch *branchForecaster
 	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
-	// requests has a line for each request tag that waits for approval, which a review cannot give.
+	// requests has a line for each request tag that waits for approval.
 	requests []string
 }
 
@@ -211,8 +211,10 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 	for _, line := range s.requests {
 		fmt.Fprintln(s.out, line)
 	}
-	if len(groups)+len(s.requests) == 0 {
-		_, err := fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
+	if len(groups) == 0 {
+		if len(s.requests) == 0 {
+			_, err = fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
+		}
 		return nil, err
 	}
 	for _, g := range groups {

@@ -60,7 +60,7 @@ func TestReviewNamesWaitingCommand(t *testing.T) {
 	}}
 	m.serve()
 	for _, line := range []string{"audit review", "audit review shop --sign"} {
-		wantParts(t, m.run("", line), "The tag exec/shop/web/2 waits for approval", "run: jaco status shop", "!web/1", "!Nothing to approve")
+		wantParts(t, m.run("", line), "The tag exec/shop/web/2 waits for approval", "run: jaco status shop", "!web/1", "!Nothing to approve", "!error")
 	}
 	wantParts(t, m.run("", "audit review cluster"), "Nothing to approve")
 }
