@@ -23,8 +23,8 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	}
 	if !isEncrypted(name) {
 		rep.addf(at.line, at.name, "%s", refused(notPlanned,
-			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt; "+
-				"then "+c.encryptAdvice("FILE")))
+			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, "+
+				"and encrypt it (docs/deploy/secrets.md)"))
 		return none, nil, false
 	}
 	data, known := c.envFiles[layer]
@@ -95,9 +95,10 @@ func (c *compilation) parseEncrypted(layer string, data []byte) (*sops.File, err
 }
 
 // encryptAdvice explains how to encrypt a file for this deployment. It relies on .sops.yaml, because a file that is
-// encrypted only for the deployment can never be edited again.
+// encrypted only for the deployment can never be edited again. A broader rule could share the file with another environment.
 func (c *compilation) encryptAdvice(file string) string {
-	return fmt.Sprintf("list the output of `jaco status recipient %s` and your own key in .sops.yaml, and run `sops encrypt --in-place %s`",
+	return fmt.Sprintf("check that its first matching rule in .sops.yaml lists only the output of `jaco status recipient %s` and your team's keys, "+
+		"and run `sops encrypt --in-place %s`",
 		deploymentReference(c.name, c.folder, c.environmentName), file)
 }
 

@@ -183,11 +183,13 @@ func TestEnvironmentProblemsNameTheRealFile(t *testing.T) {
 }
 
 func TestEnvironmentAdviceCanBePasted(t *testing.T) {
-	folder := files("compose.yaml", "services: {web: {image: web, privileged: true, secrets: [db]}}\nsecrets: {db: {file: db.txt}}\n", "env/staging/db.txt", "x")
+	compose := "services: {web: {image: web, privileged: true, secrets: [db, key]}}\nsecrets: {db: {file: db.txt}, key: {file: key.sops.txt}}\n"
+	folder := files("compose.yaml", compose, "env/staging/db.txt", "x", "env/staging/key.sops.txt", "x")
 	_, err := CompileWith(folder, "shop--staging", "deployments/shop", Options{Environment: "staging"})
 	for _, want := range []string{
 		"- {deployment: shop, environments: [staging], privileges: [clear-secrets, privileged]}",
-		"`jaco status recipient shop@staging`",
+		"its first matching rule in .sops.yaml lists only the output of `jaco status recipient shop@staging`",
+		"`sops encrypt --in-place deployments/shop/env/staging/key.sops.txt`",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("missing %s in:\n%v", want, err)

@@ -68,7 +68,7 @@ func (b *builder) plaintextSecret(name string) (data, source string, ok bool) {
 	}
 	source = b.resolvePathAt(declared.File, steps)
 	b.need(PrivilegeClearSecrets, "this secret file is not encrypted (to encrypt it, rename it to *.sops.env, *.sops.yaml, "+
-		"*.sops.json or *.sops.txt; then "+b.encryptAdvice("FILE")+")", steps...)
+		"*.sops.json or *.sops.txt, and follow docs/deploy/secrets.md)", steps...)
 	return data, source, true
 }
 
