@@ -23,8 +23,8 @@ import (
 // the git remote.
 const refreshInterval = 2 * time.Second
 
-// blockedDelay is how long a deployment must stay held before --wait fails. A node needs a few seconds to notice that
-// data was copied into a host path.
+// blockedDelay is how long a deployment must stay blocked before --wait fails. A node needs a few seconds to notice that
+// data was copied into a host path, or to verify an approval tag that was just pushed.
 const blockedDelay = 8 * time.Second
 
 // errStopWatch ends a status watch.
@@ -212,7 +212,7 @@ func (a *awaitedHead) check(ctx context.Context, st *status.Status, t target) (w
 type waitOutcome struct {
 	done      bool
 	converged bool
-	blocked   bool   // a deployment is held until a user acts
+	blocked   bool   // a deployment cannot converge until a user acts
 	waiting   string // the lines for waitProgress
 	message   string // why the commit has not converged
 	summary   string // replaces the message if the printed status already has the reason
@@ -260,9 +260,9 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 			pending.add(name+" is being removed", name+" to be removed")
 		case d.Sync == status.AxisInvalid:
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", name, d.Reason), summary: "deployment " + name + " is invalid"}
-		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect: // waiting cannot resolve these states
+		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect:
 			summary := fmt.Sprintf("deployment %s is %s", name, d.Sync)
-			return waitOutcome{done: true, message: summary + ": " + d.Reason, summary: summary}
+			return waitOutcome{blocked: true, message: summary + ": " + d.Reason, summary: summary}
 		case awaitsRetry(d):
 			pending.add(name+" is being retried or rolled back", name+" to be retried or rolled back")
 		case d.Sync == status.AxisHeld && d.RolledBackOnRequest && healthy: // as requested
