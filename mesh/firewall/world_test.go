@@ -138,7 +138,7 @@ ip route add default via 192.168.77.2`)
 func (w *world) join(name, peer string) *host {
 	w.t.Helper()
 	cmd := exec.Command("cat") // keeps the namespace alive until its stdin is closed
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		w.t.Fatal(err)

@@ -53,7 +53,7 @@ func newHost(t testing.TB, name string) *host {
 		t.Skip("network namespaces need root")
 	}
 	cmd := exec.Command("cat") // keeps the namespace alive until its stdin is closed
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -143,12 +143,13 @@ type child struct {
 	ended bool
 }
 
+// start starts a child, which exits when its input is closed. Pdeathsig would kill it as soon as the starting thread
+// exits, which TestAnswersTCP can cause.
 func (h *host) start() *child {
 	h.t.Helper()
 	cmd := exec.Command("nsenter", "-t", strconv.Itoa(h.pid), "-n", "--", os.Args[0])
 	cmd.Env = append(os.Environ(), childEnv+"=1")
 	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		h.t.Fatal(err)
