@@ -31,7 +31,9 @@ reproducible: ## Build the release files of the last commit twice, and compare t
 	build/reproducible.sh $(ARCHES)
 
 .PHONY: release
-release: packages ## Build the packages and sign their checksums (KEY=file, an SSH key listed in build/release_signers)
+release: vulncheck ## Check for vulnerabilities, build the packages and sign their checksums (KEY=file, an SSH key listed in build/release_signers)
+	build/toolchain.sh
+	build/package.sh $(ARCHES)
 	build/sign.sh $(KEY)
 
 .PHONY: image
