@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // olderJacod builds the first release from the git history, unless JACOD_813DD17 names a built
@@ -27,27 +27,12 @@ func olderJacod(t *testing.T) string {
 	if testing.Short() {
 		t.Skip("on purpose: -short; builds another jacod")
 	}
-	ctx := t.Context()
-	root, err := exec.CommandContext(ctx, "git", "rev-parse", "--show-toplevel").Output()
-	if err != nil {
-		t.Skip("not in a clone")
+	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", rig.FirstRelease).Run() != nil {
+		t.Skip("the git history does not contain " + rig.FirstRelease)
 	}
-	top, source := strings.TrimSpace(string(root)), t.TempDir()
-	archive, err := exec.CommandContext(ctx, "git", "-C", top, "archive", "813dd17").Output()
-	if err != nil {
-		t.Skip("the history does not reach back to 813dd17")
-	}
-	unpack := exec.CommandContext(ctx, "tar", "-x", "-C", source)
-	unpack.Stdin = bytes.NewReader(archive)
-	check(t, unpack.Run())
-	program := filepath.Join(source, "older-jacod")
-	// -trimpath lets later runs reuse the build cache.
-	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w -X main.version=813dd17", "-o", program, "./cmd/jacod")
-	build.Dir = source
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build 813dd17: %v\n%s", err, out)
-	}
-	return program
+	bin, err := rig.BuildRelease(t.Context(), rig.FirstRelease, t.TempDir())
+	check(t, err)
+	return filepath.Join(bin, "jacod")
 }
 
 // countingEngine listens on an engine socket, and counts and closes all connections.

@@ -65,6 +65,7 @@ var packingTimes = map[string]time.Time{
 	"5095a4cb": time.Date(2026, 12, 26, 23, 23, 0, 0, time.UTC),
 	"2cc158a1": time.Date(2026, 12, 29, 8, 22, 0, 0, time.UTC),
 	"ca5545e7": time.Date(2026, 12, 31, 3, 9, 0, 0, time.UTC),
+	"0cb93fdd": time.Date(2027, 1, 1, 3, 39, 0, 0, time.UTC),
 }
 
 // compatTime returns the time at which the archive of 813dd17 was made.
@@ -217,6 +218,8 @@ func TestDataOf5095a4cb(t *testing.T) { checkDataOfRelease(t, "5095a4cb", 8) }
 func TestDataOf2cc158a1(t *testing.T) { checkDataOfRelease(t, "2cc158a1", 13) }
 
 func TestDataOfCa5545e7(t *testing.T) { checkDataOfRelease(t, "ca5545e7", 14) }
+
+func TestDataOf0cb93fdd(t *testing.T) { checkDataOfRelease(t, "0cb93fdd", 15) }
 
 // checkDataOfRelease opens the data directory of a release, raises the log format and opens it
 // again. Status, volumes, backup records and the audit log must be the same at every step.

@@ -19,13 +19,22 @@ const launcher = `#!/bin/sh
 exec unshare --mount --propagation slave sh -c 'mount -t tmpfs tmpfs /var/lib && ln -s "$0" /var/lib/jaco && exec "$@"' %q %q "$@"
 `
 
-// TestReleasedDataDirectory boots a node from the archived data directory of the release that has log
-// format 14. The node must raise the format, start its deployments, roll back to a revision that the
-// release has deployed, and deploy a new commit.
+// TestReleasedDataDirectory boots a node from the archived data directory of each release since log
+// format 14. The node must reach the newest format, start its deployments, roll back to a revision
+// that the release has deployed, and deploy a new commit.
 func TestReleasedDataDirectory(t *testing.T) {
+	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease} {
+		t.Run(commit, func(t *testing.T) {
+			skipOlderIfShort(t, commit)
+			checkReleasedDataDirectory(t, commit)
+		})
+	}
+}
+
+func checkReleasedDataDirectory(t *testing.T, commit string) {
 	const name, address = "node-1", "10.90.0.1" // of the archived node
 	ctx, present := t.Context(), presentRelease(t)
-	archive := filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), "cmd/jacod/node/testdata", "data-"+rig.FourthRelease+".tar.gz")
+	archive := filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), "cmd/jacod/node/testdata", "data-"+commit+".tar.gz")
 	image := rig.WebImage("app:1", "1", rig.Must[string](t)(rig.Bin("web")))
 	image.Copies = rig.Must[map[string]string](t)(rig.SharedFiles(ctx, "/bin/echo")) // the healthcheck
 	var dir string

@@ -17,23 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// rollingNodes is the size of the cluster in TestRolling. All five nodes are voters.
-const rollingNodes = 5
-
-// release holds a version and the paths of its jacod and jaco executables.
-type release struct{ version, jacod, jaco string }
-
-// buildRelease builds a released commit.
-func buildRelease(t *testing.T, commit string) release {
-	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), commit, t.TempDir()))
-	return release{commit, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
-}
-
-// presentRelease returns the current code as a release.
-func presentRelease(t *testing.T) release {
-	return release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
-}
-
 // rolling is a cluster that is upgraded manually, one node at a time.
 type rolling struct {
 	*stage.Cluster
@@ -41,38 +24,60 @@ type rolling struct {
 	balancer *balancer
 }
 
-// TestRolling upgrades five nodes from the first release to the current code while clients send
-// requests to a route. After four nodes it downgrades them again, which is possible until the last
-// node is upgraded. After the full upgrade, a downgrade to a version with the same data format must
-// work, and the first release must refuse to start.
+// TestRolling upgrades five voters from the first release to the current code. After the upgrade, a
+// downgrade to a version with the same data format must work, and the first release must refuse to
+// start.
 func TestRolling(t *testing.T) {
-	first := buildRelease(t, rig.FirstRelease)
+	first, present := buildRelease(t, rig.FirstRelease), presentRelease(t)
 	before := release{"v1.0.0", rig.Must[string](t)(rig.Bin("jacod-old")), rig.Must[string](t)(rig.Bin("jaco"))}
-	present := presentRelease(t)
-	f := newRolling(t, first, rollingNodes)
+	f := newRolling(t, first, 5)
+	f.checkNoDowntime(func() {
+		f.upgradeWithDowngrade(first, present)
+		f.install(before, f.Members()...)
+		last := f.Named("n5")
+		f.refuses(last, first)
+		f.install(present, last)
+	})
+}
+
+// TestRollingFromNewestRelease upgrades three voters from the newest release to the current code.
+func TestRollingFromNewestRelease(t *testing.T) {
+	old, present := buildRelease(t, rig.NewestRelease), presentRelease(t)
+	f := newRolling(t, old, 3)
+	f.checkNoDowntime(func() { f.upgradeWithDowngrade(old, present) })
+}
+
+// checkNoDowntime deploys a service, and calls change while clients send requests to the service's
+// route. No request may fail, and no container may be replaced.
+func (f *rolling) checkNoDowntime(change func()) {
+	f.t.Helper()
 	f.Deploy(map[string]string{
-		stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: rollingNodes}),
+		stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: len(f.Members())}),
 		routesFile:         routes,
 	})
 	f.Settle(settleTime)
 	running := f.Started("shop")
-	f.balancer = startBalancer(t, f.Rig.LAN.NetNS, f.Members())
+	f.balancer = startBalancer(f.t, f.Rig.LAN.NetNS, f.Members())
 
-	members := f.Members()
-	last := members[rollingNodes-1]
-	f.install(present, members[:rollingNodes-1]...)
-	f.install(first, members[:rollingNodes-1]...)
-	f.install(present, members...)
-	f.waitForNewestFormat(last, present)
-	f.install(before, members...)
-	f.refuses(last, first)
-	f.install(present, last)
+	change()
 	f.Settle(settleTime)
 
-	f.balancer.lostNothing(t)
+	f.balancer.lostNothing(f.t)
 	if now := f.Started("shop"); !maps.Equal(now, running) {
-		t.Errorf("containers changed from %q to %q", running, now)
+		f.t.Errorf("containers changed from %q to %q", running, now)
 	}
+}
+
+// upgradeWithDowngrade upgrades all nodes but the last and downgrades them again, which is possible
+// until the last node is upgraded. It then upgrades all nodes.
+func (f *rolling) upgradeWithDowngrade(old, present release) {
+	f.t.Helper()
+	members := f.Members()
+	last := len(members) - 1
+	f.install(present, members[:last]...)
+	f.install(old, members[:last]...)
+	f.install(present, members...)
+	f.waitForNewestFormat(members[last], present)
 }
 
 // newRolling creates a cluster that runs the given release. The test starts the edges itself, as a

@@ -13,11 +13,16 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestReleasedWorker runs a service with a volume on a worker of the release that has log format 14,
+// TestReleasedWorker runs a service with a volume on a worker of each release since log format 14,
 // under an upgraded leader. The worker must follow an update and both kinds of rollback. The requested
 // rollback must then last through the worker's upgrade.
 func TestReleasedWorker(t *testing.T) {
-	old, present := buildRelease(t, rig.FourthRelease), presentRelease(t)
+	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease} {
+		t.Run(commit, func(t *testing.T) { checkReleasedWorker(t, buildRelease(t, commit), presentRelease(t)) })
+	}
+}
+
+func checkReleasedWorker(t *testing.T, old, present release) {
 	f := newRolling(t, old, 2)
 	leader, worker := f.Named("n1"), f.Named("n2")
 	shop := func(environment string) map[string]string {
@@ -54,7 +59,7 @@ volumes:
 	running := f.Started("shop")
 	f.upgrade(worker, present)
 	f.waitForNewestFormat(worker, present)
-	f.Deploy(map[string]string{"README.md": "The first commit in the new log format.\n"})
+	f.Deploy(map[string]string{"README.md": "The first commit after the upgrade.\n"})
 	f.waitForMessage(status.AxisHeld, content)
 	if now := f.Started("shop"); !maps.Equal(now, running) {
 		t.Errorf("the upgrade replaced containers: %q became %q", running, now)

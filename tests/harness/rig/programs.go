@@ -130,8 +130,15 @@ const ThirdRelease = "2cc158a1"
 // FourthRelease is the released commit with log format 14.
 const FourthRelease = "ca5545e7"
 
+// FifthRelease is the released commit with log format 15.
+const FifthRelease = "0cb93fdd"
+
+// NewestRelease is the only release that the short form of suite upgrade builds.
+const NewestRelease = FifthRelease
+
 // BuildRelease builds jacod and jaco from a commit in this repository's history. It returns the
-// subdirectory of dir that contains the binaries.
+// subdirectory of dir that contains the binaries. It uses the flags of BuildStatic, so the
+// dependencies come from the build cache, and only the release's own packages are compiled.
 func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
@@ -142,7 +149,7 @@ func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
 	for _, command := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
-		{"go", "-C", dir, "build", "-ldflags", "-X main.version=" + commit, "-o", bin + "/", "./cmd/jacod", "./cmd/jaco"},
+		{"go", "-C", dir, "build", "-ldflags", "-s -w -X main.version=" + commit, "-o", bin + "/", "./cmd/jacod", "./cmd/jaco"},
 	} {
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
