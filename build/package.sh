@@ -9,6 +9,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# "make release" refuses another toolchain. Other builds may use the installed Go.
+build/toolchain.sh || echo "package: warning: continuing with $(go env GOVERSION)" >&2
+
 version=$(build/version.sh)
 clients=
 if [ $# -eq 0 ]; then

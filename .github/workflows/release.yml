@@ -19,6 +19,9 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: go.mod
+      # make release repeats these checks. Here they fail before hours of tests.
+      - run: make vulncheck
+      - run: build/toolchain.sh
       # build/deps.sh installs Docker Compose, Traefik and sops with micromamba.
       - run: |
           "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/micromamba" --override-channels -c conda-forge micromamba
