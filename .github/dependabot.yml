@@ -4,7 +4,10 @@ updates:
     directory: /
     schedule: {interval: weekly}
     groups:
-      modules: {update-types: [minor, patch]}
+      modules:
+        update-types: [minor, patch]
+        # raft 1.8.0 does not compile with raft-boltdb 2.3.1, and would block the whole group.
+        exclude-patterns: ["github.com/hashicorp/raft*"]
   - package-ecosystem: gomod
     directories: ["/build/tools/*"]
     schedule: {interval: monthly}
