@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"errors"
 	"slices"
 	"time"
 
@@ -15,6 +14,10 @@ import (
 // timeouts, and sometimes three. To shorten that, each voter makes raft check as soon as the
 // timeout has expired. Voters take turns, so that they do not split the vote. Raft still decides
 // whether the leader has been silent for long enough.
+//
+// Raft's random check must not run before a voter's turn either. If it coincided with another voter's
+// turn, both voters would win the pre-vote and vote for themselves, and the cluster would have no
+// leader for another election timeout. A voter therefore extends raft's timeout until its turn.
 
 // turnsInTimeout staggers the voters' checks for a lost leader: each voter checks
 // Config.Heartbeat/turnsInTimeout later than the previous voter. That delay is long enough for an
@@ -39,10 +42,12 @@ func (c *Consensus) watchLeaderTimeout(r *raft.Raft, overdue *time.Timer, stop <
 			continue
 		}
 		patience := c.cfg.Heartbeat + time.Duration(turn)*c.cfg.Heartbeat/turnsInTimeout
-		if left := patience - time.Since(r.LastContact()); left > 0 {
-			overdue.Reset(left)
-		} else {
-			c.triggerLeaderCheck(r)
+		restore := c.extendTimeouts(r, patience)
+		select {
+		case <-time.After(patience - time.Since(r.LastContact())):
+			restore()
+		case <-stop:
+			return
 		}
 	}
 }
@@ -59,17 +64,31 @@ func turnOf(node, leader raft.ServerID, servers []raft.Server) int {
 	return slices.Index(followers, node)
 }
 
-// triggerLeaderCheck makes raft check immediately whether the leader has timed out. Raft runs that
-// check whenever its heartbeat timeout is shortened, so this function raises the timeout by 1 ns
-// and then restores it.
-func (c *Consensus) triggerLeaderCheck(r *raft.Raft) {
+// extendTimeouts raises raft's heartbeat timeout to patience, and by at least 1 ns. The returned
+// function restores the timeout. That makes raft check immediately whether the leader has timed
+// out, because raft runs the check whenever its heartbeat timeout is shortened.
+func (c *Consensus) extendTimeouts(r *raft.Raft, patience time.Duration) (restore func()) {
 	c.timeoutsMu.Lock()
 	defer c.timeoutsMu.Unlock()
-	timers := r.ReloadableConfig()
-	longer := timers
-	longer.HeartbeatTimeout++
-	longer.ElectionTimeout++
-	if err := errors.Join(r.ReloadConfig(longer), r.ReloadConfig(timers)); err != nil {
+	before := r.ReloadableConfig()
+	extended := max(patience, before.HeartbeatTimeout+1)
+	c.reloadTimeouts(r, extended, max(extended, before.ElectionTimeout))
+	return func() {
+		c.timeoutsMu.Lock()
+		defer c.timeoutsMu.Unlock()
+		// If this node's role has changed meanwhile, setTimeouts has replaced the timeouts.
+		if r.ReloadableConfig().HeartbeatTimeout == extended {
+			c.reloadTimeouts(r, before.HeartbeatTimeout, before.ElectionTimeout)
+		}
+	}
+}
+
+// reloadTimeouts changes raft's timeouts. The caller must hold c.timeoutsMu.
+func (c *Consensus) reloadTimeouts(r *raft.Raft, heartbeat, election time.Duration) {
+	settings := r.ReloadableConfig()
+	settings.HeartbeatTimeout = heartbeat
+	settings.ElectionTimeout = election
+	if err := r.ReloadConfig(settings); err != nil {
 		c.cfg.Logger.Warn("cannot change raft's timeouts", "error", err)
 	}
 }

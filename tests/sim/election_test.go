@@ -6,37 +6,35 @@ import (
 	"time"
 )
 
-// TestLostLeaderIsReplacedSoon checks that a cluster of three or five nodes elects a new leader
-// quickly. Raft's own timers are random and cannot be seeded. Rarely, one of them fires during
-// another voter's turn and splits the vote, so one of the four elections may need a second round.
+// TestLostLeaderIsReplacedSoon checks that a cluster of three or five nodes elects a new leader in
+// the first round. A split vote takes at least two timeouts of 720 ms.
 func TestLostLeaderIsReplacedSoon(t *testing.T) {
 	const (
-		soon    = 950 * time.Millisecond // the timeout, two candidates' turns, and an election
-		atWorst = 5 * time.Second
+		soon       = 1100 * time.Millisecond // the timeout, the turns of four voters, and an election
+		statusTime = 50 * time.Millisecond   // for reading the status of all nodes
 	)
 	f := newFleet(t, extras{})
 	nodes := func(dice *rand.Rand) int { return 3 + 2*dice.IntN(2) }
 	playSeeds(t, f, 11, 4, nodes, func(p *player) {
-		var slow []time.Duration
 		for range 4 {
 			p.pass(time.Minute) // until the voters are promoted and have the whole log
 			leader := p.leader()
 			p.say("%s crashes", leader.name)
-			leader.crash()
+			// crash reconnects the machine when it returns. A heartbeat that was in flight would arrive
+			// then, and restart a voter's timeout.
+			for _, m := range p.machines {
+				p.network.set(way{leader.address, m.address}, m == leader)
+			}
 			lost := time.Now()
-			for ; p.leader() == nil; <-time.After(10 * time.Millisecond) {
-				if time.Since(lost) > atWorst {
-					p.fail("no leader %s after %s was lost", atWorst, leader.name)
-					return
-				}
+			leader.crash()
+			<-time.After(soon - time.Since(lost))
+			// A node that still follows the lost leader takes a second to return its status.
+			if p.leader() == nil || time.Since(lost) > soon+statusTime {
+				p.fail("no leader %s after %s was lost", soon, leader.name)
+				return
 			}
-			if took := time.Since(lost); took > soon {
-				slow = append(slow, took)
-			}
+			p.network.heal()
 			leader.start()
-		}
-		if len(slow) > 1 {
-			p.fail("elections took %v, want at most one above %s", slow, soon)
 		}
 	})
 }
