@@ -276,7 +276,6 @@ func TestAmbiguousPathNeedsBothLogins(t *testing.T) {
 }
 
 func TestBrokenAuthServiceFailsClosed(t *testing.T) {
-	w := start(t, func(o *Options) { o.AuthTimeout = time.Second })
 	received := make(chan *wireRequest, 16)
 	web := recorder(t, nil, received)
 	responding := func(text string) []Backend {
@@ -304,9 +303,16 @@ func TestBrokenAuthServiceFailsClosed(t *testing.T) {
 		"failing":   {responding("HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n"), 500},
 		"unchanged": {responding("HTTP/1.1 304 Not Modified\r\n\r\n"), 304},
 	} {
-		w.set(Config{Routes: []Route{withForwardAuth(plain("a.example", "/", web), test.backends...)}})
-		if got := w.get("a.example", "/", withSession); got.status != test.status || len(received) > 0 {
-			t.Errorf("%s: status %d, want %d; the service received %d requests", name, got.status, test.status, len(received))
-		}
+		t.Run(name, func(t *testing.T) {
+			timeout := waitTimeout
+			if test.status == http.StatusGatewayTimeout {
+				timeout = 100 * time.Millisecond
+			}
+			w := start(t, func(o *Options) { o.AuthTimeout = timeout })
+			w.set(Config{Routes: []Route{withForwardAuth(plain("a.example", "/", web), test.backends...)}})
+			if got := w.get("a.example", "/", withSession); got.status != test.status || len(received) > 0 {
+				t.Errorf("status %d, want %d; the service received %d requests", got.status, test.status, len(received))
+			}
+		})
 	}
 }

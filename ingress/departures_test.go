@@ -45,11 +45,15 @@ func TestDeparture(t *testing.T) {
 	w.echo(other, "one")
 	d.wants(t)
 
-	old.Stopping, old.Drain = true, 200*time.Millisecond
+	old.Stopping, old.Drain = true, time.Hour
 	w.set(Config{Routes: []Route{plain("a.example", "/", old, young), plain("b.example", "/", young)}})
 	d.Follow()
 	d.wants(t, "old")
 	w.echo(c, "two")
+
+	old.Drain = 200 * time.Millisecond
+	w.set(Config{Routes: []Route{plain("a.example", "/", old, young), plain("b.example", "/", young)}})
+	d.Follow()
 	frame := make([]byte, 4)
 	if err := readRaw(c, frame); err != nil || string(frame) != string(goingAway[:]) {
 		t.Errorf("the client got % x, %v, want the close frame", frame, err)

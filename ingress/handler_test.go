@@ -110,7 +110,6 @@ func TestOptionsOfRoutes(t *testing.T) {
 		{"a header that lies about the address", "closed.example", "/", func(r *http.Request) { r.Header.Set("X-Forwarded-For", "192.0.2.1") }, 403, ""},
 		{"an allowed address", "open.example", "/", nil, 200, "0 bytes"},
 		{"a header that does not come", "slow.example", "/header", nil, 504, ""},
-		{"a body that is slow", "slow.example", "/body", nil, 200, "done"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			edit := test.edit
@@ -122,6 +121,17 @@ func TestOptionsOfRoutes(t *testing.T) {
 			}
 		})
 	}
+	t.Run("a body that is slow", func(t *testing.T) {
+		var got result
+		// On a busy machine even the header can exceed the route's timeout.
+		eventually(t, "a header within the timeout", func() bool {
+			got = w.get("slow.example", "/body")
+			return got.status != http.StatusGatewayTimeout
+		})
+		if got.status != 200 || got.body != "done" {
+			t.Errorf("got %d %q, want 200 %q", got.status, got.body, "done")
+		}
+	})
 	got := w.get("tls.example", "/a?b=c", long)
 	if want := fmt.Sprintf("https://tls.example:%d/a?b=c", w.options.HTTPSPort); got.status != 308 || got.header.Get("Location") != want {
 		t.Errorf("redirected with %d to %q, want 308 to %q", got.status, got.header.Get("Location"), want)

@@ -32,7 +32,7 @@ import (
 )
 
 // waitTimeout is how long a test waits for an expected event.
-const waitTimeout = 8 * time.Second
+const waitTimeout = 30 * time.Second
 
 // testServer is a running Server with helpers for sending requests to it.
 type testServer struct {

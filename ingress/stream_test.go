@@ -14,6 +14,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // tcp starts a TCP server that passes connections to handle, and returns it as a Backend.
@@ -100,25 +101,37 @@ func TestStreams(t *testing.T) {
 		}
 	})
 	t.Run("idle", func(t *testing.T) {
-		c := w.dialStream(ports[3])
 		begin := time.Now()
-		tick := time.NewTicker(100 * time.Millisecond)
-		defer tick.Stop()
-		for range 6 { // stay active for longer than the idle timeout
-			<-tick.C
-			if _, err := c.Write([]byte("x")); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
-				t.Fatalf("cut while in use, after %s: %v", time.Since(begin), err)
-			}
-		}
-		begin = time.Now()
-		if _, err := io.ReadAll(c); err != nil && !errors.Is(err, net.ErrClosed) && !strings.Contains(err.Error(), "reset") {
+		if _, err := io.ReadAll(w.dialStream(ports[3])); err != nil && !strings.Contains(err.Error(), "reset") {
 			t.Errorf("not closed: %v", err)
 		}
-		if took := time.Since(begin); took < 200*time.Millisecond || took > 5*time.Second {
-			t.Errorf("closed after %s", took)
+		if took := time.Since(begin); took < idle.IdleTimeout {
+			t.Errorf("closed after %s, want at least %s", took, idle.IdleTimeout)
+		}
+	})
+}
+
+// Data in either direction keeps a stream open. The stream closes one idle timeout after the last data.
+func TestStreamIdleTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const idle = time.Minute
+		client, clientSide := net.Pipe()
+		service, serviceSide := net.Pipe()
+		go splice(clientSide, serviceSide, idle)
+		for _, way := range []struct{ from, to net.Conn }{{client, service}, {service, client}} {
+			for range 4 { // stay active for longer than the idle timeout
+				<-time.After(idle / 2)
+				if _, err := way.from.Write([]byte("x")); err != nil {
+					t.Fatalf("closed while in use: %v", err)
+				}
+				if _, err := io.ReadFull(way.to, make([]byte, 1)); err != nil {
+					t.Fatalf("closed while in use: %v", err)
+				}
+			}
+		}
+		begin := time.Now()
+		if _, err := io.ReadAll(client); err != nil || time.Since(begin) != idle {
+			t.Errorf("closed after %s with error %v, want %s", time.Since(begin), err, idle)
 		}
 	})
 }

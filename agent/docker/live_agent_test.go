@@ -217,10 +217,6 @@ func (s *liveState) assign(e *Engine, id, service, hash string) {
 		Revision: signing.Hash{1}, SpecHash: hash, Phase: cluster.Assigned}
 }
 
-// driftTimeout is how soon the agent must detect a manual change. The documented limit is two
-// seconds; the rest allows for a busy test machine.
-const driftTimeout = 10 * time.Second
-
 // TestLiveAgent runs replicas through their life cycle on a real engine: start, adoption after an
 // agent restart, manual removal and stop, crash, shutdown and cleanup.
 func TestLiveAgent(t *testing.T) {
@@ -252,11 +248,7 @@ func TestLiveAgent(t *testing.T) {
 	if err := e.Destroy(t.Context(), removed.ContainerID); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
 	s.await(t, "removed", cluster.Failed)
-	if took := time.Since(began); took > driftTimeout {
-		t.Errorf("a manually removed container was detected after %v", took)
-	}
 	if err := e.Stop(t.Context(), stopped.ContainerID); err != nil {
 		t.Fatal(err)
 	}
@@ -297,8 +289,8 @@ func TestLiveAgent(t *testing.T) {
 	stop()
 }
 
-// TestLiveDrift changes running containers manually, and checks that the agent detects each change
-// promptly.
+// TestLiveDrift changes running containers manually, and checks that the agent detects each change.
+// TestLoopManualChanges in package agent checks the delay, in virtual time.
 func TestLiveDrift(t *testing.T) {
 	e := live(t)
 	s := newLiveState(t, e)
@@ -355,11 +347,7 @@ func TestLiveDrift(t *testing.T) {
 		if err := hand.do(t.Context(), r.ContainerID); err != nil {
 			t.Fatalf("%s: %v", id, err)
 		}
-		began := time.Now()
 		failed := s.await(t, id, cluster.Failed)
-		if took := time.Since(began); took > driftTimeout {
-			t.Errorf("%s was noticed after %v", id, took)
-		}
 		if !strings.Contains(failed.Reason, hand.reason) {
 			t.Errorf("%s: reason %q, want %q", id, failed.Reason, hand.reason)
 		}

@@ -107,21 +107,15 @@ func TestSilentNodeFailsInTime(t *testing.T) {
 	through.swallow(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	begin := time.Now()
 	err := peers.Poke(ctx, "node-1")
 	if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrNotLeader) {
 		t.Errorf("a silent node: %v", err)
 	}
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("a call of 200 ms took %v", took)
-	}
 	// A call without a deadline also times out, before gRPC's keepalive would detect the dead node.
-	begin = time.Now()
-	if err := peers.Poke(t.Context(), "node-1"); !errors.Is(err, ErrUnreachable) {
+	// A connection that the keepalive closes does not report DeadlineExceeded.
+	err = peers.Poke(t.Context(), "node-1")
+	if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a silent node, without a deadline: %v", err)
-	}
-	if took := time.Since(begin); took > keepaliveInterval {
-		t.Errorf("a call without a deadline took %v", took)
 	}
 }
 
@@ -166,7 +160,7 @@ func TestRedialBackoffIsBounded(t *testing.T) {
 }
 
 // TestReconnect checks that Peers reconnects after the connection is cut and after the node
-// restarts.
+// restarts. TestRedialBackoffIsBounded checks the delay between attempts.
 func TestReconnect(t *testing.T) {
 	c, server, peers, where := twoNodes(t)
 	server.node.poke = func() error { return nil }
@@ -186,10 +180,6 @@ func TestReconnect(t *testing.T) {
 			if time.Since(begin) > testTimeout {
 				t.Fatalf("%s: still %v", what, err)
 			}
-		}
-		// The delay between attempts is at most maxRedialBackoff plus jitter.
-		if took := time.Since(begin); took > 10*maxRedialBackoff {
-			t.Errorf("%s: it took %v", what, took)
 		}
 	}
 	soon("at first")

@@ -53,6 +53,8 @@ type Listener struct {
 	join   *protocolListener
 	read   *protocolListener
 
+	handshakeTimeout time.Duration // equals the constant handshakeTimeout, unless a test changes it
+
 	mu         sync.Mutex             // guards the fields below
 	handshakes *list.List             // of net.Conn, oldest first
 	members    map[*tls.Conn]struct{} // open connections of members
@@ -97,6 +99,8 @@ func NewListener(port net.Listener, config *tls.Config, logger *slog.Logger) *Li
 		read:       newProtocolListener(port.Addr(), maxReading),
 		handshakes: list.New(),
 		members:    map[*tls.Conn]struct{}{},
+
+		handshakeTimeout: handshakeTimeout,
 	}
 }
 
@@ -255,7 +259,7 @@ func closeConn(e *list.Element) {
 // Before passing it on, handshake calls the function forget, so that Listener.Close no longer
 // aborts the connection as a running handshake.
 func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func()) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.handshakeTimeout)
 	defer cancel()
 	raw := &trackedConn{Conn: accepted}
 	conn := tls.Server(raw, l.config)

@@ -301,9 +301,13 @@ func TestRecheckEndsConnections(t *testing.T) {
 }
 
 // TestSilentConnectionsDoNotStall checks that a member connects immediately, even when many clients
-// have connected without starting a handshake.
+// have connected without starting a handshake. No handshake times out during the test, so a member
+// that had to wait for those clients would never connect.
 func TestSilentConnectionsDoNotStall(t *testing.T) {
 	p := newPair(t)
+	p.listener.mu.Lock() // orders the write before the first handshake
+	p.listener.handshakeTimeout = time.Hour
+	p.listener.mu.Unlock()
 	var silent []net.Conn
 	for range 3 * maxHandshakes {
 		conn, err := net.Dial("tcp", p.address())
@@ -313,12 +317,8 @@ func TestSilentConnectionsDoNotStall(t *testing.T) {
 		defer conn.Close()
 		silent = append(silent, conn)
 	}
-	begin := time.Now()
 	out := p.dial(t, identity.ProtocolRaft)
 	mustPass(t, out, accept(t, p.listener.Raft()))
-	if took := time.Since(begin); took > handshakeTimeout {
-		t.Errorf("a member waited %v", took)
-	}
 	mustEnd(t, silent[0]) // the oldest was evicted
 	p.listener.mu.Lock()
 	under := p.listener.handshakes.Len()

@@ -83,7 +83,7 @@ func (b *box) until(what string, is func(w routing) bool) time.Duration {
 		if is(w) {
 			break
 		}
-		if time.Since(began) > 5*time.Second {
+		if time.Since(began) > time.Minute {
 			b.t.Fatalf("%s: not %s:\n%s", b.name, what, w.lines())
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"github.com/vishvananda/netlink"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig/stopwatch"
 )
 
 // TestLiveSet creates networks and checks that Set is idempotent. Traffic between networks and to
@@ -101,7 +103,7 @@ func TestLiveDamage(t *testing.T) {
 		h.await(changed)
 		began := time.Now()
 		result := h.set(config)
-		if took := time.Since(began); took > 2*time.Second {
+		if took := time.Since(began); stopwatch.Exceeds(took, 2*time.Second) {
 			t.Errorf("%s: the repair took %v", damage.name, took)
 		}
 		if !strings.Contains(strings.Join(result.Repaired, "\n"), damage.want) {

@@ -117,9 +117,15 @@ func TestForwardOverSockets(t *testing.T) {
 		}
 	}
 	stop()
-	begin := time.Now()
-	if reply := ask("udp", 11, 0); reply.Rcode != dns.RcodeServerFailure || time.Since(begin) > firstTryTimeout/2 {
-		t.Errorf("with a closed port %v after %s", reply, time.Since(begin))
+	if reply := ask("udp", 11, 0); reply.Rcode != dns.RcodeServerFailure {
+		t.Errorf("with a closed port: %v", reply)
+	}
+	// A closed port must cause an error, not a timeout. TestForwardRaces checks that the forwarder
+	// then responds without delay.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := exchangeSockets(ctx, "udp", question4("closed.example."), upstream); err == nil || isTimeout(err) {
+		t.Errorf("got %v from a closed port, want a refusal", err)
 	}
 	startUpstream(t, upstream)
 	if reply := ask("udp", 11, 0); reply.Rcode != dns.RcodeSuccess {

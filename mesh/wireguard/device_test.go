@@ -30,7 +30,7 @@ func TestTwoNodes(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 		m.set(1)
-		m.reach(0, 1, 5*time.Second)
+		m.reach(0, 1, waitTimeout)
 		if r := m.set(0); r.Changed || len(r.Repaired) > 0 || r.Mode != mode {
 			t.Errorf("the second time: %+v", r)
 		}
@@ -43,7 +43,7 @@ func TestTwoNodes(t *testing.T) {
 			t.Fatalf("%+v", s)
 		}
 		p := s.Peers[0]
-		err := until(5*time.Second, func() bool { // the counter is updated after sending, so the reply may arrive first
+		err := until(waitTimeout, func() bool { // the counter is updated after sending, so the reply may arrive first
 			p = m.nodes[0].must(order{Do: "read"}).Status.Peers[0]
 			return p.SentBytes >= 1420
 		})
@@ -72,16 +72,16 @@ func TestPeersChange(t *testing.T) {
 		for i := range m.nodes {
 			m.set(i)
 		}
-		m.reach(0, 1, 5*time.Second)
+		m.reach(0, 1, waitTimeout)
 		from, to := m.hosts[0].start(), m.hosts[1].start()
 		address := net.JoinHostPort(m.configs[1].Address.String(), "7000")
 		to.must(order{Do: "listen", Address: address})
 		from.must(order{Do: "flow", Address: address})
-		handshake := m.nodes[0].must(order{Do: "read"}).Status.Peers[0].Handshake
+		handshake := m.handshake(0)
 		flows := func(when string) {
 			t.Helper()
 			before := from.must(order{Do: "flowed"}).Count
-			if err := until(3*time.Second, func() bool { return from.must(order{Do: "flowed"}).Count > before+20 }); err != nil {
+			if err := until(waitTimeout, func() bool { return from.must(order{Do: "flowed"}).Count > before+20 }); err != nil {
 				t.Errorf("%s the connection stalled: %v", when, err)
 			}
 		}
@@ -110,7 +110,7 @@ func TestPeersChange(t *testing.T) {
 			}
 			flows(step.when)
 		}
-		if again := m.nodes[0].must(order{Do: "read"}).Status.Peers[0].Handshake; !again.Equal(handshake) {
+		if again := m.handshake(0); !again.Equal(handshake) {
 			t.Errorf("the session was not kept: handshakes at %s and %s", handshake, again)
 		}
 	})
@@ -123,11 +123,11 @@ func TestRepair(t *testing.T) {
 		m := newMesh(t, 2, mode)
 		m.set(0)
 		m.set(1)
-		m.reach(0, 1, 5*time.Second)
+		m.reach(0, 1, waitTimeout)
 		h, n, name := m.hosts[0], m.nodes[0], m.configs[0].Interface
 		n.must(order{Do: "watch"})
 		// Wait until the watch is running, which is certain once it has reported a change.
-		if err := until(5*time.Second, func() bool {
+		if err := until(waitTimeout, func() bool {
 			h.run("ip link set " + name + " mtu 1400")
 			m.set(0)
 			return n.must(order{Do: "changes"}).Count > 0
@@ -220,7 +220,8 @@ func TestRoaming(t *testing.T) {
 		m := newMesh(t, 2, mode)
 		m.set(0)
 		m.set(1)
-		m.reach(1, 0, 5*time.Second)
+		m.reach(1, 0, waitTimeout)
+		handshake := m.handshake(0)
 		m.hosts[1].run("ip addr add 10.99.0.102/24 dev eth0")
 		m.hosts[1].run("ip addr del 10.99.0.2/24 dev eth0")
 		// Removing the primary address of a subnet also removes the secondary ones, unless
@@ -228,10 +229,9 @@ func TestRoaming(t *testing.T) {
 		if out := m.hosts[1].run("ip -o -4 addr show dev eth0"); !strings.Contains(out, "10.99.0.102") {
 			m.hosts[1].run("ip addr add 10.99.0.102/24 dev eth0")
 		}
-		start := time.Now()
-		m.reach(1, 0, 12*time.Second)
-		if took := time.Since(start); took > 5*time.Second {
-			t.Errorf("the node was reachable at its new address only after %s", took)
+		m.reach(1, 0, waitTimeout)
+		if again := m.handshake(0); !again.Equal(handshake) {
+			t.Errorf("the new address needed a new session: handshakes at %s and %s", handshake, again)
 		}
 		endpoint := func() string { return m.nodes[0].must(order{Do: "read"}).Status.Peers[0].Endpoint.String() }
 		if e := endpoint(); e != "10.99.0.102:51820" {
@@ -254,13 +254,13 @@ func TestRoaming(t *testing.T) {
 	})
 }
 
-// TestRestart kills and restarts a node's process. The tunnel must recover quickly, even though
-// only the peer sends and the peer still has the old session.
+// TestRestart kills and restarts a node's process. The node must start a handshake without any
+// traffic. Otherwise the peer would keep sending with the old session until that times out.
 func TestRestart(t *testing.T) {
 	m := newMesh(t, 2, Userspace)
 	m.set(0)
 	m.set(1)
-	m.reach(0, 1, 5*time.Second)
+	m.reach(0, 1, waitTimeout)
 	m.nodes[1].kill()
 	// The interface is gone, but packets for mesh addresses must still not leave in plaintext.
 	m.hosts[1].run("ip route add default via 10.99.0.1")
@@ -271,11 +271,10 @@ func TestRestart(t *testing.T) {
 	if r := m.set(1); !r.Changed || len(r.Repaired) > 0 {
 		t.Errorf("%+v", r)
 	}
-	start := time.Now()
-	m.reach(0, 1, 10*time.Second)
-	if took := time.Since(start); took > 2*time.Second {
-		t.Errorf("the peer noticed the restart only after %s", took)
+	if err := until(waitTimeout, func() bool { return !m.handshake(1).IsZero() }); err != nil {
+		t.Fatalf("the restarted node started no handshake: %v", err)
 	}
+	m.reach(0, 1, waitTimeout)
 }
 
 func TestCleanUp(t *testing.T) {

@@ -294,6 +294,9 @@ func (w *worker) do(ctx context.Context, o order) (a answer, err error) {
 	return a, err
 }
 
+// waitTimeout is how long a test waits for an expected event.
+const waitTimeout = 30 * time.Second
+
 // until polls condition until it is true or limit has passed.
 func until(limit time.Duration, condition func() bool) error {
 	deadline := time.NewTimer(limit)
@@ -424,6 +427,11 @@ func (m *mesh) reach(i, j int, limit time.Duration) {
 	if err != nil {
 		t.Fatalf("%s does not reach %s: %v", m.hosts[i].name, m.hosts[j].name, err)
 	}
+}
+
+// handshake returns the time of node i's last handshake with its first peer.
+func (m *mesh) handshake(i int) time.Time {
+	return m.nodes[i].must(order{Do: "read"}).Status.Peers[0].Handshake
 }
 
 func (m *mesh) targets(which ...int) (targets []Target) {

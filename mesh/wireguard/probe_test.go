@@ -20,8 +20,8 @@ func TestProbe(t *testing.T) {
 		})
 		m.set(i)
 	}
-	m.reach(0, 1, 5*time.Second)
-	m.reach(0, 2, 5*time.Second)
+	m.reach(0, 1, waitTimeout)
+	m.reach(0, 2, waitTimeout)
 	// A bridge silently drops frames that exceed the MTU of a port.
 	m.lan.run("ip link set p2 mtu 1360")
 	targets := append(m.targets(1, 2), Target{Name: "n4", Address: block(3).Addr().Next()})
@@ -59,7 +59,7 @@ func TestProbeMany(t *testing.T) {
 	m := newMesh(t, 2, Userspace)
 	m.set(0)
 	m.set(1)
-	m.reach(0, 1, 5*time.Second)
+	m.reach(0, 1, waitTimeout)
 	targets := m.targets(1)
 	for i := range 999 {
 		targets = append(targets, Target{Name: fmt.Sprintf("n%d", i), Address: netip.AddrFrom4([4]byte{10, 64, 17 + byte(i/250), byte(i % 250)})})

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -19,8 +20,9 @@ const (
 	asInstalled = "as-installed"
 	asDetached  = "as-detached"
 	asGuard     = "as-guard"
-	// hangTime is the guard's timeout in tests.
-	hangTime = 300 * time.Millisecond
+	// hangTimeEnv is the environment variable that shortens the guard's timeout. Otherwise the timeout
+	// is a minute, so that the guard does not stop a program that is only slow to exit.
+	hangTimeEnv = "JACO_TEST_HANG_TIME"
 )
 
 func TestMain(m *testing.M) {
@@ -54,6 +56,10 @@ func runDetached(dataDir, version string) error {
 }
 
 func runGuard(dataDir, version string) error {
+	hangTime, err := time.ParseDuration(cmp.Or(os.Getenv(hangTimeEnv), "1m"))
+	if err != nil {
+		return err
+	}
 	return NewStore(dataDir, atomicfile.Disk{}).guard(guardedFile, version, hangTime)
 }
 
@@ -116,6 +122,7 @@ func TestProgramCannotBeStarted(t *testing.T) {
 }
 
 func TestProgramHangs(t *testing.T) {
+	t.Setenv(hangTimeEnv, "300ms")
 	dataDir, store := putOnTrial(t, "v2", "#!/bin/sh\nexec sleep 1000\n")
 	if output, failed := start(t, dataDir); output != "" || failed == nil || !strings.Contains(failed.Error(), "terminated") {
 		t.Fatalf("the hanging program was not killed: %q, %v", output, failed)

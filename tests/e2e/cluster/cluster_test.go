@@ -60,10 +60,13 @@ func TestByWebhook(t *testing.T) {
 }
 
 func deployed(t *testing.T, c *stage.Cluster) {
-	commit := c.Commit(shop("first"))
+	files := shop("first")
+	files["cluster.yaml"] = "sync: {interval: 1h}\n" // for followerDelivery
+	commit := c.Commit(files)
 	c.Push()
 	c.Deliver(c.Leader())
 	c.Settle(deployTime)
+	c.Deliver(c.Leader()) // the wait for the next poll may have begun with the old interval
 	c.WantSpread("shop", 3)
 	acceptedByAll(t, c, commit)
 	warned(t, c.Leader().Status(), "")
@@ -74,7 +77,7 @@ func deployed(t *testing.T, c *stage.Cluster) {
 func acceptedByAll(t *testing.T, c *stage.Cluster, commit string) {
 	t.Helper()
 	for _, m := range c.Running() {
-		m.Eventually(10*time.Second, "all to have accepted "+commit[:12], func(st *status.Status) (bool, string) {
+		m.Eventually(deployTime, "all to have accepted "+commit[:12], func(st *status.Status) (bool, string) {
 			ok := stage.Node(st, st.Cluster.Node) != nil && st.Sync.Accepted == commit && st.Sync.Anchor == c.Anchor && len(st.Sync.Signers) == 1
 			for i := range st.Nodes {
 				ok = ok && st.Nodes[i].Accepted == commit
@@ -100,12 +103,13 @@ func followerDelivery(t *testing.T, c *stage.Cluster) {
 		if m.Name() == leader.Name() {
 			continue
 		}
-		commit := c.Commit(shop("told to " + m.Name()))
+		files := shop("told to " + m.Name())
+		files["cluster.yaml"] = "sync: {interval: 30s}\n"
+		commit := c.Commit(files)
 		c.Push()
 		c.Deliver(m)
-		// Without the webhook, the next poll would take up to 30 seconds, which exceeds this
-		// timeout.
-		c.Eventually(15*time.Second, "the commit from the webhook to be accepted", func(st *status.Status) (bool, string) {
+		// The next poll is an hour away, so only the webhook can cause a fetch.
+		c.Eventually(deployTime, "the commit from the webhook to be accepted", func(st *status.Status) (bool, string) {
 			return st.Sync.Accepted == commit, stage.Summary(st)
 		})
 		c.Settle(deployTime)

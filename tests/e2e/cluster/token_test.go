@@ -28,7 +28,7 @@ func refusedTokens(t *testing.T, c *stage.Cluster) {
 
 	expired := leader.Token("--ttl", "1s")
 	until := time.Now().Add(1100 * time.Millisecond)
-	rig.Eventually(t, 5*time.Second, "the token to expire", func(context.Context) (bool, string) {
+	rig.Eventually(t, time.Minute, "the token to expire", func(context.Context) (bool, string) {
 		return time.Now().After(until), "the token has not expired yet"
 	})
 	refused(first, leader, expired, "expired at", "`jaco bootstrap token`")

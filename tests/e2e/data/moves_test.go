@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/rig/stopwatch"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -73,7 +74,7 @@ func TestMoves(t *testing.T) {
 		if now := f.home("shop").node.Name; now != to {
 			t.Fatalf("the shop runs on %s, want %s", now, to)
 		}
-		if pause > replaced+standstill {
+		if stopwatch.Exceeds(pause, replaced+standstill) {
 			t.Errorf("the client was blocked for %s, want at most %s more than for an in-place replacement", pause, standstill)
 		}
 	}

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { rig.Main(m, "dns") }
 const (
 	settleTime = 60 * time.Second
 	// answerTime is the timeout for DNS on every node to reflect a settled change.
-	answerTime = 5 * time.Second
+	answerTime = 30 * time.Second
 	// checkEvery is the healthcheck interval.
 	checkEvery = time.Second
 	// libcImage is the peer image plus the host's getent and C library.

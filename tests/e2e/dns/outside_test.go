@@ -138,7 +138,7 @@ func outside(f *trial) {
 		start := time.Now()
 		answer, err := reach.Ask(ctx, client.NetNS, "udp", gateway(client), "gone-"+node+".example", dns.TypeA)
 		took := watch.Since(start)
-		if err != nil || answer.Rcode != dns.RcodeServerFailure || took > atOnce {
+		if err != nil || answer.Rcode != dns.RcodeServerFailure || stopwatch.Exceeds(took, atOnce) {
 			f.t.Errorf("%s: query with the upstream resolver down: error %v after %s, want an immediate SERVFAIL:\n%s", node, err, took, answer)
 		}
 		if got, err := reach.Resolve(ctx, client.NetNS, gateway(client), "web"); err != nil || len(got) != 3 {

@@ -63,7 +63,7 @@ func quorumLost(f *trial) {
 	gone := f.but(left)
 	accepted := left.Status().Sync.Accepted
 	f.Kill(gone...)
-	left.Eventually(20*time.Second, "status to name the missing voters", cutOff("1 more of the voters", gone[0].Name(), gone[1].Name()))
+	left.Eventually(settleTime, "status to name the missing voters", cutOff("1 more of the voters", gone[0].Name(), gone[1].Name()))
 	f.push(left, nil)
 	if said := left.JacoFails(1, "bootstrap", "token"); !strings.Contains(said, "cannot issue a token: the cluster has no leader") {
 		f.t.Errorf("bootstrap token without quorum = %s, want a no-leader error", said)
@@ -93,7 +93,7 @@ func minorityCutOff(f *trial) {
 		node := nodeIn(st, alone.Name())
 		return node.State == cluster.NodeDown && node.Reason != "", stage.Summary(st)
 	}, rest...)
-	alone.Eventually(10*time.Second, "status to report that the node is cut off", cutOff(rest[0].Name(), rest[1].Name()))
+	alone.Eventually(settleTime, "status to report that the node is cut off", cutOff(rest[0].Name(), rest[1].Name()))
 	if got := alone.Status().Sync.Accepted; got != accepted {
 		f.t.Errorf("the minority accepted commit %s without quorum", got)
 	}

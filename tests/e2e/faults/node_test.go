@@ -56,9 +56,9 @@ func engineKilled(f *trial) {
 		node := nodeIn(st, m.Name())
 		return node.State == cluster.NodeNotReady && strings.Contains(node.Reason, "Docker Engine"), node.Reason + "\n" + stage.Summary(st)
 	}
-	f.Eventually(20*time.Second, m.Name()+" to be not ready because of its engine", told)
+	f.Eventually(settleTime, m.Name()+" to be not ready because of its engine", told)
 	f.pass(12 * time.Second) // longer than the timeout after which a silent node is down
-	f.Eventually(5*time.Second, m.Name()+" to remain not ready", told)
+	f.Eventually(settleTime, m.Name()+" to remain not ready", told)
 	f.Check(m.Node.Engine.Start(f.t.Context()))
 	f.Settle(settleTime)
 	f.unchanged(before, "calm", "busy")
@@ -75,7 +75,7 @@ func wiped(f *trial) {
 	if err := m.Start(f.t.Context()); err == nil { // Start succeeds if the socket existed briefly
 		select {
 		case <-m.Proc().Done():
-		case <-time.After(10 * time.Second):
+		case <-time.After(settleTime):
 			f.T.Fatal("jacod kept running without its raft log")
 		}
 	}

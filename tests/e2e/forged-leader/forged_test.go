@@ -30,7 +30,7 @@ const early = 30 * time.Minute
 const (
 	replicas = 3
 	// soon is the timeout for a node to verify a log entry.
-	soon = 15 * time.Second
+	soon = time.Minute
 	// patience is the time for which an agent tolerates excess replicas (agent.Config.RejectAfter),
 	// plus a margin.
 	patience = 60 * time.Second

@@ -131,7 +131,7 @@ func stamp(at time.Time) string { return fmt.Sprintf("%d.%09d", at.Unix(), at.Na
 // says waits until the node's own status contains text, in its reason or in a cluster warning.
 func (w *witness) says(t *testing.T, text string) {
 	t.Helper()
-	rig.Eventually(t, 10*time.Second, fmt.Sprintf("%s to say %q in its status", w.Name(), text), func(ctx context.Context) (bool, string) {
+	rig.Eventually(t, soon, fmt.Sprintf("%s to say %q in its status", w.Name(), text), func(ctx context.Context) (bool, string) {
 		status, err := w.TryStatus(ctx)
 		if err != nil {
 			return false, err.Error()

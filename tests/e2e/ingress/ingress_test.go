@@ -23,7 +23,7 @@ const (
 	nodes      = 4
 	settleTime = 60 * time.Second
 	// serveTime is how long it may take until every node serves a route.
-	serveTime = 10 * time.Second
+	serveTime = 30 * time.Second
 	// checkEvery is the healthcheck interval.
 	checkEvery = time.Second
 	// routesFile is the path of the file that declares the routes.

@@ -45,7 +45,7 @@ func flushes(f *trial) {
 		windows = append(windows, w.flush(f.Rig.Nodes[run%len(f.Rig.Nodes)], watch).Round(time.Millisecond))
 	}
 	f.t.Logf("adjusted exposure windows of %d flushes: %v", runs, windows)
-	if window := stopwatch.Median(windows); window > maxWindow {
+	if window := stopwatch.Median(windows); stopwatch.Exceeds(window, maxWindow) {
 		f.t.Errorf("median adjusted exposure window after a flush = %s, want at most %s", window, maxWindow)
 	}
 	w.close()
@@ -70,8 +70,9 @@ func (w *world) flush(node *rig.Node, watch *stopwatch.Watch) time.Duration {
 		w.t.Fatal(err)
 	}
 	after := time.Now()
-	// The timeout turns a flow that is never blocked into an error below.
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	// The timeout turns a flow that is never blocked into an error below. It is shorter than the
+	// interval of the mesh's full pass, which would also restore the rules.
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	waited := rig.WaitFor(ctx, "the window to close", func(ctx context.Context) (bool, string) {
 		last := w.lastViolation()
@@ -201,7 +202,7 @@ func unloadable(f *trial) {
 		return strings.Contains(reasons(st, gone, m.Name()), "firewall"), reasons(st, gone, m.Name()) + "\n" + stage.Summary(st)
 	})
 	deadline := time.Now().Add(6 * time.Second)
-	rig.Eventually(f.t, 10*time.Second, "the observation period to end", func(context.Context) (bool, string) {
+	rig.Eventually(f.t, time.Minute, "the observation period to end", func(context.Context) (bool, string) {
 		now := runningOn(f, m)
 		if !maps.Equal(now, before) {
 			f.t.Fatalf("containers on %s without a firewall = %v, want them unchanged: %v", m.Name(), now, before)

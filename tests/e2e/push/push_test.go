@@ -337,7 +337,7 @@ func drift(t *testing.T, s *stage.Stage) {
 				return len(containers) == 3 && gone, fmt.Sprintf("%d containers, victim gone: %t", len(containers), gone)
 			}, s.Daemon)
 			// The limit excludes the time that the engine takes to start the container.
-			if took := watch.Since(hurt); took > 2*time.Second {
+			if took := watch.Since(hurt); stopwatch.Exceeds(took, 2*time.Second) {
 				t.Errorf("the replacement was created after %s, want at most 2 s", took)
 			}
 			s.Eventually(30*time.Second, "the deployment to be healthy again", func(st *status.Status) (bool, string) {

@@ -213,7 +213,7 @@ func hangs(f *trial) {
 	f.firstGone(old...)
 	took, counts := time.Since(began), watch.Since(began)
 	f.t.Logf("the first replica stopped %s after the push (adjusted: %s)", took.Round(time.Millisecond), counts.Round(time.Millisecond))
-	if took < patience || counts > patience+slack {
+	if took < patience || stopwatch.Exceeds(counts, patience+slack) {
 		f.t.Errorf("the first replica stopped after %s (adjusted: %s), want %s plus the time to stop", took, counts, patience)
 	}
 	rig.Eventually(f.t, settleTime, "an audit entry on "+frozen.Name(), func(ctx context.Context) (bool, string) {
@@ -235,7 +235,7 @@ func unasked(f *trial) {
 	f.firstGone(old...)
 	took := watch.Since(began)
 	f.t.Logf("an unused replica stopped %s after the push", took.Round(time.Millisecond))
-	if took > promptTime {
+	if stopwatch.Exceeds(took, promptTime) {
 		f.t.Errorf("an unused replica stopped after %s, want at most %s", took, promptTime)
 	}
 }

@@ -24,10 +24,9 @@ func TestDaemonThatEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	start := time.Now()
 	err = d.Start(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "unrecognized option") || time.Since(start) > 10*time.Second {
-		t.Errorf("Start returned after %s with %v, want a prompt error that includes the end of the log", time.Since(start), err)
+	if err == nil || !strings.Contains(err.Error(), "unrecognized option") || !strings.Contains(err.Error(), "jacod exited") {
+		t.Errorf("Start returned %v, want an error that reports the exit and includes the end of the log", err)
 	}
 	config := string(rig.Must[[]byte](t)(os.ReadFile(d.ConfigFile)))
 	for _, want := range []string{"advertise_address: 10.190.0.1\n", "log:\n    level: debug\n", "data_dir: "} {

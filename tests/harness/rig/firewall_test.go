@@ -38,7 +38,7 @@ func TestHoldTable(t *testing.T) {
 	if err := held.Release(); err != nil {
 		t.Fatal(err)
 	}
-	rig.Eventually(t, 5*time.Second, "the table to be released", func(context.Context) (bool, string) {
+	rig.Eventually(t, time.Minute, "the table to be released", func(context.Context) (bool, string) {
 		out, err := nft("add chain inet free input")
 		_, err2 := nft("add table inet held")
 		return err != nil && err2 == nil, out
@@ -79,7 +79,7 @@ func TestTap(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	rig.Eventually(t, 5*time.Second, "all packets to arrive", func(context.Context) (bool, string) {
+	rig.Eventually(t, time.Minute, "all packets to arrive", func(context.Context) (bool, string) {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(seen) == int(number), ""
@@ -100,7 +100,7 @@ func TestTap(t *testing.T) {
 func TestBlockUDP(t *testing.T) {
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{Nodes: 3, NoEngine: true})
-	arrives := func(protocol packet.Protocol, from, to *rig.Node) bool {
+	arrivesWithin := func(limit time.Duration, protocol packet.Protocol, from, to *rig.Node) bool {
 		t.Helper()
 		came := make(chan struct{}, 16)
 		tap := rig.Must[*packet.Tap](t)(packet.Listen(to.NetNS, func(a packet.Arrival) {
@@ -111,7 +111,7 @@ func TestBlockUDP(t *testing.T) {
 		defer func() { _ = tap.Close() }()
 		s := rig.Must[*packet.Sender](t)(packet.Open(from.NetNS))
 		defer func() { _ = s.Close() }()
-		deadline := time.After(time.Second)
+		deadline := time.After(limit)
 		for {
 			if err := s.Send(packet.Packet{Protocol: protocol, Source: from.Address, Destination: to.Address, Port: 9, Number: 7}); err != nil {
 				t.Fatal(err)
@@ -125,11 +125,17 @@ func TestBlockUDP(t *testing.T) {
 			}
 		}
 	}
+	arrives := func(protocol packet.Protocol, from, to *rig.Node) bool {
+		return arrivesWithin(time.Minute, protocol, from, to)
+	}
 	a, b, other := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	if err := r.BlockUDP(ctx, a, b); err != nil {
 		t.Fatal(err)
 	}
-	if arrives(packet.UDP, a, b) || arrives(packet.UDP, b, a) || !arrives(packet.TCP, a, b) || !arrives(packet.UDP, a, other) || !arrives(packet.UDP, other, b) {
+	if arrivesWithin(time.Second, packet.UDP, a, b) || arrivesWithin(time.Second, packet.UDP, b, a) {
+		t.Error("UDP passes between the two nodes")
+	}
+	if !arrives(packet.TCP, a, b) || !arrives(packet.UDP, a, other) || !arrives(packet.UDP, other, b) {
 		t.Error("the wrong packets are dropped")
 	}
 	if err := r.Heal(ctx); err != nil {

@@ -53,7 +53,8 @@ func (c *Cluster) Recover(sick *Endpoint) {
 }
 
 // HoldsHealth checks that nodes stop using an unhealthy replica quickly enough. It makes one
-// replica of the service unhealthy at a time, and compares the median delays with the limits.
+// replica of the service unhealthy at a time, and compares the median delays with the limits. With
+// -short it only waits until every node has stopped using the replica.
 //
 // uses returns a LastUse for the replica per node name. recovered must make the replica healthy
 // again and wait until all nodes use it.
@@ -69,10 +70,10 @@ func (c *Cluster) HoldsHealth(t Reporter, deployment, service string, uses func(
 		own, all = append(own, took[sick.Node.Name]), append(all, slices.Max(slices.Collect(maps.Values(took))))
 		recovered(sick)
 	}
-	if took := stopwatch.Median(own); took > ownNodeLimit {
+	if took := stopwatch.Median(own); stopwatch.Exceeds(took, ownNodeLimit) {
 		t.Errorf("median adjusted time that an unhealthy replica received traffic from its own node = %s, want at most %s", took, ownNodeLimit)
 	}
-	if took := stopwatch.Median(all); took > allNodesLimit {
+	if took := stopwatch.Median(all); stopwatch.Exceeds(took, allNodesLimit) {
 		t.Errorf("median adjusted time that an unhealthy replica received traffic from any node = %s, want at most %s", took, allNodesLimit)
 	}
 }

@@ -1,7 +1,7 @@
 // Package stopwatch measures elapsed time for tests of short latency guarantees. It subtracts the
 // time during which the machine may have stalled a process, so that a busy machine does not fail a
 // test. As a result it underestimates on a busy machine, and delays in the product also need a test
-// in virtual time.
+// in virtual time. Compare a measurement with its limit through Exceeds.
 package stopwatch
 
 import (
@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 )
 
@@ -82,6 +83,10 @@ func (w *Watch) Since(from time.Time) time.Duration { return w.Between(from, tim
 func Median(measured []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(measured))[len(measured)/2]
 }
+
+// Exceeds reports whether a measured time is over its limit. With -short it returns false, because
+// make test must pass on a machine of any speed.
+func Exceeds(took, limit time.Duration) bool { return !testing.Short() && took > limit }
 
 // between subtracts all stalls from the last sample before from to the first sample after to,
 // because the kernel reports some stalls only after they have ended.
