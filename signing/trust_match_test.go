@@ -3,9 +3,10 @@ package signing
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig/cost"
 )
 
 // naiveMatch is a simple recursive reference implementation of pattern.match.
@@ -131,14 +132,15 @@ func TestMatchIsFast(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	start := time.Now()
 	path := "deployments/" + strings.Repeat("aaaaaaaaaaaaaaa/", 250) + "y"
-	for range 100 {
-		if deep.match(path) {
-			t.Fatal("matches")
+	spent := cost.Of(func() {
+		for range 100 {
+			if deep.match(path) {
+				t.Fatal("matches")
+			}
 		}
-	}
-	if took := time.Since(start); took > 5*time.Second {
-		t.Errorf("100 matches took %s", took)
+	})
+	if spent > 20 {
+		t.Errorf("100 matches cost %.0f reference jobs, want at most 20", spent)
 	}
 }

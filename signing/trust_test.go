@@ -14,6 +14,8 @@ import (
 
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig/cost"
 )
 
 // trustFiles returns a file function for ParseTrust that serves the public keys of the test
@@ -183,13 +185,14 @@ func TestTrustBounds(t *testing.T) {
 		"not UTF-8 text":                 head + "# \xff\n",
 	}
 	for want, text := range cases {
-		start := time.Now()
-		_, err := ParseTrust([]byte(text), trustFiles(r))
+		files := trustFiles(r)
+		var err error
+		spent := cost.Of(func() { _, err = ParseTrust([]byte(text), files) })
 		if err == nil || !strings.HasPrefix(err.Error(), "trust.yaml:") || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
-		if took := time.Since(start); took > 10*time.Second {
-			t.Errorf("%s: took %s", want, took)
+		if spent > 50 {
+			t.Errorf("%s: cost %.0f reference jobs, want at most 50", want, spent)
 		}
 	}
 }
