@@ -7,17 +7,19 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/fstest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig/cost"
 )
 
-// The budget for compiling one hostile input. An input that bypasses its limit costs far more, so
-// the budget can be generous enough for a busy machine.
+// The budgets for compiling one hostile input. An input that bypasses its limit costs far more. CPU
+// time is in the unit of cost.Of.
 const (
-	hostileTime  = 5 * time.Second
-	hostileAlloc = 512 << 20
+	hostileYAMLCost = 300
+	hostileEnvCost  = 60
+	hostileAlloc    = 512 << 20
 )
 
 func repeat(n int, format string) string {
@@ -78,7 +80,7 @@ func TestHostileInput(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			wantCheapRefusal(t, func() error {
+			wantCheapRefusal(t, hostileYAMLCost, func() error {
 				_, err := compose(test.text)
 				return err
 			}, test.want)
@@ -87,32 +89,20 @@ func TestHostileInput(t *testing.T) {
 }
 
 // wantCheapRefusal checks that compile fails with the wanted problem, within the budget.
-func wantCheapRefusal(t *testing.T, compile func() error, want string) {
+func wantCheapRefusal(t *testing.T, budget float64, compile func() error, want string) {
 	t.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	start := processorTime(t)
-	err := compile()
-	took := processorTime(t) - start
+	var err error
+	spent := cost.Of(func() { err = compile() })
 	runtime.ReadMemStats(&after)
 	wantProblem(t, err, want)
-	if allocated := after.TotalAlloc - before.TotalAlloc; took > hostileTime || allocated > hostileAlloc {
-		t.Errorf("took %s and %d MiB", took, allocated>>20)
+	if allocated := after.TotalAlloc - before.TotalAlloc; spent > budget || allocated > hostileAlloc {
+		t.Errorf("cost %.0f reference jobs and %d MiB, want at most %.0f and %d MiB", spent, allocated>>20, budget, hostileAlloc>>20)
 	}
 	if len(err.Error()) > 64<<10 {
 		t.Errorf("the error has %d bytes", len(err.Error()))
 	}
-}
-
-// processorTime returns the CPU time that the process has used. Unlike elapsed time, it does not
-// depend on the machine's load.
-func processorTime(t *testing.T) time.Duration {
-	t.Helper()
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // TestHostileEnvFiles covers env files that expand exponentially or nest deeply.
@@ -129,11 +119,11 @@ func TestHostileEnvFiles(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			wantCheapRefusal(t, func() error {
+			wantCheapRefusal(t, hostileEnvCost, func() error {
 				_, err := Compile(files("compose.yaml", service("    user: $A"), ".env", test.env), "shop", "deployments/shop")
 				return err
 			}, "deployments/shop/.env")
-			wantCheapRefusal(t, func() error {
+			wantCheapRefusal(t, hostileEnvCost, func() error {
 				_, err := Compile(files("compose.yaml", service("    env_file: web.env"), "web.env", test.env), "shop", "deployments/shop")
 				return err
 			}, test.want)
@@ -145,7 +135,7 @@ func TestHostileEnvFiles(t *testing.T) {
 		}
 	})
 	t.Run("1,000 services with one large file", func(t *testing.T) {
-		wantCheapRefusal(t, func() error {
+		wantCheapRefusal(t, hostileYAMLCost, func() error {
 			_, err := Compile(files("compose.yaml", "services:\n"+repeat(1000, "  s%d: {image: a, env_file: big.env}\n"),
 				"big.env", "A="+strings.Repeat("x", 1<<19)), "shop", "deployments/shop")
 			return err

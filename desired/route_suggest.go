@@ -13,6 +13,9 @@ import (
 // maxProxyRoutes is the limit for the routes of other proxies in one deployment.
 const maxProxyRoutes = 200
 
+// maxProxySettings limits the bytes from which routes are suggested, because variables can expand to many megabytes.
+const maxProxySettings = 1 << 20
+
 // ProxyRules returns the rules under which the routes of other proxies are translated.
 func ProxyRules() *proxyimport.Rules {
 	return &proxyimport.Rules{
@@ -44,10 +47,16 @@ func (b *builder) replaceOtherProxies(d *Deployment) {
 	for i := range d.Routes {
 		in.RoutedDomains = append(in.RoutedDomains, d.Routes[i].Domain)
 	}
-	for _, note := range proxyimport.Suggest(in, ProxyRules()) {
-		b.notef(note.Field, "%s", note.Message)
-	}
 	uncovered, proxied := proxyimport.StillProxied(in, ProxyRules())
+	switch {
+	case len(proxied) == 0:
+	case settingsSize(in.Services) > maxProxySettings:
+		b.notef([]string{"services"}, "no route is suggested: the labels, variables and commands have more than %d bytes", maxProxySettings)
+	default:
+		for _, note := range proxyimport.Suggest(in, ProxyRules()) {
+			b.notef(note.Field, "%s", note.Message)
+		}
+	}
 	for i := range d.Services {
 		s := &d.Services[i]
 		joinsOthers := slices.ContainsFunc(d.Networks, func(n Network) bool {
@@ -62,6 +71,17 @@ func (b *builder) replaceOtherProxies(d *Deployment) {
 			removeProxyLabels(s.Container.Labels, proxied[s.Name])
 		}
 	}
+}
+
+// settingsSize returns the size of the values that another proxy may read.
+func settingsSize(services []proxyimport.Service) (size int) {
+	for i := range services {
+		s := &services[i]
+		for _, value := range slices.Concat(s.Arguments, slices.Collect(maps.Values(s.Labels)), slices.Collect(maps.Values(s.Environment))) {
+			size += len(value)
+		}
+	}
+	return size
 }
 
 // removeProxyLabels removes the labels of other proxies. If all is false, no proxy has a route to the container,

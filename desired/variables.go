@@ -125,9 +125,7 @@ func (b *builder) warnOfProjectName(d *Deployment) {
 }
 
 // LooksSecret reports whether the name or the value of a variable suggests a password, token or key.
-func LooksSecret(name, value string) bool {
-	return secretguess.Rate(name, value) >= secretguess.Likely
-}
+func LooksSecret(name, value string) bool { return secretguess.IsLikely(name, value) }
 
 func isSecretName(name string) bool { return secretguess.IsSecretName(name) }
 
