@@ -1,9 +1,12 @@
 # JACO, GitOps edition.
 
-# "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
-# and MORE in full. Tests that -short skips call stage.Full.
-SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
-MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos month adoption reference forge
+# "make test" runs the FIRST suites with -short, and "make test-more" the SECOND; both lists are
+# ordered longest first. "make test-all" runs these and MORE in full. Tests that -short skips call
+# stage.Full.
+FIRST    := push dns rollouts refusals
+SECOND   := month data upgrade chaos recover delivery mesh isolation updates cluster faults backups secrets ingress folders forged-leader approvals attacks
+SUITES   := $(FIRST) $(SECOND)
+MORE     := dashboard everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring host adoption reference forge
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER, which has a newer engine and Docker Compose 2. It repeats them again in Debian
 # testing, with the containerd image store and the userland proxy.
@@ -44,21 +47,56 @@ image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushe
 quick: ## Run the unit tests of the changed packages, then of their dependants; needs no root (BASE=commit)
 	build/quick.sh $(BASE)
 
-.PHONY: test
-test: ## Run the unit tests and the short form of the main end-to-end suites (under 25 minutes)
-	$(SUDO) build/deps.sh test
-	$(SUDO) $(MAKE) unit e2e SHORT=-short AT_ONCE=3
+# UNITS lists the packages with unit tests. The slowest come first, so that they start early.
+UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consensus ./mesh/firewall \
+	./agent/... ./cluster/... ./cmd/... ./desired/... ./examples/... ./gitsync/... ./ingress/... ./mesh/... ./proto/... ./scheduler/... ./signing/... \
+	./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer \
+	$(addprefix ./tests/harness/rig/,cost gotest load packet runner sandbox stopwatch)
 
-.PHONY: test-recovery
-test-recovery: ## Run the short form of the suites for upgrades, a team's month, disasters, delivery and broken machines
-	build/deps.sh test-all
-	$(MAKE) e2e SHORT=-short AT_ONCE=2 SUITE='upgrade month delivery recover chaos'
+# "make test" leaves the SLOW tests, and all simulations but FIRST_SIMS, to "make test-more". These
+# tests fill a limit, try every case, or need a server that must be compiled first.
+SLOW := BudgetStopsExpensiveInput StateIsBounded LimitsHoldThroughRollouts EveryShortHistory RenameKeepsDataInAnyOrder \
+	ProofOfAnOldEntryIsBounded TablesAreBounded CheckpointIsBounded OversizedFileAffectsOnlyItsUnit EvidenceDoesNotGrowWithAge \
+	PartialMirrorStaysSmall OversizedBlobBecomesSizeProof OrderSurvivesSquashAndLongHistory PromoteInLongHistory ConcurrentPushers \
+	ThousandPeers MemoryComesBack ManualChanges NodesShareCertificates HistoryOfReleases AddressChange SuiteSkippedWithoutRunner \
+	S3 Folders NetworkFaults RestoreRetries RecoverFromVersions DocumentedDeletionTest MappedWrites Stall
+SLOW_UNITS := ./agent/archive ./agent/transfer ./cmd/jacod/node ./ingress ./mesh/firewall ./mesh/wireguard ./desired ./scheduler ./scheduler/preview \
+	./cluster ./cluster/verifier ./gitsync ./gitsync/images ./tests/harness/rig/runner
+FIRST_SIMS := Simulation DataSafety WayBack
+
+# "make test-more" runs the race detector on the packages whose concurrent code no other of these
+# packages covers. "make test-all" runs it on all packages.
+RACE := ./cmd/jacod/node ./ingress ./cluster/consensus ./cluster/verifier ./gitsync ./cluster/rpc ./mesh/wireguard ./mesh/firewall \
+	./agent ./agent/docker ./agent/images ./agent/transfer ./cluster/notify ./cmd/jacod/dashboard ./cmd/jacod/edge ./cmd/jacod/upgrade \
+	$(addprefix ./cmd/jacod/node/,certstore edgefeed logs reposync secrets) ./ingress/oidc ./ingress/storage ./mesh ./mesh/bridge ./mesh/dns
+
+# $(call tests,A B) is the pattern that matches the tests TestA and TestB.
+space := $(subst ,, )
+tests = '^Test($(subst $(space),|,$(strip $1)))$$'
+
+.PHONY: test
+test: ## Run the unit tests and four end-to-end suites in their short form
+	$(SUDO) build/deps.sh test
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
+		-short -skip $(call tests,$(SLOW)) $(UNITS) -- \
+		-name simulations -short -run $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
+		-short -quiet -timeout 40m -at-once 3 $(FIRST)
+
+.PHONY: test-more
+test-more: ## Run the race detector, the slow unit tests, the other simulations and more suites in their short form
+	$(SUDO) build/deps.sh test-all
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
+		-name race -race -short -skip $(call tests,$(SLOW)) $(RACE) -- \
+		-name slow -short -run $(call tests,$(SLOW)) $(SLOW_UNITS) -- \
+		-name simulations -short -skip $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
+		-short -quiet -timeout 40m -at-once 3 $(SECOND)
 
 .PHONY: test-all
 test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	build/deps.sh test-all
 	$(MAKE) unit
-	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -short -race $(PLAIN)
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -race $(RACE)
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -short -race $(filter-out $(shell $(GO) list $(RACE)),$(shell $(GO) list $(UNITS))) ./tests/sim
 	JACO_HISTORIES=100000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 3h ./tests/sim/histories
 	JACO_HISTORIES=20000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 1h ./tests/sim/approvals
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'
@@ -73,20 +111,9 @@ test-engines: ## Run the suites that depend on the Docker version in newer Debia
 test-kernel: ## Run the tests of kernel WireGuard in QEMU, if this machine's kernel lacks the driver
 	$(SUDO) build/kernel.sh $(NEWER)
 
-# The slowest packages, which are started first.
-LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./cmd/jacod/node/certstore ./mesh/wireguard ./cluster/verifier ./gitsync ./cluster/rpc
-# "make unit" tests the PLAIN packages without the race detector, because it would find nothing new
-# in them. Some have no concurrency. The concurrent code of ./signing is covered by the tests of
-# ./cluster/verifier, and that of ./scheduler and ./cluster by ./cmd/jacod/node. ./agent/archive
-# mostly runs a library in a subprocess, which is ten times slower under the detector. "make
-# test-all" also runs these packages with the detector.
-PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/claimcheck ./cluster/diskstore ./cluster/edgestate ./cluster/liveness ./cluster/proof ./cluster/status ./cluster/verified ./desired/... ./scheduler/... ./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
-
 .PHONY: unit
-unit: ## Run only the unit tests (SHORT=-short for fewer random cases)
-	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) -race $(LONG) $(filter-out $(shell $(GO) list $(PLAIN) ./tests/...),$(shell $(GO) list ./...))
-	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) $(PLAIN)
-	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) -run '^Test(Restore|Archive|History)' ./cmd/jacod/node ./cmd/jacod/node/backupstore
+unit: ## Run all unit tests and simulations (SHORT=-short for fewer random cases)
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 1h $(SHORT) ./tests/sim $(UNITS)
 
 # -count=1 disables the test cache, for which go test reads a log of every opened file. With 10,000
 # seeds that needed more than 24 GB.

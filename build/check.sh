@@ -28,5 +28,5 @@ fi
 go mod tidy -diff
 go test -vet=off ./tests
 # golangci-lint includes all checks of go vet.
-go tool -modfile=build/tools/lint/go.mod golangci-lint run --allow-parallel-runners ./...
+GOGC=${GOGC:-200} go tool -modfile=build/tools/lint/go.mod golangci-lint run --allow-parallel-runners ./...
 echo "check: passed"

@@ -7,6 +7,8 @@ cd "$(dirname "$0")/.."
 
 base=${1:-$(git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD)}
 module=$(go list -m)
+# The command unit counts the skipped tests, such as those that need root.
+runner=${JACO_UNIT:-go run ./tests/harness/rig/cmd/unit}
 
 # A file belongs to the nearest folder with Go files. Package tests checks the other files, such as the docs.
 changed=$({ git diff --name-only --no-renames "$base" -- && git ls-files --others --exclude-standard; } |
@@ -35,7 +37,6 @@ first=$(grep -xF "$changed" <<<"$packages" || true)
 dependants=$(grep -vxF "$changed" <<<"$packages" || true)
 for group in "$first" "$dependants"; do
 	[ -n "$group" ] || continue
-	# Many tests mostly wait, so several packages share each CPU.
 	# shellcheck disable=SC2086 # import paths have no spaces
-	JACO_QUICK=1 go test -vet=off -short -p $((3 * $(getconf _NPROCESSORS_ONLN))) $group
+	JACO_QUICK=1 CI='' $runner -short $group
 done

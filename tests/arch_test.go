@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -103,12 +104,13 @@ type source struct {
 	generated bool
 }
 
-func parseModule(t *testing.T) (*token.FileSet, []source) {
-	t.Helper()
-	fset := token.NewFileSet()
-	var files []source
+// modulePositions holds the positions of moduleFiles.
+var modulePositions = token.NewFileSet()
+
+// moduleFiles parses the module once for all tests, which must not change the result.
+var moduleFiles = sync.OnceValues(func() (files []source, err error) {
 	root := ".."
-	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -123,7 +125,7 @@ func parseModule(t *testing.T) (*token.FileSet, []source) {
 		if err != nil {
 			return err
 		}
-		file, err := parser.ParseFile(fset, path, data, parser.ParseComments|parser.SkipObjectResolution)
+		file, err := parser.ParseFile(modulePositions, path, data, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -138,13 +140,19 @@ func parseModule(t *testing.T) (*token.FileSet, []source) {
 		})
 		return nil
 	})
+	return files, err
+})
+
+func parseModule(t *testing.T) (*token.FileSet, []source) {
+	t.Helper()
+	files, err := moduleFiles()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(files) < 50 {
 		t.Fatalf("only %d Go files found: the rules are not looking at the module", len(files))
 	}
-	return fset, files
+	return modulePositions, files
 }
 
 // ours reports whether the import and context rules apply to the file. Test suites and examples are

@@ -177,7 +177,7 @@ func TestQuickOrder(t *testing.T) {
 			echo 'package a; import _ "m/z"' >a/a.go
 			echo 'package z' >z/z.go
 			`+commitVersion+`echo "$CHANGE" >>z/z.go
-			{ build/quick.sh || echo failed; } | grep -oE 'm/[az]|^failed' | xargs`,
+			{ JACO_UNIT='go test -vet=off' build/quick.sh || echo failed; } | grep -oE 'm/[az]|^failed' | xargs`,
 			"CHANGE="+change, "GOCACHE="+strings.TrimSpace(string(cache)))
 		if got != want {
 			t.Errorf("after adding %q: got %q, want %q", change, got, want)

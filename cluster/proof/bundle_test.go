@@ -118,7 +118,11 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 	r := newSignedRig(t)
 	bundle := r.bundle()
 	records, opts := parts(t, bundle), r.options()
-	for at := range bundle {
+	step := 1
+	if testing.Short() {
+		step = 7 // coprime with 8, so that every bit position occurs
+	}
+	for at := 0; at < len(bundle); at += step {
 		checkFlip(t, opts, bundle, records, at, 1<<(at%8))
 	}
 }

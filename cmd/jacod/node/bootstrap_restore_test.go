@@ -1,7 +1,7 @@
 //go:build !race
 
 // These tests run kopia, whose key derivation takes ten times as long under the race detector.
-// "make unit" runs them without it.
+// They run only without it.
 
 package node
 

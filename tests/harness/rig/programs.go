@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
 )
 
 // BinEnv is the environment variable that names the directory of binaries for the suites. The suite
@@ -110,7 +112,7 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 	// Omitting -trimpath lets the build share cached packages with the tests. The binaries are
 	// stripped, as in a release, which speeds up linking and shrinks the images that every engine
 	// has to load.
-	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w "+ldflags, "-o", out, pkg)
+	cmd := exec.CommandContext(ctx, "go", "build", gotest.ToolExec, "-ldflags", "-s -w "+ldflags, "-o", out, pkg)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	_, err = output(cmd)
@@ -149,7 +151,7 @@ func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
 	for _, command := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
-		{"go", "-C", dir, "build", "-ldflags", "-s -w -X main.version=" + commit, "-o", bin + "/", "./cmd/jacod", "./cmd/jaco"},
+		{"go", "-C", dir, "build", gotest.ToolExec, "-ldflags", "-s -w -X main.version=" + commit, "-o", bin + "/", "./cmd/jacod", "./cmd/jaco"},
 	} {
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

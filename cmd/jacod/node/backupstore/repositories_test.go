@@ -20,8 +20,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
-// them without it, and selects them by the prefix TestArchive.
+// These tests run kopia, which takes ten times as long under the race detector. They run only
+// without it.
 
 // testTargetKeys is shared by all tests, because stretching a password is slow.
 var testTargetKeys TargetKeys

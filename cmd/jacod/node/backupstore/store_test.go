@@ -17,8 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
-// them without it, and selects them by the prefix TestArchive.
+// These tests run kopia, which takes ten times as long under the race detector. They run only
+// without it.
 
 // archiveFixture is a Store with a path target below the mount point nas.
 type archiveFixture struct {

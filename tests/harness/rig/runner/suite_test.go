@@ -1,4 +1,4 @@
-package main
+package runner
 
 import (
 	"os/exec"
@@ -10,25 +10,25 @@ import (
 )
 
 func TestParse(t *testing.T) {
-	o, err := parse([]string{"-run", "TestX", "-timeout", "3m", "-at-once", "2", "push", "idle"})
+	o, err := ParseSuites([]string{"-run", "TestX", "-timeout", "3m", "-at-once", "2", "push", "idle"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if o.run != "TestX" || o.timeout != 3*time.Minute || o.count != 1 || o.atOnce != 2 || strings.Join(o.names, " ") != "push idle" {
 		t.Errorf("options %+v", o)
 	}
-	if _, err := parse(nil); err == nil || !strings.Contains(err.Error(), "usage:") {
+	if _, err := ParseSuites(nil); err == nil || !strings.Contains(err.Error(), "usage:") {
 		t.Errorf("parse without a suite name = %v, want a usage error", err)
 	}
-	if _, err := parse([]string{"-at-once", "0", "push"}); err == nil || !strings.Contains(err.Error(), "-at-once") {
+	if _, err := ParseSuites([]string{"-at-once", "0", "push"}); err == nil || !strings.Contains(err.Error(), "-at-once") {
 		t.Errorf("parse with -at-once 0 = %v, want an error that names the flag", err)
 	}
 }
 
 func TestUnknownSuite(t *testing.T) {
-	ok, err := run(t.Context(), []string{"no-such-suite"}, &strings.Builder{})
-	if ok || err == nil || !strings.Contains(err.Error(), `no suite "no-such-suite"`) {
-		t.Errorf("run: %v, %v", ok, err)
+	results, err := Suites(t.Context(), SuiteOptions{names: []string{"no-such-suite"}}, &strings.Builder{})
+	if err == nil || !strings.Contains(err.Error(), `no suite "no-such-suite"`) {
+		t.Errorf("Suites: %v, %v", results, err)
 	}
 }
 

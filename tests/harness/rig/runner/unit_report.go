@@ -1,4 +1,4 @@
-package main
+package runner
 
 import (
 	"cmp"
@@ -100,6 +100,16 @@ func (r *report) print(lines ...string) {
 	}
 }
 
+// failures returns the package and the name of each failed test.
+func (r *report) failures() (names []string) {
+	for _, pkg := range slices.Sorted(maps.Keys(r.failed)) {
+		for _, test := range r.failed[pkg] {
+			names = append(names, pkg+" "+test)
+		}
+	}
+	return names
+}
+
 // finish lists the skipped and failed tests, prints the summary and reports whether the run passed.
 // ok is whether go test succeeded.
 func (r *report) finish(ok, strict bool) bool {
@@ -119,10 +129,8 @@ func (r *report) finish(ok, strict bool) bool {
 	if len(r.failed) > 0 {
 		r.print("\nFAILED, and why is further up:\n") // possibly far up, because a timeout dumps all goroutines
 	}
-	for _, pkg := range slices.Sorted(maps.Keys(r.failed)) {
-		for _, test := range r.failed[pkg] {
-			r.print(fmt.Sprintf("        %s %s\n", pkg, test))
-		}
+	for _, failure := range r.failures() {
+		r.print("        " + failure + "\n")
 	}
 	switch {
 	case gaps > 0 && strict:

@@ -1,4 +1,4 @@
-package main
+package runner
 
 import (
 	"os"
@@ -115,9 +115,9 @@ func TestRun(t *testing.T) {
 	t.Setenv("GOFLAGS", "")
 	for _, strict := range []bool{false, true} {
 		var out strings.Builder
-		ok, err := run(t.Context(), []string{"-timeout", "1m", "."}, strict, &out)
-		if err != nil || ok == strict {
-			t.Errorf("run(strict=%t) = %t, %v; want no error, and false only in strict mode", strict, ok, err)
+		result, err := Unit(t.Context(), UnitOptions{packages: []string{"."}, strict: strict}, &out)
+		if err != nil || result.OK == strict {
+			t.Errorf("Unit(strict=%t) = %+v, %v; want no error, and a failure only in strict mode", strict, result, err)
 		}
 		for _, want := range []string{"GAP   example.com/x TestX: needs root\n", "\nunit: 0 passed, 0 failed, 1 skipped\n"} {
 			if !strings.Contains(out.String(), want) {
@@ -125,7 +125,7 @@ func TestRun(t *testing.T) {
 			}
 		}
 	}
-	if _, err := run(t.Context(), nil, false, &strings.Builder{}); err == nil || !strings.Contains(err.Error(), "usage:") {
+	if _, err := ParseUnit(nil); err == nil || !strings.Contains(err.Error(), "usage:") {
 		t.Errorf("run without a package = %v, want a usage error", err)
 	}
 }
