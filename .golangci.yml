@@ -85,7 +85,7 @@ linters:
     rules:
       # A switch that gives a colour or a word to some values leaves the rest to
       # what follows it.
-      - path: ^cmd/jaco/render\.go$
+      - path: ^cmd/jaco/show/render\.go$
         linters: [exhaustive]
       - path: _test\.go
         linters: [funlen, errcheck, noctx, unparam, containedctx, bodyclose, errorlint, dupword]

@@ -56,7 +56,7 @@ var heavy = map[string][]string{
 	"github.com/google/go-containerregistry": {"gitsync/images"},
 	"github.com/hiddeco/sshsig":              {"cluster/clustertest", "gitsync/images"},
 	"golang.org/x/crypto/ssh":                {"signing/signature", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive"},
-	"filippo.io/age":                         {"cluster/identity", "cmd/jaco"},
+	"filippo.io/age":                         {"cluster/identity", "cmd/jaco/adopt", "cmd/jaco/cli", "cmd/jaco/signer"},
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
 	"github.com/moby/moby/":                  {"agent/docker", "agent/docker/guard", "agent/docker/request", "mesh/bridge", "cmd/jaco/stackimport"},
@@ -68,7 +68,7 @@ var heavy = map[string][]string{
 	"github.com/caddyserver/certmagic":       {"ingress", "ingress/storage"},
 	"github.com/caddyserver/caddy":           {"ingress"},
 	"github.com/mholt/caddy-l4":              {"ingress"},
-	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jacod"},
+	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/cli", "cmd/jaco/plan", "cmd/jaco/restore", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod"},
 	"github.com/prometheus/":                 {"cmd/jacod/edge", "cmd/jacod/node/logs", "cmd/jacod/node/metrics"},
 	"github.com/docker/docker":               {}, // replaced by github.com/moby/moby/client
 }

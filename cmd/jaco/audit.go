@@ -1,11 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"time"
@@ -15,6 +12,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/approve"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
 // auditFlags holds the flags of "jaco audit".
@@ -31,12 +31,12 @@ type auditFlags struct {
 	output     string
 }
 
-func newAudit(global *globalFlags) *cobra.Command {
+func newAudit(global *cli.Flags) *cobra.Command {
 	var flags auditFlags
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Review changes, and list and verify the audit log",
-		Args:  usageArgs(cobra.NoArgs),
+		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listAudit(cmd, global, &flags)
 		},
@@ -45,7 +45,7 @@ func newAudit(global *globalFlags) *cobra.Command {
 	cmd.Flags().IntVarP(&flags.limit, "limit", "n", 0, "list only the newest `count` entries (default: all)")
 	cmd.Flags().StringVar(&flags.kind, "type", "", "filter by entry `type`")
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
-	cmd.AddCommand(newAuditReview(global, &flags), newAuditShow(global, &flags),
+	cmd.AddCommand(approve.Command(global, &flags.output), newAuditShow(global, &flags),
 		newAuditTrace(global, &flags), newAuditVerify(global, &flags), newAuditExport(global))
 	return cmd
 }
@@ -62,14 +62,14 @@ func addAuditFilters(cmd *cobra.Command, flags *auditFlags) {
 
 // newEvents returns the command "status events", which lists the audit log without its internal
 // bookkeeping entries.
-func newEvents(global *globalFlags, status *statusFlags) *cobra.Command {
+func newEvents(global *cli.Flags) *cobra.Command {
 	var flags auditFlags
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "List recent events, such as rollouts, refusals and failures",
-		Args:  usageArgs(cobra.NoArgs),
+		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			flags.output = status.output
+			flags.output = cmd.Flag("output").Value.String() // inherited from "jaco status"
 			if flags.since == "" && !cmd.Flags().Changed("limit") {
 				flags.limit = recentEvents
 			}
@@ -83,30 +83,14 @@ func newEvents(global *globalFlags, status *statusFlags) *cobra.Command {
 	return cmd
 }
 
-// parseSince parses --since, which is an RFC 3339 time or a duration before now. It returns the
-// zero time for "".
-func parseSince(s string, now time.Time) (time.Time, error) {
-	if s == "" {
-		return time.Time{}, nil
-	}
-	if ago, err := time.ParseDuration(s); err == nil {
-		return now.Add(-ago), nil
-	}
-	at, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		return time.Time{}, usagef("invalid --since %q: must be a time like 2026-11-23T15:04:05Z or a duration like 2h", s)
-	}
-	return at, nil
-}
-
 var commitPattern = regexp.MustCompile(`^[0-9a-f]{7,40}$`)
 
-func newAuditShow(global *globalFlags, flags *auditFlags) *cobra.Command {
+func newAuditShow(global *cli.Flags, flags *auditFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show REVISION|NUMBER",
 		Short:   "Show one audit entry, or all entries for a commit",
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		PreRunE: validOutput(&flags.output),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		PreRunE: cli.ValidOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// A commit hash has at least 7 digits. An argument that could be either is tried as a
 			// commit first.
@@ -118,9 +102,9 @@ func newAuditShow(global *globalFlags, flags *auditFlags) *cobra.Command {
 				requests = append(requests, rpc.AuditRequest{Number: number})
 			}
 			if len(requests) == 0 {
-				return usagef("invalid argument %q: must be an entry number or a commit hash of 7 to 40 digits", args[0])
+				return cli.Usagef("invalid argument %q: must be an entry number or a commit hash of 7 to 40 digits", args[0])
 			}
-			return withClient(global, func(client *rpc.Client) error {
+			return cli.WithClient(global, func(client *rpc.Client) error {
 				records := []cluster.AuditRecord{}
 				for ; len(requests) > 0 && len(records) == 0; requests = requests[1:] {
 					err := client.Audit(cmd.Context(), requests[0], func(r cluster.AuditRecord) error {
@@ -141,7 +125,7 @@ func newAuditShow(global *globalFlags, flags *auditFlags) *cobra.Command {
 }
 
 func showRecords(out io.Writer, records []cluster.AuditRecord, output string) error {
-	if encoded, err := encodeOutput(out, output, records); encoded {
+	if encoded, err := cli.EncodeOutput(out, output, records); encoded {
 		return err
 	}
 	for i, r := range records {
@@ -157,72 +141,56 @@ func showRecords(out io.Writer, records []cluster.AuditRecord, output string) er
 				fmt.Fprintf(out, "  %-11s %s\n", field[0], field[1])
 			}
 		}
-		fmt.Fprintf(out, "%s\n", indent(r.Message))
+		fmt.Fprintf(out, "%s\n", terminal.Indent(r.Message))
 	}
 	return nil
 }
 
-func newAuditTrace(global *globalFlags, flags *auditFlags) *cobra.Command {
+func newAuditTrace(global *cli.Flags, flags *auditFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:     "trace CONTAINER|REPLICA",
 		Short:   "Trace a container to its commit, signers and trust policy",
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		PreRunE: validOutput(&flags.output),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		PreRunE: cli.ValidOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withClient(global, func(client *rpc.Client) error {
+			return cli.WithClient(global, func(client *rpc.Client) error {
 				report, err := client.Trace(cmd.Context(), args[0])
 				if err != nil {
 					return err
 				}
-				if encoded, err := encodeOutput(cmd.OutOrStdout(), flags.output, report); encoded {
+				if encoded, err := cli.EncodeOutput(cmd.OutOrStdout(), flags.output, report); encoded {
 					return err
 				}
-				t := newTable(cmd.OutOrStdout(), "FACT", "VALUE", "SOURCE")
+				t := terminal.NewTable(cmd.OutOrStdout(), "FACT", "VALUE", "SOURCE")
 				for _, fact := range report.Facts {
-					source := cell{string(fact.Source), yellow}
+					source := terminal.Cell{Text: string(fact.Source), Colour: terminal.Yellow}
 					if fact.Source == proof.FactSigned {
-						source.colour = green
+						source.Colour = terminal.Green
 					}
-					t.add(textCell(fact.Name), textCell(fact.Value), source)
+					t.Add(terminal.TextCell(fact.Name), terminal.TextCell(fact.Value), source)
 				}
-				return t.flush()
+				return t.Flush()
 			})
 		},
 	}
 }
 
-func newAuditExport(global *globalFlags) *cobra.Command {
+func newAuditExport(global *cli.Flags) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "export --output FILE",
 		Short: "Export the audit log as a bundle that can be verified offline",
-		Args:  usageArgs(cobra.NoArgs),
+		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
-				return usagef("--output is required")
+				return cli.Usagef("--output is required")
 			}
-			return withClient(global, func(client *rpc.Client) error {
-				return writeFileAtomically(file, func(w io.Writer) error { return client.Export(cmd.Context(), w) })
+			return cli.WithClient(global, func(client *rpc.Client) error {
+				return cli.WriteFileAtomically(file, func(w io.Writer) error { return client.Export(cmd.Context(), w) })
 			})
 		},
 	}
 	// This flag shadows the parent's --output, which selects a format.
 	cmd.Flags().StringVarP(&file, "output", "o", "", "`file` to write")
 	return cmd
-}
-
-// writeFileAtomically creates or replaces a file atomically.
-func writeFileAtomically(path string, write func(io.Writer) error) error {
-	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	defer os.Remove(file.Name())
-	if err := errors.Join(write(file), file.Sync(), file.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	if err := os.Rename(file.Name(), path); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return nil
 }

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -32,7 +34,7 @@ func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 		if _, err := localgit.Output(ctx, c.dir, "rev-parse", "--git-dir"); err != nil {
 			return nil, fmt.Errorf("--repo %s: %w", dir, err)
 		}
-		return nil, withHint(fmt.Errorf("--repo %s: the clone has no branch %s", dir, branch), "Run `git fetch` in the clone.")
+		return nil, cli.WithHint(fmt.Errorf("--repo %s: the clone has no branch %s", dir, branch), "Run `git fetch` in the clone.")
 	}
 	chain, err := localgit.Output(ctx, c.dir, append([]string{"rev-list", "--end-of-options"}, refs...)...)
 	if err != nil {
@@ -114,8 +116,8 @@ func verifyClone(ctx context.Context, report *proof.BundleReport, claims *claimL
 	}
 	report.Warnings = append(report.Warnings, warnings...)
 	if len(mismatches) > 0 {
-		return &exitCodeError{exitVerification,
-			fmt.Errorf("verification failed: the clone %s does not match the audit log:\n%s", dir, indent(strings.Join(mismatches, "\n")))}
+		return &cli.ExitCodeError{Code: cli.ExitVerification,
+			Err: fmt.Errorf("verification failed: the clone %s does not match the audit log:\n%s", dir, terminal.Indent(strings.Join(mismatches, "\n")))}
 	}
 	return nil
 }

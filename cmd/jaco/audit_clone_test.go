@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -20,12 +21,12 @@ func TestVerifyClone(t *testing.T) {
 		t.Helper()
 		copied := *report
 		err := verifyClone(ctx, &copied, listOf(t, report.Claims...), repo.Dir)
-		var failed *exitCodeError
+		var failed *cli.ExitCodeError
 		switch {
 		case want == "" && err != nil:
 			t.Error(err)
-		case want != "" && (!errors.As(err, &failed) || failed.code != exitVerification || !strings.Contains(err.Error(), want)):
-			t.Errorf("error %v, want %q with code %d", err, want, exitVerification)
+		case want != "" && (!errors.As(err, &failed) || failed.Code != cli.ExitVerification || !strings.Contains(err.Error(), want)):
+			t.Errorf("error %v, want %q with code %d", err, want, cli.ExitVerification)
 		}
 		return copied.Warnings[len(report.Warnings):]
 	}
@@ -57,7 +58,7 @@ func TestVerifyClone(t *testing.T) {
 func TestVerifyCloneRejectsInvalidClone(t *testing.T) {
 	report := &proof.BundleReport{Branch: "main"}
 	err := verifyClone(t.Context(), report, listOf(t), t.TempDir())
-	var failed *exitCodeError
+	var failed *cli.ExitCodeError
 	if err == nil || errors.As(err, &failed) || !strings.Contains(err.Error(), "not a git repository") {
 		t.Errorf("error %v", err)
 	}

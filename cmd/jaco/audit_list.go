@@ -14,6 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
 // recentEvents is the number of entries that "status events" lists without --since or --limit.
@@ -24,7 +26,7 @@ const maxAuditLimit = cluster.MaxAuditLast / 2
 
 // request returns the request that the flags describe.
 func (f *auditFlags) request(hide []cluster.CommandKind) (rpc.AuditRequest, error) {
-	since, err := parseSince(f.since, time.Now())
+	since, err := cli.ParseSince(f.since, time.Now())
 	request := rpc.AuditRequest{
 		Since: since, Type: f.kind, Deployment: f.deployment, Revision: f.revision, Actor: f.actor, Follow: f.follow, Before: f.before, Last: f.limit,
 	}
@@ -36,9 +38,9 @@ func (f *auditFlags) request(hide []cluster.CommandKind) (rpc.AuditRequest, erro
 	}
 	switch {
 	case f.limit < 0 || f.limit > maxAuditLimit:
-		return request, usagef("invalid --limit %d: must be from 1 to %d, or 0 for all entries", f.limit, maxAuditLimit)
+		return request, cli.Usagef("invalid --limit %d: must be from 1 to %d, or 0 for all entries", f.limit, maxAuditLimit)
 	case f.follow && f.before > 0:
-		return request, usagef("--before cannot be combined with --follow")
+		return request, cli.Usagef("--before cannot be combined with --follow")
 	case f.limit > 0 && !f.follow:
 		request.Last++
 	}
@@ -47,15 +49,15 @@ func (f *auditFlags) request(hide []cluster.CommandKind) (rpc.AuditRequest, erro
 
 func (f *auditFlags) isTable() bool { return f.output == "table" || f.output == "wide" }
 
-func listAudit(cmd *cobra.Command, global *globalFlags, flags *auditFlags, hide ...cluster.CommandKind) error {
-	if err := checkOutput(flags.output); err != nil {
+func listAudit(cmd *cobra.Command, global *cli.Flags, flags *auditFlags, hide ...cluster.CommandKind) error {
+	if err := cli.CheckOutput(flags.output); err != nil {
 		return err
 	}
 	request, err := flags.request(hide)
 	if err != nil {
 		return err
 	}
-	return withDeployment(cmd.Context(), global, &request.Deployment, func(client *rpc.Client) error {
+	return cli.WithDeployment(cmd.Context(), global, &request.Deployment, func(client *rpc.Client) error {
 		list := auditList{out: cmd.OutOrStdout(), output: flags.output, limit: flags.limit}
 		var names *status.Cluster
 		if flags.isTable() {
@@ -151,23 +153,23 @@ func (l *auditList) close() error {
 }
 
 func printRecords(out io.Writer, records []cluster.AuditRecord, output string, header bool) error {
-	if encoded, err := encodeOutput(out, output, records); encoded {
+	if encoded, err := cli.EncodeOutput(out, output, records); encoded {
 		return err
 	}
-	t := newTable(out, "NUMBER", "TIME", "TYPE", "ACTOR", "DEPLOYMENT", "REVISION", "MESSAGE")
+	t := terminal.NewTable(out, "NUMBER", "TIME", "TYPE", "ACTOR", "DEPLOYMENT", "REVISION", "MESSAGE")
 	if !header {
-		t.rows = nil
+		t.Rows = nil
 	}
 	for _, r := range records {
 		message := r.Message
 		if r.Outcome != "" {
 			message += " (refused: " + r.Outcome + ")"
 		}
-		last := reasonCell(message, output == "wide")
-		t.add(textCell(strconv.FormatUint(r.Number, 10)), textCell(r.Time.Local().Format("2006-01-02 15:04:05")), textCell(r.Type),
-			textCell(r.Actor), textCell(shortList(r.Deployment)), textCell(revisionText(shortList(r.Revision), output == "wide")), last)
+		last := terminal.ReasonCell(message, output == "wide")
+		t.Add(terminal.TextCell(strconv.FormatUint(r.Number, 10)), terminal.TextCell(r.Time.Local().Format("2006-01-02 15:04:05")), terminal.TextCell(r.Type),
+			terminal.TextCell(r.Actor), terminal.TextCell(shortList(r.Deployment)), terminal.TextCell(terminal.RevisionText(shortList(r.Revision), output == "wide")), last)
 	}
-	return t.flush()
+	return t.Flush()
 }
 
 // shortList abbreviates a long comma-separated list, so that one row does not widen the whole table.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // TestPagedListEqualsWholeList compares a list that is printed in pages with the same list encoded
@@ -22,7 +23,7 @@ func TestPagedListEqualsWholeList(t *testing.T) {
 				t.Errorf("%d records are held in memory", len(list.page))
 			}
 			check(t, list.close())
-			_, err := encodeOutput(&want, format, records)
+			_, err := cli.EncodeOutput(&want, format, records)
 			if check(t, err); got.String() != want.String() {
 				t.Errorf("%s with %d records differs", format, count)
 			}

@@ -4,13 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -118,20 +116,6 @@ func TestReviewShowsRollbackFloor(t *testing.T) {
 	rig.Must[string](t)(p.CommitFiles(t.Context(), map[string]string{"deployments/shop/env/prod/.env": "SITE=other\n"},
 		rig.CommitOptions{Message: "Small change\n\nRollback-Floor: true"}))
 	wantParts(t, p.jaco(t, "", "audit review shop@prod --head HEAD"), "is a rollback floor, so no rollback can undo this change")
-}
-
-func TestReviewWarnsOfRollbackInAnotherEnvironment(t *testing.T) {
-	st := &status.Status{Cluster: status.Cluster{Environments: []string{"prod", "staging"}}, Deployments: []status.Deployment{
-		{Name: "blog--staging", Folder: "blog", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
-		{Name: "shop--staging", Folder: "shop", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
-	}}
-	want := []string{"shop@staging has rolled this commit back; see `jaco status shop@staging`"}
-	if got := rollbacksElsewhere(st, &status.Pending{Deployment: "shop", Revision: "bad"}); !slices.Equal(got, want) {
-		t.Errorf("the warnings are %q, want %q", got, want)
-	}
-	if got := rollbacksElsewhere(st, &status.Pending{Deployment: "shop", Revision: "fix"}); got != nil {
-		t.Errorf("a later commit has the warnings %q", got)
-	}
 }
 
 func TestFailedPushLeavesNoTag(t *testing.T) {

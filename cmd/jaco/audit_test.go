@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/spool"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -77,7 +78,7 @@ func TestStreamedReportEqualsWholeReport(t *testing.T) {
 			var got, want strings.Builder
 			check(t, showBundleReport(&got, report, listOf(t, claims[:count]...), format))
 			report.Claims = claims[:count]
-			_, err := encodeOutput(&want, format, report)
+			_, err := cli.EncodeOutput(&want, format, report)
 			check(t, err)
 			if diff := cmp.Diff(want.String(), got.String()); diff != "" {
 				t.Errorf("%s with %d claims (-want +got):\n%s", format, count, diff)

@@ -13,13 +13,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/spool"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // claimList holds the claims of a proof.BundleReport, which may not fit in memory.
 type claimList = spool.List[proof.BundleClaim]
 
-func newAuditVerify(global *globalFlags, flags *auditFlags) *cobra.Command {
+func newAuditVerify(global *cli.Flags, flags *auditFlags) *cobra.Command {
 	var file, anchor, repo string
 	var reanchors, environments []string
 	cmd := &cobra.Command{
@@ -32,8 +33,8 @@ list every accepted request tag, such as run/ and exec/.
 With --bundle, no cluster, network or git is needed. The exit code is 4 if
 verification fails. The command needs about as much space in the temporary
 directory as the bundle has.`,
-		Args:    usageArgs(cobra.NoArgs),
-		PreRunE: validOutput(&flags.output),
+		Args:    cli.UsageArgs(cobra.NoArgs),
+		PreRunE: cli.ValidOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			options, err := verifyOptions(anchor)
 			if err != nil {
@@ -43,7 +44,7 @@ directory as the bundle has.`,
 			for _, commit := range reanchors {
 				named, err := verifyOptions(commit)
 				if err != nil || named.Anchor == nil {
-					return usagef("invalid --reanchor %q: must be a full commit hash", commit)
+					return cli.Usagef("invalid --reanchor %q: must be a full commit hash", commit)
 				}
 				options.Reanchors = append(options.Reanchors, *named.Anchor)
 			}
@@ -78,7 +79,7 @@ func verifyOptions(anchor string) (proof.BundleOptions, error) {
 	}
 	hash, err := signing.ParseHash(anchor)
 	if err != nil {
-		return options, usagef("invalid --anchor %q: must be a full commit hash", anchor)
+		return options, cli.Usagef("invalid --anchor %q: must be a full commit hash", anchor)
 	}
 	options.Anchor = &hash
 	return options, nil
@@ -86,9 +87,9 @@ func verifyOptions(anchor string) (proof.BundleOptions, error) {
 
 // verifyLog verifies the bundle in file, or a node's log if file is "". It appends the result of
 // each claim to claims.
-func verifyLog(ctx context.Context, global *globalFlags, file string, options proof.BundleOptions, claims *claimList) (report *proof.BundleReport, err error) {
+func verifyLog(ctx context.Context, global *cli.Flags, file string, options proof.BundleOptions, claims *claimList) (report *proof.BundleReport, err error) {
 	options.EachClaim = func(claim proof.BundleClaim) error { return errors.Join(ctx.Err(), claims.Append(claim)) }
-	if options.CAHash, err = parseHash(global.caHash); err != nil {
+	if options.CAHash, err = cli.ParseHash(global.CAHash); err != nil {
 		return nil, err
 	}
 	if file != "" {
@@ -97,7 +98,7 @@ func verifyLog(ctx context.Context, global *globalFlags, file string, options pr
 		report, err = verifyNode(ctx, global, options)
 	}
 	if _, failed := errors.AsType[*proof.VerificationError](err); failed {
-		return nil, &exitCodeError{exitVerification, fmt.Errorf("verification failed: %w", err)}
+		return nil, &cli.ExitCodeError{Code: cli.ExitVerification, Err: fmt.Errorf("verification failed: %w", err)}
 	}
 	return report, err
 }
@@ -122,13 +123,13 @@ func verifyFile(ctx context.Context, file string, options proof.BundleOptions) (
 // For the local node, options.Anchor defaults to the anchor commit in that node's trust store. A
 // remote node's anchor is not used, because a node that supplies both the log and the anchor proves
 // nothing.
-func verifyNode(ctx context.Context, global *globalFlags, options proof.BundleOptions) (report *proof.BundleReport, err error) {
-	if global.isLocal() { // --ca-hash then pins only the log's CA, because the socket has no certificate
+func verifyNode(ctx context.Context, global *cli.Flags, options proof.BundleOptions) (report *proof.BundleReport, err error) {
+	if global.IsLocal() { // --ca-hash then pins only the log's CA, because the socket has no certificate
 		local := *global
-		local.caHash, global = "", &local
+		local.CAHash, global = "", &local
 	}
-	err = withClient(global, func(client *rpc.Client) (err error) {
-		if options.Anchor == nil && global.isLocal() {
+	err = cli.WithClient(global, func(client *rpc.Client) (err error) {
+		if options.Anchor == nil && global.IsLocal() {
 			status, err := client.Status(ctx)
 			if err != nil {
 				return err

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/proof"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
 // showBundleReport prints a report whose claims are in a separate list. It holds one claim in
@@ -20,32 +22,32 @@ func showBundleReport(out io.Writer, report *proof.BundleReport, claims *claimLi
 		return errors.Join(encodeBundleReport(buffered, report, claims, output), buffered.Flush())
 	}
 	printBundleSummary(buffered, report, claims.Len())
-	t := newTable(out, "CLAIM", "RAFT INDEX", "COMMIT", "COMMITS", "SIGNED BY")
-	header := t.rows[0]
-	widths := widen(nil, header)
+	t := terminal.NewTable(out, "CLAIM", "RAFT INDEX", "COMMIT", "COMMITS", "SIGNED BY")
+	header := t.Rows[0]
+	widths := terminal.Widen(nil, header)
 	for c, err := range claims.All() {
 		if err != nil {
 			return err
 		}
-		widths = widen(widths, claimRow(c))
+		widths = terminal.Widen(widths, claimRow(c))
 	}
-	fmt.Fprint(buffered, t.line(header, widths))
+	fmt.Fprint(buffered, t.Line(header, widths))
 	for c, err := range claims.All() {
 		if err != nil {
 			return err
 		}
-		fmt.Fprint(buffered, t.line(claimRow(c), widths))
+		fmt.Fprint(buffered, t.Line(claimRow(c), widths))
 	}
 	for c, err := range claims.All() {
 		if err != nil {
 			return err
 		}
 		for _, p := range c.Promotions {
-			fmt.Fprintf(buffered, "claim %d promoted %s to %s: %s\n", c.Number, sanitize(p.Unit), p.Revision.Short(), sanitize(strings.Join(p.Describe(), "; ")))
+			fmt.Fprintf(buffered, "claim %d promoted %s to %s: %s\n", c.Number, terminal.Sanitize(p.Unit), p.Revision.Short(), terminal.Sanitize(strings.Join(p.Describe(), "; ")))
 		}
 	}
 	for i := range report.Requests {
-		fmt.Fprintln(buffered, sanitize(requestLine(&report.Requests[i])))
+		fmt.Fprintln(buffered, terminal.Sanitize(requestLine(&report.Requests[i])))
 	}
 	return buffered.Flush()
 }
@@ -80,17 +82,17 @@ func printBundleSummary(out io.Writer, report *proof.BundleReport, claims int) {
 	}
 }
 
-func claimRow(c proof.BundleClaim) []cell {
-	signed := textCell(strings.Join(c.Signers, ", "))
+func claimRow(c proof.BundleClaim) []terminal.Cell {
+	signed := terminal.TextCell(strings.Join(c.Signers, ", "))
 	if len(c.Reapproved) > 0 {
-		signed = textCell(strings.TrimSpace(strings.Join(c.Signers, ", ") + " (reapproved: " + strings.Join(c.Reapproved, ", ") + ")"))
+		signed = terminal.TextCell(strings.TrimSpace(strings.Join(c.Signers, ", ") + " (reapproved: " + strings.Join(c.Reapproved, ", ") + ")"))
 	}
 	if c.Refused != "" {
-		signed = cell{sanitize("refused: " + c.Refused), red}
+		signed = terminal.Cell{Text: terminal.Sanitize("refused: " + c.Refused), Colour: terminal.Red}
 	}
-	return []cell{
-		textCell(strconv.FormatUint(c.Number, 10)), textCell(strconv.FormatUint(c.Index, 10)), textCell(c.Commit.Short()),
-		textCell(strconv.Itoa(c.Commits)), signed,
+	return []terminal.Cell{
+		terminal.TextCell(strconv.FormatUint(c.Number, 10)), terminal.TextCell(strconv.FormatUint(c.Index, 10)), terminal.TextCell(c.Commit.Short()),
+		terminal.TextCell(strconv.Itoa(c.Commits)), signed,
 	}
 }
 
@@ -106,15 +108,15 @@ var claimsLayouts = map[string]claimsLayout{
 	"yaml": {empty: "\nclaims: []", open: "\nclaims:\n", separator: "\n", end: "\n"},
 }
 
-// encodeBundleReport writes the same text as encodeOutput would for the report with its claims. The
+// encodeBundleReport writes the same text as cli.EncodeOutput would for the report with its claims. The
 // caller must check out for write errors.
 func encodeBundleReport(out *bufio.Writer, report *proof.BundleReport, claims *claimList, format string) error {
 	if claims.Len() == 0 {
-		_, err := encodeOutput(out, format, report)
+		_, err := cli.EncodeOutput(out, format, report)
 		return err
 	}
 	var text bytes.Buffer
-	if _, err := encodeOutput(&text, format, report); err != nil {
+	if _, err := cli.EncodeOutput(&text, format, report); err != nil {
 		return err
 	}
 	layout := claimsLayouts[format]
@@ -128,7 +130,7 @@ func encodeBundleReport(out *bufio.Writer, report *proof.BundleReport, claims *c
 			claim.Tags = []proof.BundleTag{}
 		}
 		text.Reset()
-		if _, err := encodeOutput(&text, format, map[string][]proof.BundleClaim{"claims": {claim}}); err != nil {
+		if _, err := cli.EncodeOutput(&text, format, map[string][]proof.BundleClaim{"claims": {claim}}); err != nil {
 			return err
 		}
 		_, item, _ := strings.Cut("\n"+text.String(), layout.open)

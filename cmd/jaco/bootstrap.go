@@ -13,7 +13,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/adopt"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
+	"github.com/jaco-sh/jaco/cmd/jaco/restore"
+	"github.com/jaco-sh/jaco/cmd/jaco/signer"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -34,20 +39,20 @@ type initFlags struct {
 	environments []string
 }
 
-func newBootstrap(global *globalFlags) *cobra.Command {
+func newBootstrap(global *cli.Flags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bootstrap",
 		Short: "Create, join or recover a cluster, and manage its credentials",
-		Args:  usageArgs(cobra.NoArgs),
+		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global),
-		newRestore(global), newBackup(global), newCheck(global), newImages())
-	cmd.AddCommand(newContext(global), newImport(global), newExport(global), newProbe(global), newSigner(global))
+		restore.Command(global), restore.BackupCommand(global), newCheck(global), newImages())
+	cmd.AddCommand(cli.ContextCommand(global), adopt.ImportCommand(global), adopt.ExportCommand(global), adopt.ProbeCommand(global), signer.Command(global))
 	return cmd
 }
 
-func newInit(global *globalFlags) *cobra.Command {
+func newInit(global *cli.Flags) *cobra.Command {
 	var flags initFlags
 	cmd := &cobra.Command{
 		Use:   "init",
@@ -78,7 +83,7 @@ cluster refuses.`,
 			"  jaco bootstrap init --signer alice=/home/alice/.ssh/id_ed25519.pub\n" +
 			"  jaco bootstrap init --signer alice=alice.pub --signer bob=bob.pub --merges merge-button --forge-key web-flow.asc\n" +
 			"  jaco bootstrap init --repo git@git.example.com:ops/fleet.git --anchor tip --ssh-key deploy_key --known-hosts known_hosts",
-		Args: usageArgs(cobra.NoArgs),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			request, err := flags.request()
 			if err != nil {
@@ -95,13 +100,13 @@ cluster refuses.`,
 			if err != nil {
 				return err
 			}
-			return withLocalClient(global, func(client *rpc.Client) error {
+			return cli.WithLocalClient(global, func(client *rpc.Client) error {
 				result, err := flags.initCluster(cmd, client, request)
 				if err != nil {
 					return err
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "Cluster %s: repository %s, branch %s, anchor %s\n", result.ClusterID, result.Repo, result.Branch, result.Anchor)
-				printLines(cmd, result.Lines)
+				cli.PrintLines(cmd, result.Lines)
 				return nil
 			})
 		},
@@ -126,17 +131,17 @@ cluster refuses.`,
 func (f *initFlags) request() (*rpc.InitRequest, error) {
 	switch {
 	case f.repo == "" && len(f.signers) == 0:
-		return nil, withHint(usagef("--signer or --repo is required"),
+		return nil, cli.WithHint(cli.Usagef("--signer or --repo is required"),
 			"Use --signer NAME=KEYFILE to create a repository, or --repo to use a repository at a git host.")
 	case f.repo == "" && (f.anchor != "" || f.access != credentialFlags{}):
-		return nil, usagef("--anchor, --ssh-key, --token-file and --known-hosts require --repo")
+		return nil, cli.Usagef("--anchor, --ssh-key, --token-file and --known-hosts require --repo")
 	case f.anchor != "" && len(f.signers) > 0:
-		return nil, withHint(usagef("--signer cannot be combined with --anchor"), "The repository's trust.yaml lists the signers.")
+		return nil, cli.WithHint(cli.Usagef("--signer cannot be combined with --anchor"), "The repository's trust.yaml lists the signers.")
 	case f.anchor != "" && f.merges != mergesFlags{}:
-		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"),
+		return nil, cli.WithHint(cli.Usagef("--merges and --forge-key cannot be combined with --anchor"),
 			"Set the merge workflow in the repository's trust.yaml (docs/approve/git-hosts.md).")
 	case f.domain != "" && !f.prepares():
-		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"),
+		return nil, cli.WithHint(cli.Usagef("--domain requires an empty --repo, without --anchor"),
 			"To serve a domain from another repository, add a route (docs/network/ingress.md).")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return nil, errTwoCredentials
@@ -144,22 +149,22 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	request := &rpc.InitRequest{ClusterName: f.name, Repo: f.repo, Branch: f.branch, Anchor: f.anchor, Environments: f.environments}
 	for i, name := range f.environments {
 		if err := signing.CheckEnvironmentName(name); err != nil {
-			return nil, usagef("--environment: %v", err)
+			return nil, cli.Usagef("--environment: %v", err)
 		}
 		if slices.Contains(f.environments[:i], name) {
-			return nil, usagef("duplicate --environment %s", name)
+			return nil, cli.Usagef("duplicate --environment %s", name)
 		}
 	}
 	if f.pool != "" {
 		var err error
 		if request.Pool, err = netip.ParsePrefix(f.pool); err != nil {
-			return nil, usagef("invalid --pool %q: must be a CIDR such as 10.64.0.0/10", f.pool)
+			return nil, cli.Usagef("invalid --pool %q: must be a CIDR such as 10.64.0.0/10", f.pool)
 		}
 	}
 	for _, s := range f.signers {
 		name, file, found := strings.Cut(s, "=")
 		if !found || name == "" || file == "" {
-			return nil, usagef("invalid --signer %q: must be NAME=KEYFILE", s)
+			return nil, cli.Usagef("invalid --signer %q: must be NAME=KEYFILE", s)
 		}
 		key, err := os.ReadFile(file)
 		if err != nil {
@@ -193,17 +198,17 @@ func (f *initFlags) initCluster(cmd *cobra.Command, client *rpc.Client, request 
 	}
 	request.Branch = cmp.Or(request.Branch, "main")
 	options := scaffold.Options{Request: *request, Domain: f.domain, Account: account, Now: time.Now, Progress: cmd.OutOrStdout()}
-	if f.domain != "" && len(newProber(loopback).Listening(cmd.Context(), cutover.IngressPorts())) > 0 {
+	if f.domain != "" && len(adopt.NewProber(adopt.Loopback).Listening(cmd.Context(), cutover.IngressPorts())) > 0 {
 		options.Domain = "" // the route could not be served, and would conflict with an imported proxy
 		fmt.Fprintf(cmd.OutOrStdout(), "Another program serves port 80 or 443, so the example gets no route for %s.\n"+
-			"To move the sites of a Compose host into JACO, follow docs/start/import.md.\n", sanitize(f.domain))
+			"To move the sites of a Compose host into JACO, follow docs/start/import.md.\n", terminal.Sanitize(f.domain))
 	}
 	if len(f.signers) > 0 {
 		_, options.SignerFile, _ = strings.Cut(f.signers[0], "=")
 	}
 	anchor, err := scaffold.Prepare(cmd.Context(), options)
 	if errors.Is(err, scaffold.ErrNotEmpty) {
-		return nil, withHint(usagef("--repo requires --anchor: %v", err),
+		return nil, cli.WithHint(cli.Usagef("--repo requires --anchor: %v", err),
 			"Pass the full hash of the commit whose trust.yaml you trust, or `tip` for the branch head.\n"+
 				"To let init write the first files, use an empty repository, without a README or license.")
 	} else if err != nil {
@@ -212,7 +217,7 @@ func (f *initFlags) initCluster(cmd *cobra.Command, client *rpc.Client, request 
 	request.Anchor, request.Signers, request.Merges, request.ForgeKey = anchor.String(), nil, "", nil
 	result, err := client.Init(cmd.Context(), request)
 	if err != nil {
-		return nil, withHint(err, "The repository is prepared. Fix the problem, and run this command again.")
+		return nil, cli.WithHint(err, "The repository is prepared. Fix the problem, and run this command again.")
 	}
 	result.Lines = append(result.Lines, fmt.Sprintf("To make changes, clone the repository: git clone -b %s %s", result.Branch, result.Repo))
 	return result, nil

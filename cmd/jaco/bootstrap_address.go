@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // addressFlag is the flag of init and join that sets the node's address.
@@ -21,7 +22,7 @@ func addressChoice(cmd *cobra.Command, value string) (choice rpc.AddressChoice, 
 		return choice, nil
 	}
 	if choice.Address, err = rpc.ParseNodeAddress(value); err != nil {
-		return choice, usagef("--%s: %v", addressFlag, err)
+		return choice, cli.Usagef("--%s: %v", addressFlag, err)
 	}
 	return choice, nil
 }

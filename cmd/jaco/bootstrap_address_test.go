@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 func TestCommandWithoutAddress(t *testing.T) {
@@ -13,11 +15,11 @@ func TestCommandWithoutAddress(t *testing.T) {
 		want string
 	}{
 		{
-			newJoin(new(globalFlags)), []string{"--server=10.0.0.1:7000", "--token", "SECRET", "--advertise-address", "10.0.0.2"},
+			newJoin(new(cli.Flags)), []string{"--server=10.0.0.1:7000", "--token", "SECRET", "--advertise-address", "10.0.0.2"},
 			"join --server '10.0.0.1:7000' --token-file -",
 		},
 		{
-			newInit(new(globalFlags)), []string{"--repo", "https://SECRET@git.example.com/f.git", "--signer", "a=my key", "--signer", "b=b.pub"},
+			newInit(new(cli.Flags)), []string{"--repo", "https://SECRET@git.example.com/f.git", "--signer", "a=my key", "--signer", "b=b.pub"},
 			"init --repo 'https://git.example.com/f.git' --signer 'a=my key' --signer 'b=b.pub'",
 		},
 	} {
@@ -29,7 +31,7 @@ func TestCommandWithoutAddress(t *testing.T) {
 		}
 	}
 	for _, value := range []string{"node-1", "10.0.0.1:7000", "0.0.0.0", "224.0.0.1", "fd00::1%eth0"} {
-		if _, err := addressChoice(newInit(new(globalFlags)), value); err == nil {
+		if _, err := addressChoice(newInit(new(cli.Flags)), value); err == nil {
 			t.Errorf("--advertise-address %s was accepted", value)
 		}
 	}

@@ -1,17 +1,12 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
-
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
-func newCheck(global *globalFlags) *cobra.Command {
+func newCheck(global *cli.Flags) *cobra.Command {
 	var server, tokenFile, config, output string
 	cmd := &cobra.Command{
 		Use:   "check",
@@ -24,15 +19,15 @@ nothing, and jacod need not be running. "init" and "join" run the same checks.
 
 The exit code is 1 if a check reports an error.`,
 		Example: "  jaco bootstrap check\n  jaco bootstrap check --server 10.0.0.1:7000 --token-file join.token",
-		Args:    usageArgs(cobra.NoArgs),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if output != "table" && output != "json" {
-				return usagef("invalid --output %q: must be table or json", output)
+				return cli.Usagef("invalid --output %q: must be table or json", output)
 			}
 			if tokenFile != "" && server == "" {
-				return usagef("--token-file requires --server")
+				return cli.Usagef("--token-file requires --server")
 			}
-			if err := global.requireLocal(); err != nil {
+			if err := global.RequireLocal(); err != nil {
 				return err
 			}
 			args := []string{"check", "--output", output}
@@ -41,7 +36,7 @@ The exit code is 1 if a check reports an error.`,
 					args = append(args, flag.name, flag.value)
 				}
 			}
-			return runJacod(cmd, cmd.InOrStdin(), args)
+			return cli.RunJacod(cmd, cmd.InOrStdin(), args)
 		},
 	}
 	// --server and --token-file shadow the global flags for remote read access.
@@ -50,42 +45,4 @@ The exit code is 1 if a check reports an error.`,
 	cmd.Flags().StringVar(&config, "config", "", "jacod configuration `file` (default /etc/jaco/jacod.yaml)")
 	cmd.Flags().StringVarP(&output, "output", "o", "table", "output `format`: table or json")
 	return cmd
-}
-
-// errAlreadyPrinted means that the error was already printed, so the function run only sets the
-// exit code.
-var errAlreadyPrinted = errors.New("")
-
-// runJacod runs a subcommand of jacod, which prints its own output and errors.
-func runJacod(cmd *cobra.Command, stdin io.Reader, args []string) error {
-	program, err := findJacod()
-	if err != nil {
-		return err
-	}
-	jacod := exec.CommandContext(cmd.Context(), program, args...)
-	jacod.Stdin, jacod.Stdout, jacod.Stderr = stdin, cmd.OutOrStdout(), cmd.ErrOrStderr()
-	jacod.Cancel = func() error { return jacod.Process.Signal(os.Interrupt) } // lets jacod remove incomplete files
-	if err := jacod.Run(); err != nil {
-		if _, exited := errors.AsType[*exec.ExitError](err); exited {
-			return &exitCodeError{exitError, errAlreadyPrinted}
-		}
-		return fmt.Errorf("run %s: %w", program, err)
-	}
-	return nil
-}
-
-// findJacod returns the path of the jacod binary. It searches the
-// directory of this executable first, then PATH.
-func findJacod() (string, error) {
-	if executable, err := os.Executable(); err == nil {
-		sibling := filepath.Join(filepath.Dir(executable), "jacod")
-		if info, err := os.Stat(sibling); err == nil && info.Mode().IsRegular() {
-			return sibling, nil
-		}
-	}
-	program, err := exec.LookPath("jacod")
-	if err != nil {
-		return "", withHint(fmt.Errorf("cannot find jacod, which runs this command: %w", err), "Install jacod in the same directory as jaco, or in $PATH.")
-	}
-	return program, nil
 }

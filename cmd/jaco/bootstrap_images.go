@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/gitsync/images"
 	"github.com/jaco-sh/jaco/signing"
@@ -61,7 +63,7 @@ and the exit code is still 0.`,
 			"  jaco bootstrap images --repo git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts --dry-run\n" +
 			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --set shop@staging/WEB_TAG=sha-1a2b3c4 --order 42\n" +
 			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --promote shop/staging:prod",
-		Args: usageArgs(cobra.NoArgs),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := flags.check(); err != nil {
 				return err
@@ -100,23 +102,23 @@ and the exit code is still 0.`,
 func (f *imagesFlags) check() error {
 	switch {
 	case f.repo == "":
-		return usagef("--repo is required")
+		return cli.Usagef("--repo is required")
 	case f.signingKey == "" && !f.dryRun:
-		return usagef("--signing-key is required, unless --dry-run is set")
+		return cli.Usagef("--signing-key is required, unless --dry-run is set")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return errTwoCredentials
 	case len(f.set) > 0 && len(f.promote) > 0:
-		return usagef("--set cannot be combined with --promote")
+		return cli.Usagef("--set cannot be combined with --promote")
 	case f.revision != "" && len(f.promote) == 0:
-		return usagef("--revision requires --promote")
+		return cli.Usagef("--revision requires --promote")
 	case f.downgrade && len(f.promote) == 0:
-		return usagef("--allow-downgrade requires --promote")
+		return cli.Usagef("--allow-downgrade requires --promote")
 	case f.printRevision && f.polls():
-		return usagef("--print-revision requires --set or --promote")
+		return cli.Usagef("--print-revision requires --set or --promote")
 	case f.printRevision && f.dryRun:
-		return usagef("--print-revision cannot be combined with --dry-run")
+		return cli.Usagef("--print-revision cannot be combined with --dry-run")
 	case f.environment != "" && !f.polls():
-		return usagef("--environment cannot be combined with --set or --promote, which name their environments")
+		return cli.Usagef("--environment cannot be combined with --set or --promote, which name their environments")
 	}
 	return nil
 }
@@ -128,9 +130,9 @@ func (f *imagesFlags) polls() bool { return len(f.set)+len(f.promote) == 0 }
 func (f *imagesFlags) action(hasOrder bool) (imagesAction, error) {
 	switch {
 	case hasOrder && len(f.set) == 0:
-		return nil, usagef("--order requires --set")
+		return nil, cli.Usagef("--order requires --set")
 	case len(f.set) > 0 && !hasOrder:
-		return nil, withHint(usagef("--set requires --order"), "Pass a number that increases with each build, such as $GITHUB_RUN_NUMBER or $CI_PIPELINE_IID.")
+		return nil, cli.WithHint(cli.Usagef("--set requires --order"), "Pass a number that increases with each build, such as $GITHUB_RUN_NUMBER or $CI_PIPELINE_IID.")
 	case len(f.set) > 0:
 		return f.setAction()
 	case len(f.promote) > 0:
@@ -144,10 +146,10 @@ func (f *imagesFlags) setAction() (imagesAction, error) {
 	for _, text := range f.set {
 		a, err := images.ParseAssignment(text)
 		if err != nil {
-			return nil, usagef("invalid --set %q: %v", text, err)
+			return nil, cli.Usagef("invalid --set %q: %v", text, err)
 		}
 		if slices.ContainsFunc(all, func(b images.Assignment) bool { return a.Target == b.Target && a.Variable == b.Variable }) {
-			return nil, usagef("--set names %s/%s twice", a.Target, a.Variable)
+			return nil, cli.Usagef("--set names %s/%s twice", a.Target, a.Variable)
 		}
 		all = append(all, a)
 	}
@@ -159,10 +161,10 @@ func (f *imagesFlags) promoteAction() (imagesAction, error) {
 	for _, text := range f.promote {
 		p, err := images.ParsePromotion(text)
 		if err != nil {
-			return nil, usagef("invalid --promote %q: %v", text, err)
+			return nil, cli.Usagef("invalid --promote %q: %v", text, err)
 		}
 		if slices.ContainsFunc(all, func(q images.Promotion) bool { return p.Folder == q.Folder && p.To == q.To }) {
-			return nil, usagef("--promote names %s twice as the target", signing.QualifiedName(p.Folder, p.To))
+			return nil, cli.Usagef("--promote names %s twice as the target", signing.QualifiedName(p.Folder, p.To))
 		}
 		all = append(all, p)
 	}
@@ -170,7 +172,7 @@ func (f *imagesFlags) promoteAction() (imagesAction, error) {
 	if f.revision != "" {
 		var err error
 		if revision, err = signing.ParseHash(f.revision); err != nil {
-			return nil, usagef("invalid --revision %q: must be a full commit hash", f.revision)
+			return nil, cli.Usagef("invalid --revision %q: must be a full commit hash", f.revision)
 		}
 	}
 	return func(ctx context.Context, u *images.Updater) (*images.Report, error) {
@@ -188,7 +190,7 @@ func (f *imagesFlags) run(ctx context.Context, action imagesAction) (report *ima
 	updater.Backoff.Min, updater.Backoff.Max = 200*time.Millisecond, 3*time.Second
 	author, err := mail.ParseAddress(f.author)
 	if err != nil || strings.ContainsAny(author.Name+author.Address, "<>\r\n\x00") || author.Name == "" {
-		return nil, usagef("invalid --author %q: must be \"NAME <EMAIL>\"", f.author)
+		return nil, cli.Usagef("invalid --author %q: must be \"NAME <EMAIL>\"", f.author)
 	}
 	updater.Author.Name, updater.Author.Email = author.Name, author.Address
 	if f.signingKey != "" {
@@ -230,11 +232,11 @@ func (f *imagesFlags) run(ctx context.Context, action imagesAction) (report *ima
 // print prints the report. It returns an error that lists the images that could not be checked.
 func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 	if len(report.Changes) > 0 {
-		t := newTable(out, "DEPLOYMENT", "IMAGE", "FROM", "TO")
+		t := terminal.NewTable(out, "DEPLOYMENT", "IMAGE", "FROM", "TO")
 		for _, c := range report.Changes {
-			t.add(cell{text: c.Deployment}, cell{text: c.Image}, cell{text: shortTag(c.From)}, cell{text: shortTag(c.To)})
+			t.Add(terminal.Cell{Text: c.Deployment}, terminal.Cell{Text: c.Image}, terminal.Cell{Text: shortTag(c.From)}, terminal.Cell{Text: shortTag(c.To)})
 		}
-		if err := t.flush(); err != nil {
+		if err := t.Flush(); err != nil {
 			return err
 		}
 	}

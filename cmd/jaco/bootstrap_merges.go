@@ -8,11 +8,12 @@ import (
 	"io"
 	"os"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
 // mergesFlags holds the flags that select the merge workflow of a repository that init creates.
@@ -39,7 +40,7 @@ var mergeWorkflows = []struct {
 // complete sets the merge workflow in request. If neither flag was given and jaco runs in a
 // terminal, it prompts the user.
 func (f *mergesFlags) complete(cmd *cobra.Command, request *rpc.InitRequest) error {
-	if *f == (mergesFlags{}) && isTerminal(cmd.OutOrStdout()) && isTerminal(cmd.InOrStdin()) {
+	if *f == (mergesFlags{}) && terminal.IsTerminal(cmd.OutOrStdout()) && terminal.IsTerminal(cmd.InOrStdin()) {
 		merges, err := askMerges(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
 		if err != nil {
 			return err
@@ -58,16 +59,16 @@ func (f *mergesFlags) applyTo(into *rpc.InitRequest) error {
 	}
 	switch button := into.Merges == rpc.MergeButton; {
 	case f.merges == "squash" || f.merges == "rebase":
-		return withHint(usagef("--merges %[1]s is not supported: a forge's %[1]s button creates commits that no person signed, which each need an approval tag",
+		return cli.WithHint(cli.Usagef("--merges %[1]s is not supported: a forge's %[1]s button creates commits that no person signed, which each need an approval tag",
 			f.merges),
 			"Use --merges merge-button to let the forge create merge commits, or --merges signed-commits to "+f.merges+" and sign locally.")
 	case !into.Merges.Known():
-		return usagef("invalid --merges %q: must be signed-commits, signed-merges or merge-button", f.merges)
+		return cli.Usagef("invalid --merges %q: must be signed-commits, signed-merges or merge-button", f.merges)
 	case button && f.forgeKey == "":
-		return withHint(usagef("--merges merge-button requires --forge-key"),
+		return cli.WithHint(cli.Usagef("--merges merge-button requires --forge-key"),
 			"Pass the public key that the forge signs merges with. GitHub's is at https://github.com/web-flow.gpg; for other forges, see docs/approve/git-hosts.md.")
 	case !button && f.forgeKey != "":
-		return usagef("--forge-key requires --merges merge-button")
+		return cli.Usagef("--forge-key requires --merges merge-button")
 	case !button:
 		return nil
 	}
@@ -88,36 +89,17 @@ func askMerges(ctx context.Context, in io.Reader, out io.Writer) (rpc.Merges, er
 	lines := bufio.NewReader(in)
 	for {
 		fmt.Fprint(out, "Choose 1, 2 or 3 [1]: ")
-		line, err := readLine(ctx, lines)
+		line, err := cli.ReadLine(ctx, lines)
 		if err != nil {
 			if errors.Is(err, io.EOF) {
 				fmt.Fprintln(out)
 			}
-			return "", withHint(fmt.Errorf("no merge workflow was chosen: %w", err),
+			return "", cli.WithHint(fmt.Errorf("no merge workflow was chosen: %w", err),
 				"Run the command again with --merges signed-commits, signed-merges or merge-button.")
 		}
 		if merges, ok := parseMergeAnswer(line); ok {
 			return merges, nil
 		}
-	}
-}
-
-// readLine reads one line and trims the surrounding whitespace. It returns early if ctx is done.
-func readLine(ctx context.Context, lines *bufio.Reader) (string, error) {
-	type answer struct {
-		line string
-		err  error
-	}
-	read := make(chan answer, 1)
-	go func() { // the read cannot be canceled; after Ctrl-C it blocks until the process exits
-		line, err := lines.ReadString('\n')
-		read <- answer{strings.TrimSpace(line), err}
-	}()
-	select {
-	case <-ctx.Done():
-		return "", ctx.Err()
-	case got := <-read:
-		return got.line, got.err
 	}
 }
 

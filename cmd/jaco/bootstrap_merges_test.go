@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // TestAskMerges checks the prompt with valid, invalid and missing answers, and with cancellation.
@@ -78,7 +79,7 @@ func TestMergePromptOnlyInTerminal(t *testing.T) {
 	}
 	defer file.Close()
 	complete := func(in, out *os.File, flags mergesFlags) *rpc.InitRequest {
-		cmd := newInit(&globalFlags{})
+		cmd := newInit(&cli.Flags{})
 		cmd.SetContext(t.Context())
 		cmd.SetIn(in)
 		cmd.SetOut(out)

@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-func newReanchor(global *globalFlags) *cobra.Command {
+func newReanchor(global *cli.Flags) *cobra.Command {
 	var commit string
 	cmd := &cobra.Command{
 		Use:   "reanchor --commit HASH",
@@ -23,21 +24,21 @@ Containers keep running. The commit itself is not deployed: from the next commit
 on, deployments that differ from their approved content wait for approval tags.
 From then on, "jaco audit verify" needs --reanchor with this commit.`,
 		Example: "  jaco bootstrap reanchor --commit 3f786850e387550fdab836ed7e6dc881de23001b",
-		Args:    usageArgs(cobra.NoArgs),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if commit == "" {
-				return usagef("--commit is required")
+				return cli.Usagef("--commit is required")
 			}
 			hash, err := signing.ParseHash(strings.ToLower(commit))
 			if err != nil {
-				return usagef("invalid --commit %q: must be a full commit hash", commit)
+				return cli.Usagef("invalid --commit %q: must be a full commit hash", commit)
 			}
-			return withLocalClient(global, func(client *rpc.Client) error {
+			return cli.WithLocalClient(global, func(client *rpc.Client) error {
 				result, err := client.Reanchor(cmd.Context(), hash)
 				if err != nil {
 					return err
 				}
-				printLines(cmd, result.Lines)
+				cli.PrintLines(cmd, result.Lines)
 				return nil
 			})
 		},

@@ -1,19 +1,16 @@
 package main
 
 import (
-	"bufio"
-	"errors"
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // recoverWord is the word that the user must type to confirm a recovery.
 const recoverWord = "recover"
 
-func newRecover(global *globalFlags) *cobra.Command {
+func newRecover(global *cli.Flags) *cobra.Command {
 	var yes, resume bool
 	cmd := &cobra.Command{
 		Use:   "recover",
@@ -28,19 +25,19 @@ majority of the voters responds, or if a reachable voter has a longer raft log.
 With --resume, it recovers nothing. Instead, this node returns to its cluster
 after another voter has wrongly cut it off.`,
 		Example: "  jaco bootstrap recover",
-		Args:    usageArgs(cobra.NoArgs),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withLocalClient(global, func(client *rpc.Client) error {
+			return cli.WithLocalClient(global, func(client *rpc.Client) error {
 				plan, err := client.Recover(cmd.Context(), &rpc.RecoverRequest{Resume: resume})
 				if err != nil {
 					return err
 				}
-				printLines(cmd, plan.Lines)
+				cli.PrintLines(cmd, plan.Lines)
 				if resume {
 					return nil
 				}
 				if !yes {
-					if err := confirm(cmd, recoverWord); err != nil {
+					if err := cli.Confirm(cmd, recoverWord); err != nil {
 						return err
 					}
 				}
@@ -48,7 +45,7 @@ after another voter has wrongly cut it off.`,
 				if err != nil {
 					return err
 				}
-				printLines(cmd, done.Lines)
+				cli.PrintLines(cmd, done.Lines)
 				return nil
 			})
 		},
@@ -56,18 +53,4 @@ after another voter has wrongly cut it off.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&resume, "resume", false, "undo a false cut-off of this node")
 	return cmd
-}
-
-// confirm prompts the user to type the given word, and returns an error for any other input.
-func confirm(cmd *cobra.Command, word string) error {
-	out := cmd.OutOrStdout()
-	fmt.Fprintf(out, "Type %q to continue: ", word)
-	typed, err := readLine(cmd.Context(), bufio.NewReader(cmd.InOrStdin()))
-	if typed == word {
-		return nil
-	}
-	if err != nil {
-		fmt.Fprintln(out)
-	}
-	return withHint(errors.New("not confirmed, so nothing was changed"), "Use --yes to skip the confirmation.")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // credentialFlags holds the paths of the credentials and host keys for fetching a repository.
@@ -16,7 +17,7 @@ type credentialFlags struct {
 	knownHosts string
 }
 
-var errTwoCredentials = usagef("--ssh-key cannot be combined with --token-file")
+var errTwoCredentials = cli.Usagef("--ssh-key cannot be combined with --token-file")
 
 func (f *credentialFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.sshKey, "ssh-key", "", "`file` with the private SSH key for the repository, without a passphrase")
@@ -43,7 +44,7 @@ func (f *credentialFlags) read() (sshKey, token, knownHosts []byte, err error) {
 	return sshKey, token, knownHosts, nil
 }
 
-func newRepo(global *globalFlags) *cobra.Command {
+func newRepo(global *cli.Flags) *cobra.Command {
 	var url string
 	var access credentialFlags
 	cmd := &cobra.Command{
@@ -57,11 +58,11 @@ the branch lacks the accepted commit. With a new --url, the old credential is
 discarded. The branch cannot be changed.`,
 		Example: "  jaco bootstrap repo --token-file token\n" +
 			"  jaco bootstrap repo --url git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts",
-		Args: usageArgs(cobra.NoArgs),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case url == "" && access == credentialFlags{}:
-				return usagef("at least one of --url, --token-file, --ssh-key and --known-hosts is required")
+				return cli.Usagef("at least one of --url, --token-file, --ssh-key and --known-hosts is required")
 			case access.sshKey != "" && access.tokenFile != "":
 				return errTwoCredentials
 			}
@@ -70,9 +71,9 @@ discarded. The branch cannot be changed.`,
 			if request.SSHKey, request.Token, request.KnownHosts, err = access.read(); err != nil {
 				return err
 			}
-			return withLocalClient(global, func(client *rpc.Client) error {
+			return cli.WithLocalClient(global, func(client *rpc.Client) error {
 				lines, err := client.MoveRepository(cmd.Context(), request)
-				printLines(cmd, lines)
+				cli.PrintLines(cmd, lines)
 				return err
 			})
 		},

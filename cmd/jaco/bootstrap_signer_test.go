@@ -12,6 +12,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -35,7 +36,7 @@ func newSecretsTeam(t *testing.T, root string) *team {
 	t.Setenv("SOPS_AGE_SSH_PRIVATE_KEY_FILE", m.keys["alice"].Private)
 	own := rig.Must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String()
 	check(t, m.Write(map[string]string{
-		".sops.yaml":                    "creation_rules:\n  - {path_regex: other/, age: " + own + "}\n  # Everything else\n  - age: " + own + "," + withoutKeyComment(m.keys["alice"].Public) + "\n",
+		".sops.yaml":                    "creation_rules:\n  - {path_regex: other/, age: " + own + "}\n  # Everything else\n  - age: " + own + "," + sshRecipient(m.keys["alice"].Public) + "\n",
 		"deployments/shop/compose.yaml": signerShop, "deployments/shop/jaco.yaml": "environment: [app.sops.env]\n",
 		"deployments/shop/app.sops.env": "DB=s3cr3t\nOTHER=1\n", "deployments/shop/root.sops.txt": "s3cr3t",
 		"deployments/shop/mongo.sops.env": "MONGO_INITDB_ROOT_PASSWORD=s3cr3t\n", "deployments/shop/extra.sops.yaml": "a: {b: s3cr3t} # note\n",
@@ -97,11 +98,11 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	wantParts(t, m.run("", "audit review shop --head HEAD --base HEAD~1"), "dave can now read 5 secrets", "(data key)", "!ENC[", "!BEGIN AGE", "!existing database")
 	wantParts(t, m.run("", "bootstrap signer add dave "+m.publicKeyFile("dave")), "No file was changed")
 	m.sh("printf 'X=2\\n' >new && sops encrypt --filename-override deployments/vault/x.sops.env new >out && ! grep -qF '" +
-		withoutKeyComment(m.keys["dave"].Public) + "' out && rm new out")
+		sshRecipient(m.keys["dave"].Public) + "' out && rm new out")
 
 	m.as("dave").edit("deployments/shop/compose.yaml", "s/mongo:8/mongo:9/").push()
 	m.as("alice")
-	password := rig.Must[string](t)(wrapDataKey([]byte("s3cr3t"), m.keys["dave"].Public))
+	password := rig.Must[string](t)(cli.WrapDataKey([]byte("s3cr3t"), m.keys["dave"].Public))
 	check(t, m.Write(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {password: %q}}}\n", password)}))
 	removed := m.run("", "bootstrap signer remove dave")
 	t.Log(removed)
@@ -120,7 +121,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	m.runGitStep(removed, 1)
 	m.wantWaiting()
 	m.wantClean()
-	wantParts(t, m.readableBy("dave")+m.sh("cat .sops.yaml"), "!sops.env\n", "!sops.txt\n", "!"+withoutKeyComment(m.keys["dave"].Public), "# Everything else")
+	wantParts(t, m.readableBy("dave")+m.sh("cat .sops.yaml"), "!sops.env\n", "!sops.txt\n", "!"+sshRecipient(m.keys["dave"].Public), "# Everything else")
 	if got := m.sh("cat trust.yaml"); got != strings.Replace(policy, "version: 2", "version: 4", 1) {
 		t.Errorf("trust.yaml differs in more than its version:\n%s", got)
 	}
@@ -211,7 +212,7 @@ func TestClaimNamesSignersAndQuotesSubjects(t *testing.T) {
 	}
 	m.as("alice").sh(`git commit -q --allow-empty -m "$(printf 'shop "1.5"\033[2J')"`)
 	m.as("bob").sh("git tag -s -m Approve approve/shop/2")
-	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), m.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), m.Dir, nil))
 	defer repo.Close()
 	claim := review.Claim{From: hash("HEAD~1"), Commit: hash("HEAD"), Tags: []signing.Hash{hash("approve/shop/2")}, Time: time.Now()}
 	current := rig.Must[*signing.Trust](t)(signing.LoadTrust(repo, claim.From))
@@ -220,3 +221,6 @@ func TestClaimNamesSignersAndQuotesSubjects(t *testing.T) {
 	current = rig.Must[*signing.Trust](t)(signing.LoadTrust(repo, hash("HEAD")))
 	wantParts(t, claim.Describe(repo, current), "bob (key not trusted now) approved")
 }
+
+// sshRecipient returns a public SSH key without its comment.
+func sshRecipient(public string) string { return strings.Join(strings.Fields(public)[:2], " ") }

@@ -13,10 +13,11 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-func newToken(global *globalFlags) *cobra.Command {
+func newToken(global *cli.Flags) *cobra.Command {
 	var request rpc.TokenRequest
 	var read bool
 	var revoke string
@@ -35,7 +36,7 @@ trust.yaml. If there is neither, the token has no owner.
 
 To list the tokens, run "jaco status tokens".`,
 		Example: "  jaco bootstrap token\n  jaco bootstrap token --read --name ci --owner alice --deployment shop@staging --no-logs --ttl 720h > ci.token\n  jaco bootstrap token --revoke ci",
-		Args:    usageArgs(cobra.NoArgs),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("revoke") {
 				return revokeToken(cmd, global, revoke)
@@ -58,25 +59,25 @@ To list the tokens, run "jaco status tokens".`,
 	return cmd
 }
 
-func issueToken(cmd *cobra.Command, global *globalFlags, request rpc.TokenRequest) error {
+func issueToken(cmd *cobra.Command, global *cli.Flags, request rpc.TokenRequest) error {
 	if err := rpc.CheckTTL(request.Kind, request.TTL); err != nil {
-		return usagef("--ttl: %v", err)
+		return cli.Usagef("--ttl: %v", err)
 	}
 	if err := cluster.CheckTokenName(request.Name); err != nil && cmd.Flags().Changed("name") {
-		return usagef("--name: %v", err)
+		return cli.Usagef("--name: %v", err)
 	}
 	switch err := request.Scope.Check(); {
 	case err != nil:
-		return usagef("--deployment: %v", err)
+		return cli.Usagef("--deployment: %v", err)
 	case cmd.Flags().Changed("deployment") && !request.Scope.Partial():
-		return usagef("--deployment is empty: it must be a deployment or a pattern")
+		return cli.Usagef("--deployment is empty: it must be a deployment or a pattern")
 	case request.Scope.Limited() && request.Kind != cluster.TokenRead:
-		return usagef("--deployment and --no-logs require --read")
+		return cli.Usagef("--deployment and --no-logs require --read")
 	}
 	if request.Owner == "" && cmd.Flags().Changed("owner") {
-		return usagef("--owner is empty: it must be a signer in trust.yaml")
+		return cli.Usagef("--owner is empty: it must be a signer in trust.yaml")
 	}
-	return withLocalClient(global, func(client *rpc.Client) error {
+	return cli.WithLocalClient(global, func(client *rpc.Client) error {
 		issued, err := client.IssueNamedToken(cmd.Context(), request)
 		if err != nil {
 			return err
@@ -88,16 +89,16 @@ func issueToken(cmd *cobra.Command, global *globalFlags, request rpc.TokenReques
 	})
 }
 
-func revokeToken(cmd *cobra.Command, global *globalFlags, nameOrID string) error {
+func revokeToken(cmd *cobra.Command, global *cli.Flags, nameOrID string) error {
 	if nameOrID == "" {
-		return usagef("--revoke is empty: it must be a name or an ID from `jaco status tokens`")
+		return cli.Usagef("--revoke is empty: it must be a name or an ID from `jaco status tokens`")
 	}
 	for _, flag := range []string{"ttl", "read", "name", "owner", "deployment", "no-logs"} {
 		if cmd.Flags().Changed(flag) {
-			return usagef("--revoke cannot be combined with --%s", flag)
+			return cli.Usagef("--revoke cannot be combined with --%s", flag)
 		}
 	}
-	return withLocalClient(global, func(client *rpc.Client) error {
+	return cli.WithLocalClient(global, func(client *rpc.Client) error {
 		revoked, err := client.RevokeToken(cmd.Context(), nameOrID)
 		if err != nil {
 			return err
@@ -157,7 +158,7 @@ func exampleServer(ctx context.Context, client *rpc.Client) string {
 	return server
 }
 
-func newJoin(global *globalFlags) *cobra.Command {
+func newJoin(global *cli.Flags) *cobra.Command {
 	var server, text, file, address string
 	cmd := &cobra.Command{
 		Use:   "join --server HOST:PORT [--token-file FILE | --token TOKEN]",
@@ -175,16 +176,16 @@ On a member, join needs no token, and makes the cluster use the new address.
 
 Prefer --token-file: other users of this machine can see command lines.`,
 		Example: "  jaco bootstrap join --server 10.0.0.1:7000 --token-file -",
-		Args:    usageArgs(cobra.NoArgs),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case server == "":
-				return withHint(usagef("--server is required"), "Use the HOST:PORT that `jaco bootstrap token` printed.")
+				return cli.WithHint(cli.Usagef("--server is required"), "Use the HOST:PORT that `jaco bootstrap token` printed.")
 			case text != "" && file != "":
-				return usagef("--token-file and --token cannot be combined")
+				return cli.Usagef("--token-file and --token cannot be combined")
 			}
 			if err := rpc.CheckServer(server); err != nil {
-				return usagef("--server: %v", err)
+				return cli.Usagef("--server: %v", err)
 			}
 			choice, err := addressChoice(cmd, address)
 			if err != nil {
@@ -194,18 +195,18 @@ Prefer --token-file: other users of this machine can see command lines.`,
 			if err != nil {
 				return err
 			}
-			return withLocalClient(global, func(client *rpc.Client) error {
+			return cli.WithLocalClient(global, func(client *rpc.Client) error {
 				result, err := client.JoinCluster(cmd.Context(), &rpc.JoinClusterRequest{Server: server, Token: token, Address: choice})
 				switch {
 				case token.ID == "" && errors.Is(err, rpc.ErrNotInitialized):
-					return withHint(usagef("this node is not a member yet, so --token-file or --token is required"),
+					return cli.WithHint(cli.Usagef("this node is not a member yet, so --token-file or --token is required"),
 						"Use `--token-file -` to paste the token on standard input.")
 				case err != nil:
 					return err
 				case token.ID != "":
 					fmt.Fprintf(cmd.OutOrStdout(), "Node %s joined cluster %s (%s)\n", result.Node, result.ClusterID, result.ClusterName)
 				}
-				printLines(cmd, result.Lines)
+				cli.PrintLines(cmd, result.Lines)
 				return nil
 			})
 		},
@@ -224,7 +225,7 @@ func joinToken(text, file string, stdin io.Reader) (rpc.Token, error) {
 		return rpc.Token{}, nil
 	}
 	if file != "" {
-		return readToken(file, stdin, cluster.TokenJoin)
+		return cli.ReadToken(file, stdin, cluster.TokenJoin)
 	}
-	return parseToken(text, "--token", cluster.TokenJoin)
+	return cli.ParseToken(text, "--token", cluster.TokenJoin)
 }

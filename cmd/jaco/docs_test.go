@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/show"
 )
 
 const (
@@ -58,7 +60,7 @@ func commandReference(cmd *cobra.Command) string {
 	}
 	page := referenceSection(name, text, synopsis)
 	if name == "status" {
-		page += referenceSection("status --wait", waitHelp, "")
+		page += referenceSection("status --wait", show.WaitHelp, "")
 	}
 	for _, child := range cmd.Commands() {
 		if !child.Hidden {

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -78,7 +79,7 @@ func TestExamplePipelines(t *testing.T) {
 			root := newRoot()
 			root.SetArgs(strings.Split(strings.TrimSpace(string(args)), "\n"))
 			root.SetOut(io.Discard)
-			if failure, found := errors.AsType[*exitCodeError](root.ExecuteContext(canceled)); found && failure.code == exitUsage {
+			if failure, found := errors.AsType[*cli.ExitCodeError](root.ExecuteContext(canceled)); found && failure.Code == cli.ExitUsage {
 				t.Errorf("%s: jaco %s: %v", file, command[1], failure)
 			}
 		}

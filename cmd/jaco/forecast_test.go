@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -224,17 +225,17 @@ func TestTagOfUnknownKeyIsVerifiedBeforePush(t *testing.T) {
 func TestConfiguredKey(t *testing.T) {
 	m := newTeam(t, teamRules(1))
 	m.run("", "version") // sets git's environment
-	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), m.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), m.Dir, nil))
 	defer repo.Close()
 	alice := m.keys["alice"]
 	m.as("alice")
 	for _, value := range []string{alice.Private, alice.Private + ".pub", "key::" + strings.TrimSpace(alice.Public)} {
-		if m.sh("git config user.signingkey '" + value + "'"); repo.configuredKey(t.Context()) != alice.Fingerprint {
+		if m.sh("git config user.signingkey '" + value + "'"); repo.ConfiguredKey(t.Context()) != alice.Fingerprint {
 			t.Errorf("no key for %s", value)
 		}
 	}
 	m.keys["dave"] = rig.Must[*rig.Key](t)(m.git.NewOpenPGPKey(t.Context(), "dave", "ed25519", time.Time{}))
-	if m.as("dave"); repo.configuredKey(t.Context()) != m.keys["dave"].Fingerprint {
+	if m.as("dave"); repo.ConfiguredKey(t.Context()) != m.keys["dave"].Fingerprint {
 		t.Error("no key for OpenPGP")
 	}
 }
@@ -323,7 +324,7 @@ func TestPlanOfDivergedHeadReadsTheMerge(t *testing.T) {
 	accepted := rig.Must[signing.Hash](t)(signing.ParseHash(strings.TrimSpace(m.sh("git rev-parse main"))))
 	dir := strings.TrimSpace(m.sh("git rev-parse --show-toplevel"))
 	read := func() (text string) {
-		for _, f := range rig.Must[[]preview.File](t)(readMerge(t.Context(), dir, accepted)) {
+		for _, f := range rig.Must[[]preview.File](t)(cli.ReadMerge(t.Context(), dir, accepted)) {
 			text += string(f.Data)
 		}
 		return text
@@ -356,20 +357,4 @@ func TestReviewApprovesAgain(t *testing.T) {
 	wantParts(t, m.as("carol").run("y\n", "audit review --sign"), "shop is approved again", "Approve shop again?", "Pushed")
 	m.sync()
 	wantParts(t, m.run("", "audit review"), "Nothing to approve")
-}
-
-func TestReviewWithNodeOfEarlierRelease(t *testing.T) {
-	m := newTeam(t, teamRules(2))
-	m.as("alice").edit(shopFile, "s/a0/a1/").edit("trust.yaml", "s/^version: 1/alow: 1/").push()
-	m.run("", "version") // sets git's environment
-	repo := rig.Must[*reviewClone](t)(openReviewClone(t.Context(), m.Dir, nil))
-	defer repo.Close()
-	r := rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), repo, m.node.Status(), nil, "shop"))
-	tag := rig.Must[[]reviewGroup](t)(r.waiting(t.Context()))[0].tags[0]
-	for name, want := range map[string]string{"alice": "shop waits", "bob": "shop starts with 2 approvals"} {
-		predicted := predictTag(r.branch, tag, m.keys[name].Fingerprint)
-		if wantParts(t, predicted.outcomes[0].Summary(), want); predicted.cannotCount() {
-			t.Errorf("an estimate stops the tag of %s", name)
-		}
-	}
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // guesses maps the commands of other tools to the way to do the same with JACO.
@@ -37,7 +39,7 @@ func explainGuess(root *cobra.Command, args []string) error {
 	found, rest, _ := root.Find(args) // Execute reports any other error
 	for i, word := range rest {
 		if found == root && guesses[word] != "" && (i == 0 || root.PersistentFlags().Lookup(strings.TrimPrefix(rest[i-1], "--")) == nil) {
-			return withHint(usagef("unknown command %q", word), guesses[word])
+			return cli.WithHint(cli.Usagef("unknown command %q", word), guesses[word])
 		}
 	}
 	return nil

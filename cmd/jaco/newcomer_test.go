@@ -2,12 +2,15 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -30,7 +33,7 @@ func TestAuthorCanEditSecretAfterAdvice(t *testing.T) {
 func TestUnpushedCommitsAreReported(t *testing.T) {
 	m := newTeam(t, teamRules(1))
 	m.sh("git push -qu origin main")
-	warning := func() string { return unpushedWarning(t.Context(), m.Dir, "main") }
+	warning := func() string { return cli.UnpushedWarning(t.Context(), m.Dir, "main") }
 	m.propose("deployments/shop/compose.yaml", "s/a0/a1/")
 	m.sh("git checkout -q pr && git branch -qu origin/main")
 	if got := warning(); got != "" {
@@ -46,7 +49,7 @@ func TestUnpushedCommitsAreReported(t *testing.T) {
 
 	m.sh("git rm -q trust.yaml && git commit -qm 'Become another project'")
 	for _, dir := range []string{m.Dir, t.TempDir()} {
-		if got := unpushedWarning(t.Context(), dir, "main"); got != "" {
+		if got := cli.UnpushedWarning(t.Context(), dir, "main"); got != "" {
 			t.Errorf("outside of a fleet repository, the warning is %q", got)
 		}
 	}
@@ -66,13 +69,12 @@ func TestReviewNamesWaitingCommand(t *testing.T) {
 }
 
 func TestUnselectedContextIsNamed(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	check(t, updateContexts(func(f *contextFile) error {
-		f.Contexts["prod"] = storedContext{Server: "127.0.0.1:1"}
-		return nil
-	}))
-	global := globalFlags{socket: filepath.Join(t.TempDir(), "missing.sock"), changed: func(string) bool { return false }}
-	hint := fmt.Sprint(global.checkSocket("linux"))
+	config := t.TempDir()
+	t.Setenv("XDG_CONFIG_HOME", config)
+	check(t, os.Mkdir(filepath.Join(config, "jaco"), 0o700))
+	check(t, os.WriteFile(filepath.Join(config, "jaco", "contexts.json"), []byte(`{"contexts": {"prod": {"server": "127.0.0.1:1"}}}`), 0o600))
+	global := cli.Flags{Socket: filepath.Join(t.TempDir(), "missing.sock"), Changed: func(string) bool { return false }}
+	hint := fmt.Sprint(cli.WithClient(&global, func(*rpc.Client) error { return nil }))
 	command := regexp.MustCompile("`jaco (bootstrap context use [^`]*)`").FindStringSubmatch(hint)
 	if command == nil {
 		t.Fatalf("the error does not select the stored context:\n%s", hint)
@@ -81,7 +83,7 @@ func TestUnselectedContextIsNamed(t *testing.T) {
 	root.SetArgs(strings.Fields(command[1]))
 	root.SetOut(t.Output())
 	check(t, root.ExecuteContext(t.Context()))
-	if selected, err := global.selectEndpoint(); err != nil || selected.context != "prod" {
+	if selected, err := global.SelectEndpoint(); err != nil || selected.Server != "127.0.0.1:1" {
 		t.Errorf("after %q, the endpoint is %+v, %v", command[1], selected, err)
 	}
 }

@@ -37,24 +37,3 @@ func TestEveryReasonHasACode(t *testing.T) {
 		}
 	}
 }
-
-func TestCutoverObstacleIgnoresWording(t *testing.T) {
-	preparing := func(code status.Code, reason string) status.Service {
-		return status.Service{Desired: 1, Replicas: []status.Replica{{Phase: "Preparing", Code: code, Reason: reason}}}
-	}
-	for name, c := range map[string]struct {
-		service status.Service
-		blocks  bool
-	}{
-		"cutover":               {preparing(status.CodeCutover, "reworded"), false},
-		"shared network":        {preparing(status.CodeSharedNetwork, "reworded"), false},
-		"misleading text":       {preparing(status.CodePullFailed, "waiting for the cutover"), true},
-		"dependency":            {status.Service{Desired: 1, Code: status.CodeDependency, Reason: "reworded"}, false},
-		"older node":            {status.Service{Desired: 1, Reason: "waiting for dependency db to start"}, false},
-		"no node can take them": {status.Service{Desired: 1, Code: status.CodeNoNode, Reason: "waiting for service"}, true},
-	} {
-		if obstacle := cutoverObstacle(&status.Deployment{Services: []status.Service{c.service}}); (obstacle != "") != c.blocks {
-			t.Errorf("%s: got the obstacle %q", name, obstacle)
-		}
-	}
-}

@@ -122,7 +122,7 @@ func TestStatusPatchDistrustsTheNode(t *testing.T) {
 	for _, r := range []verified.Remedy{
 		set("driver_opts", "{type: none, o: bind, device: /}"), set("x-jaco-prune", "true"), set("name", "a\nservices: {}"),
 		set("name", "${SECRET}"), set("x-jaco-from", "shop/a # b"), set("x-jaco-restore", `{backup: "2026-01-02T03:04"} # text`),
-		set("x-jaco-restore", `{backup: "2026-01-02T03:04", other: 1}`), set("x-jaco-backup", resetValue),
+		set("x-jaco-restore", `{backup: "2026-01-02T03:04", other: 1}`), set("x-jaco-backup", "!reset null"),
 		{Volume: "data", Remove: []string{"x-jaco-backup"}}, {Volume: "other", Set: []verified.Setting{{Key: "name", Value: "a"}}},
 	} {
 		report(r)

@@ -1,0 +1,150 @@
+package approve
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// tagOutcome is the predicted effect of one approval tag.
+type tagOutcome struct {
+	outcomes []review.Outcome // one for each cluster with a different result
+	releases []review.Release
+	// unlisted is set if the releases could not be determined.
+	unlisted error
+}
+
+// predictTag verifies the history with a tag by the given key. Without a key, it returns the outcome without the tag.
+func predictTag(b *branchForecaster, tag reviewTag, key string) (t tagOutcome) {
+	planned := tag.planned(key)
+	t.outcomes = b.outcomes(tag.scope, func(f unitForecast) review.Outcome {
+		if key == "" {
+			return f.Outcome(f.unit, tag.scope)
+		}
+		return f.OutcomeWith(f.unit, tag.scope, planned)
+	})
+	for i := range t.outcomes {
+		if tag.staysRolledBack {
+			t.outcomes[i].Effect = "stays rolled back, but the change is approved"
+		}
+	}
+	if releases, err := b.releases(tag.scope, planned); err == nil || tag.scope == signing.TrustUnit {
+		t.releases, t.unlisted = releases, err
+	}
+	return t
+}
+
+// cannotCount reports whether the tag certainly counts on no cluster.
+func (t tagOutcome) cannotCount() bool {
+	return !slices.ContainsFunc(t.outcomes, func(o review.Outcome) bool { return o.TagProblem == "" || o.Doubt != "" })
+}
+
+// RenderOutcome prints one outcome, indented. All text passes through review.Printable.
+func RenderOutcome(out io.Writer, o review.Outcome, problemPrefix string) {
+	fmt.Fprintf(out, "  %s\n", review.Printable(o.Summary()))
+	lines := slices.Clone(o.Notes)
+	for _, tag := range o.Ignored {
+		lines = append(lines, strings.ToUpper(tag.Text[:1])+tag.Text[1:]+".")
+	}
+	if o.TagProblem != "" {
+		lines = append(lines, problemPrefix+o.TagProblem)
+	}
+	if o.Doubt != "" {
+		lines = append(lines, "This is uncertain: "+o.Doubt+".")
+	}
+	for _, line := range lines {
+		fmt.Fprintf(out, "    %s\n", review.Printable(line))
+	}
+}
+
+// mergeClause describes the merge that outcomes assume. It returns "" for changes on the branch.
+func mergeClause(b *branchForecaster, o review.Outcome) string {
+	if b.pullRequest == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s into %s", cmp.Or(o.Merge.String(), "the merge"), review.Printable(b.pullRequest.Branch))
+}
+
+// renderOutcomes prints the outcomes of the tags of one question. The key is "" if the reviewer's key is unknown.
+func renderOutcomes(out io.Writer, b *branchForecaster, tags []reviewTag, key string) {
+	heading := "With your approval"
+	if key == "" {
+		heading = "Without your approval"
+	}
+	if merge := mergeClause(b, tags[0].outcome.outcomes[0]); merge != "" {
+		heading += ", after " + merge
+	}
+	fmt.Fprintln(out, terminal.Paint(heading+":", terminal.Bold, terminal.NewTable(out).Colours))
+	for _, tag := range tags {
+		for _, o := range tag.outcome.outcomes {
+			RenderOutcome(out, o, "Your tag would not count: ")
+		}
+	}
+	if key == "" {
+		fmt.Fprintln(out, "git's configuration does not show your key, so a tag is verified only between signing and pushing.")
+	}
+	fmt.Fprintln(out)
+}
+
+// renderReleases prints the changes that a tag releases besides its own.
+func renderReleases(out io.Writer, tag reviewTag) {
+	switch t := tag.outcome; {
+	case t.unlisted != nil:
+		fmt.Fprintf(out, "! The new policy may release waiting changes, which cannot be listed: %s\n\n", review.Printable(t.unlisted.Error()))
+	case len(t.releases) == 0 && tag.scope == signing.TrustUnit && t.outcomes[0].State != review.Refused:
+		fmt.Fprint(out, "The new policy releases no waiting or refused change.\n\n")
+	}
+	for _, r := range tag.outcome.releases {
+		renderReview(out, reviewSection{r.Review, "This also releases " + r.Name + " at " + r.Head.Short(), []string{r.Reason}})
+	}
+}
+
+// checkSigned verifies signed tags before their push. It predicts their outcome again if git has not used the expected key.
+func checkSigned(out io.Writer, b *branchForecaster, tags []reviewTag, ids []signing.Hash, expected string) error {
+	for i, tag := range tags {
+		if tag.scope == "" {
+			continue
+		}
+		key, err := keyOfTag(b, tag, ids[i])
+		switch {
+		case err != nil && slices.ContainsFunc(tag.outcome.outcomes, func(o review.Outcome) bool { return o.Doubt != "" }):
+			continue // another policy may be in force
+		case err != nil:
+			return cli.WithHint(fmt.Errorf("the tag %s was not pushed, because trust.yaml does not accept its signature: %w", tag.name, err),
+				"Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key.")
+		case key == expected:
+			continue
+		}
+		tag.outcome = predictTag(b, tag, key)
+		renderOutcomes(out, b, []reviewTag{tag}, key)
+		if tag.outcome.cannotCount() {
+			return fmt.Errorf("the tag %s was not pushed, because it would not count", tag.name)
+		}
+	}
+	return nil
+}
+
+// keyOfTag returns the fingerprint of the key that has signed a tag.
+func keyOfTag(b *branchForecaster, tag reviewTag, id signing.Hash) (string, error) {
+	data, err := signing.ReadObject(b.repo, id, signing.TagObject)
+	if err != nil {
+		return "", err
+	}
+	signed, err := signing.DecodeTag(data)
+	if err != nil {
+		return "", err
+	}
+	policies := []*signing.Trust{b.trust}
+	if next, err := signing.LoadTrust(b.repo, tag.commit); err == nil && tag.scope == signing.TrustUnit {
+		policies = append(policies, next)
+	}
+	return review.SigningKey(signed, time.Now(), policies...)
+}

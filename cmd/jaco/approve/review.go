@@ -1,0 +1,315 @@
+// Package approve implements "jaco audit review". It shows what an approval or a rollback covers, predicts the
+// effect of the tag, and signs and pushes the tag. The changes that it shows come from the user's clone,
+// and the cluster only names the commits.
+package approve
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// reviewFlags holds the flags of "jaco audit review".
+type reviewFlags struct {
+	repo, head, base, to string
+	sign, rollback       bool
+}
+
+// Command returns the command "audit review". The parameter output points to the value of --output.
+func Command(global *cli.Flags, output *string) *cobra.Command {
+	var flags reviewFlags
+	cmd := &cobra.Command{
+		Use:   "review [DEPLOYMENT|cluster|trust]",
+		Short: "Show what an approval or a rollback covers, and sign it",
+		Long: `Show the changes that wait for approval: dangerous changes first, then the
+commits and their signers, the old and new values, and the diff. Run the command
+in your clone of the fleet repository. The cluster only names the two commits,
+and everything else is computed from the clone.
+
+The review then verifies the history with your tag, and shows what would start
+and what would still wait. For trust.yaml, it also shows the changes that the
+new policy releases.
+
+With --sign, ask for confirmation, then sign a tag and push it with git. The tag
+approves only the change that was shown. A tag that cannot count is not signed.
+
+With --head, review a pull request instead, and verify its merge with the
+current branch. Each environment has its own question. That needs no cluster,
+but uses the selected cluster's state if a node answers.
+
+The exit code is 1 if you decline or every tag would be ignored, and 3 if a
+rollback does not complete.`,
+		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
+			"  jaco audit review --head origin/new-login --sign",
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
+		PreRunE: cli.ValidOutput(output),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			name := append(args, "")[0]
+			if err := flags.check(name, *output); err != nil {
+				return err
+			}
+			repo, err := cli.OpenClone(cmd.Context(), flags.repo, cmd.ErrOrStderr())
+			if err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, repo.Close()) }()
+			s := reviewSession{repo: repo, in: bufio.NewReader(cmd.InOrStdin()), out: cmd.OutOrStdout(), output: *output, sign: flags.sign}
+			if flags.head == "" {
+				return cli.WithClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, &flags) })
+			}
+			return s.reviewPullRequest(cmd.Context(), global, name, &flags)
+		},
+	}
+	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
+	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
+	cmd.Flags().StringVar(&flags.to, "to", "", "with --rollback, return to the release at this `commit` instead")
+	cmd.Flags().StringVar(&flags.head, "head", "", "review the pull request that ends at this `commit`")
+	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
+	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
+	return cmd
+}
+
+func (f *reviewFlags) check(name, output string) error {
+	switch {
+	case f.rollback && (name == "" || f.head != ""):
+		return cli.Usagef("--rollback requires a deployment, and cannot be combined with --head")
+	case f.to != "" && !f.rollback:
+		return cli.Usagef("--to requires --rollback")
+	case f.base != "" && f.head == "":
+		return cli.Usagef("--base requires --head")
+	case f.sign && (output == "json" || output == "yaml"):
+		return cli.Usagef("--sign cannot be combined with --output %s", output)
+	}
+	return nil
+}
+
+// reviewSession shows reviews to a person, and pushes the tags that they confirm.
+type reviewSession struct {
+	repo   *cli.Clone
+	in     *bufio.Reader
+	out    io.Writer
+	output string
+	sign   bool
+	branch *branchForecaster
+	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
+	// requests has a line for each request tag that waits for approval.
+	requests []string
+}
+
+// reviewPullRequest reviews the commit that --head names. An empty name selects all changes.
+func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags, name string, flags *reviewFlags) error {
+	base, err := s.repo.Branch(ctx, flags.base)
+	if err != nil {
+		return err
+	}
+	if base.Revision == "origin/"+base.Name {
+		s.repo.FetchApprovals(ctx, base.Name)
+	} else {
+		s.repo.FetchApprovals(ctx, "")
+	}
+	if base, err = s.repo.Branch(ctx, flags.base); err != nil { // the fetch may have moved the branch
+		return err
+	}
+	fork, head, err := s.repo.Fork(ctx, base, flags.head)
+	if err != nil {
+		return err
+	}
+	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, NodePosition(ctx, global)); err != nil {
+		return err
+	}
+	groups, err := pullRequestReviews(s.branch, fork, name)
+	if err == nil {
+		_, err = s.present(ctx, groups)
+	}
+	return err
+}
+
+// reviewCluster reviews the waiting changes of a cluster, or a rollback. An empty name selects all changes.
+func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, flags *reviewFlags) error {
+	if !flags.rollback {
+		awaitHead(ctx, client)
+	}
+	st, err := client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	node, _ := client.Position(ctx) // nil from a node of an earlier release
+	if needsTags := node == nil || !flags.rollback && len(st.Sync.Pending)+len(st.Sync.Outdated) > 0; needsTags {
+		s.repo.FetchApprovals(ctx, "")
+	}
+	r, err := newClusterReviewer(ctx, s.repo, st, node, name)
+	if err != nil {
+		return err
+	}
+	s.branch = r.branch
+	var groups []reviewGroup
+	if flags.rollback {
+		groups, err = r.rollback(ctx, flags.to)
+	} else {
+		groups, err = r.waiting(ctx)
+		s.requests = waitingRequests(st, r.unit)
+	}
+	if err != nil {
+		return err
+	}
+	pushed, err := s.present(ctx, groups)
+	switch {
+	case err != nil || len(pushed) == 0:
+		return err
+	case flags.rollback:
+		return followRollback(ctx, client, pushed[0].name, s.out)
+	}
+	_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
+	return err
+}
+
+// waitingRequests describes the one-off commands and rollbacks that lack an approval. An empty unit selects all deployments.
+func waitingRequests(st *status.Status, unit string) (lines []string) {
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		for _, action := range d.Actions {
+			if action.Approve != "" && (unit == "" || unit == d.Name) {
+				lines = append(lines, terminal.Sanitize("The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName()))
+			}
+		}
+	}
+	return lines
+}
+
+// awaitHead makes the cluster poll the repository, and waits briefly until it has verified the branch head. If that
+// fails, the review covers what the cluster already knows.
+func awaitHead(ctx context.Context, client *rpc.Client) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	if head, _, err := client.Refresh(ctx, ""); err == nil {
+		_ = client.WatchStatus(ctx, "", func(st *status.Status) error {
+			if st.Sync.Accepted == head || st.Sync.Head == head && st.Sync.Reason != "" {
+				return cli.ErrStopWatch
+			}
+			return nil
+		})
+	}
+}
+
+// errNotSigned means that the reviewer has declined, or that no tag could count.
+var errNotSigned = errors.New("nothing was signed")
+
+// present prints each group and, with --sign, asks whether to sign it. It returns the tags that it has pushed.
+func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (pushed []reviewTag, err error) {
+	s.key = s.repo.ConfiguredKey(ctx)
+	if s.output == "json" || s.output == "yaml" {
+		return nil, s.encode(groups)
+	}
+	for _, line := range s.requests {
+		fmt.Fprintln(s.out, line)
+	}
+	if len(groups) == 0 {
+		if len(s.requests) == 0 {
+			_, err = fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
+		}
+		return nil, err
+	}
+	for _, g := range groups {
+		for _, section := range g.sections {
+			renderReview(s.out, section)
+		}
+		if len(g.tags) > 0 && g.tags[0].scope != "" {
+			if g.tags = s.showOutcomes(g.tags); len(g.tags) == 0 {
+				continue
+			}
+		}
+		if !s.sign || len(g.tags) == 0 {
+			fmt.Fprintf(s.out, "%s\n\n", g.next)
+			continue
+		}
+		if !s.confirm(g) {
+			continue
+		}
+		ids, err := pushTags(ctx, s.repo, g.tags, func(ids []signing.Hash) error { return checkSigned(s.out, s.branch, g.tags, ids, s.key) })
+		if err != nil {
+			return pushed, err
+		}
+		s.branch.addTags(ids)
+		for _, tag := range g.tags {
+			fmt.Fprintf(s.out, "Pushed the tag %s\n", tag.name)
+		}
+		pushed = append(pushed, g.tags...)
+	}
+	if s.sign && len(pushed) == 0 {
+		return nil, errNotSigned
+	}
+	return pushed, nil
+}
+
+// showOutcomes predicts and prints the effect of approval tags. It returns the tags that may count.
+func (s *reviewSession) showOutcomes(tags []reviewTag) []reviewTag {
+	for i := range tags {
+		tags[i].outcome = predictTag(s.branch, tags[i], s.key)
+		renderReleases(s.out, tags[i])
+	}
+	renderOutcomes(s.out, s.branch, tags, s.key)
+	return slices.DeleteFunc(tags, func(tag reviewTag) bool { return tag.outcome.cannotCount() })
+}
+
+// encodedReview is one item of `jaco audit review -o json`.
+type encodedReview struct {
+	*review.Review
+	Outcomes []review.Outcome `json:"outcomes,omitempty"`
+	Releases []review.Release `json:"releases,omitempty"`
+}
+
+// encode prints the groups as JSON or YAML. The first section of each tag has that tag's outcome.
+func (s *reviewSession) encode(groups []reviewGroup) error {
+	all := []encodedReview{}
+	for _, g := range groups {
+		for i, section := range g.sections {
+			item := encodedReview{Review: section.Review}
+			if i < len(g.tags) && g.tags[i].scope != "" {
+				predicted := predictTag(s.branch, g.tags[i], s.key)
+				item.Outcomes, item.Releases = predicted.outcomes, predicted.releases
+			}
+			all = append(all, item)
+		}
+	}
+	_, err := cli.EncodeOutput(s.out, s.output, all)
+	return err
+}
+
+// confirm asks whether to sign a group. It repeats the dangerous changes, which a long diff has moved off the screen.
+func (s *reviewSession) confirm(g reviewGroup) bool {
+	for _, section := range g.sections {
+		if section.Invalid != "" {
+			fmt.Fprintf(s.out, "! %s: the new files are invalid, and will not run\n", review.Printable(section.Name))
+		}
+		for _, danger := range section.Dangers {
+			fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(section.Name), review.Printable(danger))
+		}
+	}
+	var scopes []string
+	for _, tag := range g.tags {
+		scopes = append(scopes, tag.scope)
+		for _, r := range tag.outcome.releases {
+			for _, danger := range append([]string{"this also releases the change at " + r.Head.Short()}, r.Dangers...) {
+				fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(r.Name), review.Printable(danger))
+			}
+		}
+	}
+	fmt.Fprintf(s.out, "%s [y/N] ", strings.Replace(g.question, "%s", strings.Join(scopes, ", "), 1))
+	answer, _ := s.in.ReadString('\n') // the end of the input means no
+	fmt.Fprintln(s.out)
+	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
+}

@@ -1,0 +1,199 @@
+package approve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// rollback returns the group for a rollback of the selected deployment. The parameter to is the value of --to.
+func (r *clusterReviewer) rollback(ctx context.Context, to string) ([]reviewGroup, error) {
+	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit})
+	if err != nil {
+		return nil, err
+	}
+	release, err := r.chooseRelease(ctx, d, to)
+	if err != nil {
+		if others := r.otherReleases(ctx, d, ""); others != nil {
+			err = cli.WithHint(err, strings.Join(others, "\n"))
+		}
+		return nil, err
+	}
+	notes := []string{"The rollback undoes the commits below, and holds until an approved change alters what would run. It restores no data, and undoes no migration."}
+	from := d.Target
+	switch rolledBack := d.RolledBackOnRequest || d.Sync == status.AxisHeld; {
+	case rolledBack && release.Revision == d.Revision:
+		notes = append(notes, "This release already runs after an automatic rollback. The tag keeps later commits from retrying the failed change.")
+	case rolledBack:
+		from = d.Revision
+		notes = append(notes, "The deployment is already rolled back to "+terminal.ShortID(from)+". This rollback goes back further.")
+	case d.Sync == status.AxisInvalid:
+		notes = append(notes, "The newest commit is invalid and has changed nothing. This rollback undoes the release before it.")
+	}
+	c, back, errBack := r.compare(ctx, r.unit, from, d.Environment, release.Revision)
+	_, forward, errForward := r.compare(ctx, r.unit, release.Revision, d.Environment, from)
+	if err := cmp.Or(errBack, errForward); err != nil {
+		return nil, err
+	}
+	back.Commits, back.MoreCommits = forward.Commits, forward.MoreCommits
+	if len(release.Kept) > 0 {
+		omitServices(back, release.Kept)
+		notes = append(notes, "These services stay on the newer revision, to protect their data: "+cluster.ListNames(release.Kept))
+	}
+	notes = append(notes, unmovedNotes(d.Name, review.Before(c), review.After(c), r.status.HostPaths)...)
+	notes = append(notes, r.otherReleases(ctx, d, release.Revision)...)
+	name := r.deploymentName()
+	return []reviewGroup{{
+		sections: []reviewSection{{back, "Rollback of " + name + commitRange(c), notes}},
+		tags:     []reviewTag{{name: fmt.Sprintf("rollback/%s/%d", name, tagNumber()), message: "Roll back " + name, commit: c.Head}},
+		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head),
+	}}, nil
+}
+
+// chooseRelease returns the release that --to names, or else the newest release.
+func (r *clusterReviewer) chooseRelease(ctx context.Context, d *status.Deployment, to string) (status.Release, error) {
+	name := r.deploymentName()
+	switch {
+	case d.Revision != "" && d.Revision != d.Target && (d.Rollback == nil || d.RolledBackOnRequest && len(d.Rollback.Releases) == 0):
+		return status.Release{}, fmt.Errorf("%s already runs its previous revision, %s; see `jaco status %[1]s`", name, terminal.ShortID(d.Revision))
+	case d.Rollback == nil:
+		return status.Release{}, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s",
+			name, verified.RevertAdvice)
+	case d.Rollback.Revision == "" && len(d.Rollback.Releases) == 0:
+		return status.Release{}, fmt.Errorf("%s cannot be rolled back: %s", name, terminal.Sanitize(d.Rollback.Reason))
+	case d.Rollback.Revision != "" && strings.HasPrefix(d.Rollback.Revision, to):
+		return status.Release{Revision: d.Rollback.Revision, Kept: d.Rollback.Kept}, nil
+	}
+	release, err := r.findRelease(ctx, d, to)
+	if err == nil && release.Reason != "" {
+		err = fmt.Errorf("%s cannot be rolled back to %s: %s; %s", name, terminal.ShortID(release.Revision), terminal.Sanitize(release.Reason), verified.RevertAdvice)
+	}
+	return release, err
+}
+
+// findRelease returns the release that runs the same as the deployment at a git revision, such as HEAD~2.
+// An empty revision selects the newest release.
+func (r *clusterReviewer) findRelease(ctx context.Context, d *status.Deployment, revision string) (status.Release, error) {
+	releases := d.Rollback.Releases
+	if i := slices.IndexFunc(releases, func(o status.Release) bool { return strings.HasPrefix(o.Revision, revision) }); i >= 0 {
+		return releases[i], nil
+	}
+	commit, err := localgit.ResolveCommit(ctx, r.repo.Dir, revision)
+	if err != nil {
+		return status.Release{}, fmt.Errorf("--to: the clone has no commit %s", revision)
+	}
+	for _, release := range releases {
+		_, change, err := r.compare(ctx, r.unit, release.Revision, d.Environment, commit.String())
+		if err != nil {
+			return status.Release{}, err
+		}
+		if change.Invalid == "" && len(change.Changes) == 0 {
+			return release, nil
+		}
+	}
+	if commit.String() == d.Revision {
+		return status.Release{}, fmt.Errorf("%s already runs revision %s", r.deploymentName(), commit.Short())
+	}
+	return status.Release{}, fmt.Errorf("commit %s is not among the recent releases of %s; %s", commit.Short(), r.deploymentName(), verified.RevertAdvice)
+}
+
+// otherReleases returns a heading, and a line for each release except one to which the deployment can return.
+// It returns nil if there is no such release.
+func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deployment, except string) (lines []string) {
+	for _, release := range cmp.Or(d.Rollback, &status.Rollback{}).Releases {
+		if release.Revision == except || release.Reason != "" {
+			continue
+		}
+		line := "  --to " + terminal.ShortID(release.Revision)
+		id, _ := r.repo.FetchCommit(ctx, release.Revision) // a shallow clone may lack the commit, and with it the subject
+		if commit, err := signing.ReadCommit(r.repo, id); err == nil {
+			line += "  " + commit.Committer.Time.UTC().Format("2006-01-02 15:04") + "  " + commit.Subject()
+		}
+		lines = append(lines, terminal.Sanitize(line))
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return slices.Insert(lines, 0, "To choose another release, add one of:")
+}
+
+// staysRolledBack reports whether a requested rollback will hold a waiting change back. The comparison leads from
+// the revision that runs to that change.
+func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool, error) {
+	if d.Withdrawn == "" {
+		return false, nil
+	}
+	undone, _, err := r.compare(ctx, d.Name, d.Revision, d.Environment, d.Withdrawn)
+	if err != nil {
+		return false, err
+	}
+	running, withdrawn, next := review.Before(net), review.After(undone), review.After(net)
+	return running != nil && withdrawn != nil && next != nil && !verified.EndsRollback(running, withdrawn, next, d.KeptServices), nil
+}
+
+// rollbackTimeout limits how long the command follows a rollback.
+const rollbackTimeout = 5 * time.Minute
+
+// followRollback waits until the rollback that a tag requests has ended, or needs another signer.
+func followRollback(ctx context.Context, client *rpc.Client, tag string, out io.Writer) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, rollbackTimeout, cli.ErrTimeout)
+	defer cancel()
+	var last status.Action
+	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
+	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
+		now, found := rollbackProgress(st, tag)
+		switch {
+		case !found:
+			return nil
+		case now.Approve != "":
+			fmt.Fprintln(out, terminal.Sanitize(now.Reason+", with: "+now.Approve))
+		case now.State != status.TagFailed && now.Reason != last.Reason:
+			fmt.Fprintln(out, terminal.Sanitize(now.Reason))
+		}
+		if last = now; last.State != status.TagPending || last.Approve != "" {
+			return cli.ErrStopWatch
+		}
+		return nil
+	})
+	switch {
+	case !errors.Is(err, cli.ErrStopWatch):
+		return cli.TimeoutError(ctx, err, rollbackTimeout, cmp.Or(last.Reason, "the cluster has not seen the tag; see `jaco status`"))
+	case last.State == status.TagFailed:
+		return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: fmt.Errorf("no rollback: %s", last.Reason)}
+	case last.State == status.TagPending:
+		return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: errors.New("the rollback needs another signer")}
+	}
+	return nil
+}
+
+// rollbackProgress returns the state of a rollback tag. It prefers the deployment's actions, because the next
+// commit removes a finished tag from the sync status. A refused or ignored tag has no action.
+func rollbackProgress(st *status.Status, tag string) (_ status.Action, found bool) {
+	for i := range st.Deployments {
+		if at := slices.IndexFunc(st.Deployments[i].Actions, func(a status.Action) bool { return a.Tag == tag }); at >= 0 {
+			return st.Deployments[i].Actions[at], true
+		}
+	}
+	if at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag }); at >= 0 {
+		return status.Action{State: st.Sync.Tags[at].State, Reason: st.Sync.Tags[at].Reason}, true
+	}
+	if warning := st.Cluster.WarningAboutTag(tag); warning != "" {
+		return status.Action{State: status.TagFailed, Reason: warning}, true
+	}
+	return status.Action{}, false
+}

@@ -1,0 +1,99 @@
+package approve
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+const blogTrust = `version: 1
+root: {threshold: 1, signers: [alice]}
+environments: [prod, staging]
+unsigned_commits: wait
+signers:
+  alice: {keys: [keys/alice.pub]}
+rules:
+  - {paths: ["deployments/**"], approvals: 1}
+`
+
+// blogReviewer commits a revision of the deployment blog for each definition of its service. It returns the
+// commits, and a reviewer whose status the test completes.
+func blogReviewer(t *testing.T, services ...string) (_ *clusterReviewer, commits []string) {
+	t.Helper()
+	git, bare := rig.StartGit(t), t.TempDir()
+	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
+	check(t, git.InitBare(t.Context(), bare))
+	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), bare, ""))
+	policy := map[string]string{"trust.yaml": blogTrust, "keys/alice.pub": alice.Public}
+	anchor := rig.Must[string](t)(repo.CommitFiles(t.Context(), policy, rig.CommitOptions{Message: "trust", Key: alice}))
+	for i, service := range services {
+		files := map[string]string{"deployments/blog/compose.yaml": fmt.Sprintf("# %d\nservices: {web: {%s}}\n", i, service)}
+		commits = append(commits, rig.Must[string](t)(repo.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "change"})))
+	}
+	clone := rig.Must[*cli.Clone](t)(cli.OpenClone(context.WithoutCancel(t.Context()), repo.Dir, os.Stderr))
+	t.Cleanup(func() { check(t, clone.Close()) })
+	st := &status.Status{Sync: status.Sync{Accepted: anchor}, Deployments: []status.Deployment{{Name: "blog"}}}
+	return rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), clone, st, nil, "blog")), commits
+}
+
+func TestRollbackChoosesARelease(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:0'", "image: 'web:1'", "image: 'web:2'", "image: 'web:2'", "image: 'web:3'", "image: 'web:4'")
+	d := &r.status.Deployments[0]
+	d.Revision, d.Target = commits[5], commits[5]
+	d.Rollback = &status.Rollback{Revision: commits[4], Releases: []status.Release{
+		{Revision: commits[4]}, {Revision: commits[3]}, {Revision: commits[1], Reason: "a floor"},
+	}}
+	for to, want := range map[string][]string{
+		"":              {"tag " + commits[4], "--to " + commits[3][:12], "!" + commits[1][:12]},
+		commits[3][:12]: {"tag " + commits[3]},
+		"HEAD~3":        {"tag " + commits[3]}, // only a comment differs
+		commits[1]:      {"a floor", "--to " + commits[4][:12]},
+		commits[0]:      {"not among the recent releases"},
+		"HEAD":          {"already runs"},
+		"typo":          {"the clone has no commit typo"},
+	} {
+		if groups, err := r.rollback(t.Context(), to); err != nil {
+			wantParts(t, err.Error(), want...)
+		} else {
+			wantParts(t, fmt.Sprint("tag ", groups[0].tags[0].commit, groups[0].sections[0].notes), want...)
+		}
+	}
+}
+
+func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:1', user: bad", "image: 'web:2', user: bad", "image: 'web:2', user: bad, init: true")
+	d := &r.status.Deployments[0]
+	d.Revision, d.Target, d.Withdrawn, d.RolledBackOnRequest = commits[0], commits[1], commits[1], true
+	for commit, want := range map[string][]string{commits[2]: {"stays rolled back", "!brings back"}, commits[3]: {"!stays rolled back", "brings back web user"}} {
+		g := rig.Must[reviewGroup](t)(r.change(t.Context(), &status.Pending{Deployment: "blog", Base: commits[1], Revision: commit}))
+		wantParts(t, strings.Join(append(g.sections[1].notes, g.sections[1].Dangers...), "\n"), want...)
+	}
+}
+
+func TestRollbackProgressOutlastsTheNextCommit(t *testing.T) {
+	st := &status.Status{Deployments: []status.Deployment{{Actions: []status.Action{{Tag: "rollback/blog/1", State: status.TagDone}}}}}
+	if progress, _ := rollbackProgress(st, "rollback/blog/1"); progress.State != status.TagDone {
+		t.Errorf("the progress is %+v", progress)
+	}
+}
+
+func TestReviewWarnsOfRollbackInAnotherEnvironment(t *testing.T) {
+	st := &status.Status{Cluster: status.Cluster{Environments: []string{"prod", "staging"}}, Deployments: []status.Deployment{
+		{Name: "blog--staging", Folder: "blog", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
+		{Name: "shop--staging", Folder: "shop", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
+	}}
+	want := []string{"shop@staging has rolled this commit back; see `jaco status shop@staging`"}
+	if got := rollbacksElsewhere(st, &status.Pending{Deployment: "shop", Revision: "bad"}); !slices.Equal(got, want) {
+		t.Errorf("the warnings are %q, want %q", got, want)
+	}
+	if got := rollbacksElsewhere(st, &status.Pending{Deployment: "shop", Revision: "fix"}); got != nil {
+		t.Errorf("a later commit has the warnings %q", got)
+	}
+}

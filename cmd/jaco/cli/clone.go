@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Clone is the user's clone of the fleet repository.
+type Clone struct {
+	*localgit.Head
+	Dir     string
+	stderr  io.Writer // receives git's messages
+	fetched bool
+	// tagsFetched is set once FetchApprovals has succeeded, and fetchProblem if it has failed.
+	tagsFetched  bool
+	fetchProblem string
+	objects      map[signing.Hash]signing.Object // cache for Object
+}
+
+// maxCachedObject is the size up to which a clone keeps an object in memory.
+const maxCachedObject = 16 << 10
+
+// Object implements signing.Source. It caches small objects, because every prediction reads all tags again.
+func (c *Clone) Object(id signing.Hash) (signing.Object, error) {
+	if object, found := c.objects[id]; found {
+		return object, nil
+	}
+	object, err := c.Head.Object(id)
+	if err == nil && len(object.Data) <= maxCachedObject {
+		if c.objects == nil {
+			c.objects = make(map[signing.Hash]signing.Object)
+		}
+		c.objects[id] = object
+	}
+	return object, err
+}
+
+// OpenClone opens the clone that contains dir. Git writes its messages to stderr. The caller must close the clone.
+func OpenClone(ctx context.Context, dir string, stderr io.Writer) (*Clone, error) {
+	head, err := localgit.OpenHead(ctx, dir)
+	if errors.Is(err, localgit.ErrNoHead) {
+		return nil, WithHint(fmt.Errorf("directory %s is not in a git repository, or git is not installed", dir),
+			"Run the command in your clone of the fleet repository, or pass --repo DIRECTORY.")
+	}
+	return &Clone{Head: head, Dir: dir, stderr: stderr}, err
+}
+
+// Git runs a git command that may talk to the user.
+func (c *Clone) Git(ctx context.Context, arguments ...string) error {
+	return localgit.Run(ctx, c.Dir, c.stderr, arguments...)
+}
+
+// FetchCommit parses a commit's full hash, and fetches from origin if the clone does not have that commit.
+func (c *Clone) FetchCommit(ctx context.Context, hash string) (signing.Hash, error) {
+	id, err := signing.ParseHash(hash)
+	if err != nil {
+		return id, fmt.Errorf("the cluster's status names no valid commit: %w", err)
+	}
+	if _, err = signing.ReadCommit(c, id); errors.Is(err, signing.ErrNotFound) && !c.fetched {
+		if c.fetched, err = true, c.Git(ctx, "fetch", "--quiet", "origin"); err == nil {
+			_, err = signing.ReadCommit(c, id)
+		}
+	}
+	if errors.Is(err, signing.ErrNotFound) {
+		return id, WithHint(fmt.Errorf("the cluster names commit %s, which this clone does not have", id.Short()),
+			"Check that the clone and the cluster belong to the same repository. In a shallow clone, run `git fetch --unshallow`.")
+	}
+	return id, err
+}
+
+// Output runs a git command that does not talk to the user, and returns its output without surrounding space.
+func (c *Clone) Output(ctx context.Context, arguments ...string) (string, error) {
+	out, err := localgit.Output(ctx, c.Dir, arguments...)
+	return strings.TrimSpace(out), err
+}
+
+// Contains reports whether a commit is, or descends from, another commit.
+func (c *Clone) Contains(ctx context.Context, commit, ancestor signing.Hash) bool {
+	_, err := c.Output(ctx, "merge-base", "--is-ancestor", ancestor.String(), commit.String())
+	return err == nil
+}
+
+// BranchTip is the branch that a pull request is for.
+type BranchTip struct {
+	Commit   signing.Hash
+	Revision string // how a git command names the tip, such as "origin/main"
+	Name     string // the name on the git host, such as "main"; "" if the user has named a commit
+}
+
+// Branch resolves a branch or commit. An empty argument means origin's default branch.
+func (c *Clone) Branch(ctx context.Context, argument string) (tip BranchTip, err error) {
+	candidates := []string{argument}
+	if argument == "" {
+		candidates = []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main"}
+	}
+	at := slices.IndexFunc(candidates, func(name string) bool { tip.Commit, err = localgit.ResolveCommit(ctx, c.Dir, name); return err == nil })
+	if at < 0 {
+		return tip, WithHint(fmt.Errorf("the clone has no branch %s", candidates[0]),
+			"Pass the deployed branch with --base, such as --base refs/remotes/origin/master.")
+	}
+	tip.Revision = tip.Commit.Short()
+	for _, prefix := range []string{"refs/remotes/", "refs/heads/", ""} {
+		ref, _ := c.Output(ctx, "rev-parse", "--verify", "--quiet", "--symbolic-full-name", prefix+candidates[at]) // empty unless it is a ref
+		if remote, found := strings.CutPrefix(ref, "refs/remotes/"); found {
+			_, name, _ := strings.Cut(remote, "/")
+			return BranchTip{tip.Commit, remote, name}, nil
+		}
+		if name, found := strings.CutPrefix(ref, "refs/heads/"); found {
+			return BranchTip{tip.Commit, name, name}, nil
+		}
+	}
+	return tip, nil
+}
+
+// Fork resolves a revision, and returns it with its merge base with a branch.
+func (c *Clone) Fork(ctx context.Context, tip BranchTip, revision string) (base, head signing.Hash, err error) {
+	if head, err = localgit.ResolveCommit(ctx, c.Dir, revision); err != nil {
+		return base, head, WithHint(fmt.Errorf("--head: the clone has no commit %s", revision), "Fetch the pull request's branch first.")
+	}
+	if base, err = localgit.ReadID(ctx, c.Dir, "merge-base", tip.Commit.String(), head.String()); err != nil {
+		return base, head, WithHint(fmt.Errorf("%s and %s have no common history in this clone", tip.Revision, revision), "Run `git fetch --unshallow`.")
+	}
+	return base, head, nil
+}
+
+// MergedTree returns the tree that a forge would get by merging head into tip, and whether it has conflicts.
+func (c *Clone) MergedTree(ctx context.Context, tip, head signing.Hash, upToDate bool) (tree signing.Hash, conflicts bool, err error) {
+	if upToDate {
+		tree, err = localgit.ReadID(ctx, c.Dir, "rev-parse", head.String()+"^{tree}")
+		return tree, false, err
+	}
+	return localgit.MergeTree(ctx, c.Dir, tip, head)
+}

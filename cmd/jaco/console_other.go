@@ -1,6 +1,0 @@
-//go:build !windows
-
-package main
-
-// enableEscapeSequences does nothing, because Unix terminals always interpret escape sequences.
-func enableEscapeSequences() {}

@@ -1,0 +1,303 @@
+package plan
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// PatchFlags holds the flags that print a remedy as a patch.
+type PatchFlags struct {
+	enabled bool
+	choices []int
+}
+
+// AddTo registers the flags on cmd.
+func (f *PatchFlags) AddTo(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.enabled, "patch", false, "in a clone, print only the edit that fixes the problem, for git apply")
+	cmd.Flags().IntSliceVar(&f.choices, "choose", nil, "with --patch, use the remedy with this `number` (repeatable)")
+}
+
+// Requested reports whether any of the flags is set.
+func (f *PatchFlags) Requested() bool { return f.enabled || len(f.choices) > 0 }
+
+// check refuses the flags that cannot be combined with a patch.
+func (f *PatchFlags) check(cmd *cobra.Command) error {
+	if !f.enabled {
+		return cli.Usagef("--choose requires --patch")
+	}
+	for _, name := range []string{"output", "watch", "wait", "revision", "receipt", "healthy-for", "exit-code", "config"} {
+		if cmd.Flags().Changed(name) {
+			return cli.Usagef("--patch cannot be combined with --%s", name)
+		}
+	}
+	return nil
+}
+
+// patchProblems lists the problems of one cluster that a patch may fix. A node supplies them, so they are untrusted.
+type patchProblems struct {
+	environments []string
+	waits        []preview.DataWait
+	// refused lists the units that were refused. The clone's files determine which privileges they lack.
+	refused []string
+	// needs lists the commits that the clone must contain, and policy is the commit of the trust policy in force.
+	needs  []string
+	policy string
+}
+
+// problemsInStatus returns the problems of one deployment, or of all deployments if the name is "".
+func problemsInStatus(st *status.Status, name string) patchProblems {
+	p := patchProblems{environments: st.Cluster.Environments, needs: []string{st.Sync.Accepted}, policy: st.Sync.Accepted}
+	for _, d := range st.Deployments {
+		if name != "" && d.Name != name {
+			continue
+		}
+		for _, verdict := range d.DataWaits {
+			p.waits, p.needs = append(p.waits, preview.DataWait{Deployment: d.Name, Verdict: verdict}), append(p.needs, d.Target)
+		}
+		if d.Sync == status.AxisInvalid {
+			p.refused = append(p.refused, d.Name)
+		}
+	}
+	p.addWaitingPolicy(st, name == "" || name == signing.TrustUnit)
+	return p
+}
+
+// addWaitingPolicy handles a trust policy that is on the branch but not in force. If report is set, an invalid policy
+// counts as a problem.
+func (p *patchProblems) addWaitingPolicy(st *status.Status, report bool) {
+	for _, pending := range st.Sync.Pending {
+		if pending.Deployment != signing.TrustUnit || pending.Base == "" {
+			continue
+		}
+		p.policy = pending.Base
+		if pending.Invalid && report {
+			p.refused = append(p.refused, signing.TrustUnit)
+		}
+	}
+}
+
+func problemsInPlan(plan *preview.Plan) patchProblems {
+	p := patchProblems{environments: plan.Environments, waits: plan.DataWaits}
+	if !plan.Against.IsZero() {
+		p.needs, p.policy = []string{plan.Against.String()}, plan.Against.String()
+	}
+	for _, r := range plan.Refused {
+		p.refused = append(p.refused, r.Unit)
+	}
+	return p
+}
+
+// planProblems returns the problems of each cluster that a plan covers.
+func planProblems(ctx context.Context, global *cli.Flags, tree *patchTree, how Options, plan *preview.Plan) ([]patchProblems, error) {
+	if !how.Offline {
+		p := problemsInPlan(plan)
+		err := cli.WithClient(global, func(client *rpc.Client) error {
+			st, err := client.StatusOf(ctx, signing.TrustUnit) // any name avoids the cost of the whole status
+			if err == nil {
+				p.addWaitingPolicy(st, true)
+			}
+			return err
+		})
+		return []patchProblems{p}, err
+	}
+	if len(plan.Clusters) == 0 {
+		return []patchProblems{problemsInPlan(plan)}, nil
+	}
+	var all []patchProblems
+	for _, environments := range plan.Clusters { // the same name is a different deployment on each cluster
+		one, err := planOffline(ctx, tree.dir, tree.original, environments, how.base)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, problemsInPlan(one))
+	}
+	return all, nil
+}
+
+// RunStatusPatch runs "jaco status --patch".
+func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags PatchFlags) error {
+	if err := flags.check(cmd); err != nil {
+		return err
+	}
+	tree, err := readPatchTree(cmd.Context())
+	if err != nil {
+		return err
+	}
+	st, err := client.Status(cmd.Context())
+	if err != nil {
+		return err
+	}
+	command := "jaco status --patch"
+	if t.Deployment == signing.TrustUnit {
+		command = "jaco status trust --patch"
+	} else if t.Deployment != "" {
+		d, err := cli.SelectTarget(st, t)
+		if err != nil {
+			return err
+		}
+		command = "jaco status " + shellName(d.DisplayName()) + " --patch"
+	}
+	job := patchJob{tree: tree, command: command, choices: flags.choices, clusters: []patchProblems{problemsInStatus(st, t.Deployment)}}
+	job.otherWaits = slices.DeleteFunc(problemsInStatus(st, "").waits, func(w preview.DataWait) bool { return t.Deployment == "" || w.Deployment == t.Deployment })
+	return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+}
+
+// shellName returns a name such as shop@prod as one word of a command line.
+func shellName(name string) string { return status.ShellName(terminal.Sanitize(name)) }
+
+// readPatchTree reads the fleet repository that contains the current directory.
+func readPatchTree(ctx context.Context) (*patchTree, error) {
+	dir, err := cli.FleetRoot(".")
+	if err != nil {
+		return nil, err
+	}
+	files, err := cli.ReadTree(ctx, dir)
+	return newPatchTree(dir, files), err
+}
+
+// planPatchCommand returns the command that prints the patch for a plan.
+func planPatchCommand(args []string, how Options) string {
+	words := append([]string{"jaco", "status", "plan"}, args...)
+	if how.Offline {
+		words = append(words, "--offline")
+	}
+	if how.base != "" {
+		words = append(words, "--base", how.base)
+	}
+	for _, name := range how.environments {
+		words = append(words, "--environment", name)
+	}
+	command := ""
+	for _, word := range words {
+		command += status.ShellQuote(word) + " "
+	}
+	return command + "--patch"
+}
+
+// PrintPatchHint prints the command for a patch, if the status has a problem that a patch fixes. For a refused
+// deployment, that check needs a clone.
+func PrintPatchHint(ctx context.Context, out io.Writer, st *status.Status, t cli.Target, output string) {
+	problems := problemsInStatus(st, t.Deployment)
+	problems.refused = slices.DeleteFunc(problems.refused, func(unit string) bool { return advisesPatch(st, unit) })
+	if output != "table" && output != "wide" || len(problems.waits)+len(problems.refused) == 0 {
+		return
+	}
+	job := patchJob{command: "jaco status --patch", clusters: []patchProblems{problems}}
+	if t.Deployment != "" {
+		job.command = "jaco status " + shellName(st.Cluster.DisplayName(t.Deployment)) + " --patch"
+	}
+	if tree, err := readPatchTree(ctx); err == nil {
+		job.tree = tree
+	}
+	job.printHint(ctx, out)
+}
+
+// advisesPatch reports whether the printed status already has the patch command for a deployment or the trust policy.
+func advisesPatch(st *status.Status, unit string) bool {
+	if d, err := cli.SelectTarget(st, cli.Target{Deployment: unit}); err == nil {
+		return slices.ContainsFunc(d.Problems, func(p status.Problem) bool { return p.Patchable })
+	}
+	pending := st.Sync.PendingOf(unit)
+	return pending != nil && pending.Patchable
+}
+
+// patchJob builds one patch.
+type patchJob struct {
+	tree     *patchTree // nil outside of a clone, where only printHint works
+	command  string     // the command line that prints the patch
+	clusters []patchProblems
+	choices  []int
+	// otherWaits lists the waits of deployments that the patch does not cover. They may compete for the same data.
+	otherWaits []preview.DataWait
+}
+
+// printHint prints the job's command if a patch exists.
+func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
+	hasEdit := func(w preview.DataWait) bool { return slices.ContainsFunc(w.Remedies, status.IsEdit) }
+	exists := slices.ContainsFunc(j.clusters, func(p patchProblems) bool { return slices.ContainsFunc(p.waits, hasEdit) })
+	if !exists && j.tree != nil {
+		steps, err := patchTrust(ctx, j.tree, j.clusters)
+		exists = err == nil && len(steps) > 0
+	}
+	if exists {
+		fmt.Fprintf(out, "\nTo get the fix as a patch, run in a clone: %s\n", j.command)
+	}
+}
+
+// run writes the patch to out, and everything else to notes.
+func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
+	for _, p := range j.clusters {
+		if err := j.tree.requireCommits(ctx, p.needs); err != nil {
+			return err
+		}
+	}
+	menu, err := newRemedyMenu(j.tree, j.clusters, j.otherWaits)
+	if err != nil {
+		return err
+	}
+	chosen, err := menu.choose(j.choices)
+	if errors.Is(err, errNoChoice) {
+		menu.print(notes)
+		return cli.WithHint(err, "Run: "+j.command+" --choose NUMBER")
+	}
+	if err != nil {
+		return err
+	}
+	// The privileges come first, so that no value from a node can lead to a grant.
+	steps, err := patchTrust(ctx, j.tree, j.clusters)
+	if err != nil {
+		return err
+	}
+	for _, option := range chosen {
+		more, err := option.apply(j.tree)
+		if err != nil {
+			return err
+		}
+		steps = append(steps, more...)
+	}
+	if len(j.tree.changed()) == 0 {
+		menu.print(notes)
+		return cli.WithHint(errors.New("no patch: JACO found nothing to edit in this clone"),
+			"If you have applied a patch, commit and push it. For other problems, omit --patch.")
+	}
+	if _, err := out.Write(j.tree.diff(ctx)); err != nil {
+		return err
+	}
+	for _, step := range steps {
+		printWrapped(notes, "", step)
+	}
+	j.printNextCommands(notes)
+	return nil
+}
+
+func (j *patchJob) printNextCommands(notes io.Writer) {
+	git, command := "git", j.command
+	if !j.tree.isCurrentDirectory() { // git apply skips the files outside of its directory
+		git += " -C " + status.ShellQuote(j.tree.dir)
+	}
+	for _, number := range j.choices {
+		command += fmt.Sprintf(" --choose %d", number)
+	}
+	fmt.Fprintf(notes, "\nApply the patch, unless you just have, and review it:\n  %s | %s apply\n", command, git)
+	changed := j.tree.changed()
+	if slices.Contains(changed, trustFile) {
+		fmt.Fprintf(notes, "trust.yaml needs its own commit by a root signer. Push it before any other change:\n"+
+			"  %s && %s commit -S -m 'Update the trust policy' -- %s && %[2]s push\n", git+" add "+j.tree.trustPaths(), git, j.tree.trustPaths())
+	}
+	if changed[0] != trustFile {
+		fmt.Fprintf(notes, "Check the result with `jaco status plan`, and push it:\n"+
+			"  %s add deployments && %[1]s commit -S -m 'Select the data of volumes' && %[1]s push\n", git)
+	}
+}

@@ -1,0 +1,222 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+)
+
+// resetValue is the value with which a remedy cancels a key of an earlier compose file.
+const resetValue = "!reset null"
+
+var errNoChoice = errors.New("no patch: choose a remedy for each problem that has no default")
+
+// remedyMenu holds the remedies for each wait for data.
+type remedyMenu []*remedyQuestion
+
+// remedyQuestion is one wait, with its remedies.
+type remedyQuestion struct {
+	problem  string
+	options  []*remedyOption
+	manual   []string      // the remedies that are no edit
+	fallback *remedyOption // applies without a choice; may be nil
+}
+
+// remedyOption is a remedy whose edit has been validated.
+type remedyOption struct {
+	number       int
+	remedy       verified.Remedy
+	edit         composeedit.VolumeEdit
+	unit         treeUnit
+	environments []string
+}
+
+// newRemedyMenu numbers the edits. It ignores the files that a remedy names, and finds the deployment in the clone.
+func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []preview.DataWait) (menu remedyMenu, err error) {
+	seen, count := map[string]bool{}, 0
+	for _, p := range clusters {
+		if len(p.waits) == 0 {
+			continue
+		}
+		units, err := tree.units(p.environments)
+		if err != nil {
+			return nil, err
+		}
+		for _, wait := range p.waits {
+			unit, found := units[wait.Deployment]
+			if !found {
+				return nil, fmt.Errorf("no patch: this clone has no deployment %q", wait.Deployment)
+			}
+			q := &remedyQuestion{problem: unit.String() + ": " + wait.Problem}
+			if seen[q.problem] { // several clusters run a deployment without environments
+				continue
+			}
+			for _, r := range wait.Remedies {
+				if !status.IsEdit(r) {
+					q.manual = append(q.manual, r.String())
+					continue
+				}
+				count++
+				o := &remedyOption{count, r, volumeEditOf(r, unit), unit, p.environments}
+				if err := o.edit.Validate(); err != nil {
+					return nil, fmt.Errorf("no patch: the remedy for %s is invalid: %w", unit, err)
+				}
+				q.options = append(q.options, o)
+			}
+			if hasDefault(wait, slices.Concat(p.waits, otherWaits)) && !q.options[0].hidesData() {
+				q.fallback = q.options[0]
+			}
+			menu, seen[q.problem] = append(menu, q), true
+		}
+	}
+	return menu, nil
+}
+
+// volumeEditOf converts a remedy. It drops the tags for merging, because the clone's files determine whether they are needed.
+func volumeEditOf(r verified.Remedy, unit treeUnit) composeedit.VolumeEdit {
+	e := composeedit.VolumeEdit{
+		Deployment: unit.name, Prefix: unit.prefix(), Environment: unit.environment, Volume: r.Volume,
+		Set: map[string]string{}, Remove: slices.Clone(r.Remove),
+	}
+	for _, s := range r.Set {
+		if s.Value == resetValue {
+			e.Remove = append(e.Remove, s.Key)
+		} else {
+			e.Set[s.Key] = strings.TrimPrefix(s.Value, "!override ")
+		}
+	}
+	return e
+}
+
+// hasDefault reports whether the first remedy of a wait is a complete edit, no other remedy keeps the data too, and no other
+// volume is offered the same data. The parameter all includes the wait.
+func hasDefault(wait preview.DataWait, all []preview.DataWait) bool {
+	if len(wait.Remedies) == 0 {
+		return false
+	}
+	first := wait.Remedies[0]
+	keepsData := func(r verified.Remedy) bool { return status.IsEdit(r) && !r.HidesWrites }
+	if !keepsData(first) || first.Note != "" || slices.ContainsFunc(wait.Remedies[1:], keepsData) {
+		return false
+	}
+	return !slices.ContainsFunc(all, func(other preview.DataWait) bool {
+		return slices.ContainsFunc(other.Remedies, func(r verified.Remedy) bool {
+			isOtherVolume := other.Deployment != wait.Deployment || r.Volume != first.Volume
+			return isOtherVolume && len(first.Set) > 0 && first.Set[0].Value != resetValue && slices.Contains(r.Set, first.Set[0])
+		})
+	})
+}
+
+// hidesData reports whether the service may stop seeing some of its data. It does not rely on the node's flag only.
+func (o *remedyOption) hidesData() bool {
+	_, restores := o.edit.Set[verified.KeyRestore]
+	_, picksCopy := o.edit.Set[verified.KeyHome]
+	startsEmpty := o.edit.Set[verified.KeyFrom] == "none"
+	return o.remedy.HidesWrites || restores || picksCopy || startsEmpty || slices.Contains(o.edit.Remove, "driver_opts")
+}
+
+// choose returns the remedy of each wait that has an edit.
+func (m remedyMenu) choose(numbers []int) (chosen []*remedyOption, err error) {
+	unused := slices.Clone(numbers)
+	for _, q := range m {
+		picked := slices.DeleteFunc(slices.Clone(q.options), func(o *remedyOption) bool { return !slices.Contains(numbers, o.number) })
+		switch {
+		case len(picked) > 1:
+			return nil, cli.Usagef("--choose: %d and %d are remedies for the same problem", picked[0].number, picked[1].number)
+		case len(picked) == 1:
+			chosen = append(chosen, picked[0])
+			unused = slices.DeleteFunc(unused, func(n int) bool { return n == picked[0].number })
+		case q.fallback != nil:
+			chosen = append(chosen, q.fallback)
+		case len(q.options) > 0:
+			err = errNoChoice
+		}
+	}
+	if len(unused) > 0 {
+		return nil, cli.Usagef("--choose: no remedy has the number %d", unused[0])
+	}
+	return chosen, err
+}
+
+func (m remedyMenu) print(out io.Writer) {
+	for _, q := range m {
+		printWrapped(out, "", q.problem)
+		for _, o := range q.options {
+			text := o.describe()
+			if o == q.fallback {
+				text += " This is the default."
+			}
+			printWrapped(out, fmt.Sprintf("  %d. ", o.number), text)
+		}
+		for _, text := range q.manual {
+			printWrapped(out, "  -  ", "Without a patch: "+text)
+		}
+	}
+}
+
+// describe returns the purpose and the lines of the edit.
+func (o *remedyOption) describe() string {
+	var lines []string
+	for _, key := range slices.Sorted(maps.Keys(o.edit.Set)) {
+		lines = append(lines, "sets `"+key+": "+o.edit.Set[key]+"`")
+	}
+	for _, key := range o.edit.Remove {
+		lines = append(lines, "removes "+key)
+	}
+	text := fmt.Sprintf("To %s: %s.", o.remedy.Purpose, strings.Join(lines, ", "))
+	if o.hidesData() {
+		text += " The service may no longer see data that it has written."
+	}
+	if o.remedy.Note != "" {
+		text += " Note: " + o.remedy.Note + "."
+	}
+	return text
+}
+
+// apply edits the tree, and returns a description of the edit.
+func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
+	files, err := o.edit.Apply(tree.folder(o.edit.Prefix))
+	if err != nil {
+		return nil, fmt.Errorf("no patch for %s: %w", o.unit, err)
+	}
+	for name, data := range files {
+		tree.write(o.edit.Prefix+"/"+name, data)
+	}
+	steps := []string{fmt.Sprintf("Edits volume %s of %s (remedy %d). %s", o.edit.Volume, o.unit, o.number, o.describe())}
+	units, err := tree.units(o.environments)
+	if err != nil {
+		return nil, err
+	}
+	if missing := units[o.unit.name].missingPrivileges(); len(missing) > 0 {
+		steps = append(steps, fmt.Sprintf("%s then needs the privilege %s. After you apply this patch, `jaco status plan --patch` prints the grant.",
+			o.unit, strings.Join(missing, ", ")))
+	}
+	return steps, nil
+}
+
+// printWrapped prints untrusted text in lines of 100 columns. It indents the later lines.
+func printWrapped(out io.Writer, prefix, text string) {
+	line, margin := prefix, strings.Repeat(" ", max(len(prefix), 2))
+	for i, word := range strings.Fields(terminal.Sanitize(text)) {
+		switch {
+		case i == 0:
+			line += word
+		case len(line)+1+len(word) > 100:
+			fmt.Fprintln(out, line)
+			line = margin + word
+		default:
+			line += " " + word
+		}
+	}
+	fmt.Fprintln(out, line)
+}

@@ -1,0 +1,178 @@
+package plan
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rogpeppe/go-internal/diff"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// patchTree holds the files of a clone, and the edits of a patch. It never writes to the clone.
+type patchTree struct {
+	dir      string
+	original []preview.File
+	files    map[string]preview.File // with the edits, by path
+}
+
+func newPatchTree(dir string, files []preview.File) *patchTree {
+	t := &patchTree{dir: dir, original: files, files: map[string]preview.File{}}
+	for _, f := range files {
+		t.files[f.Path] = f
+	}
+	return t
+}
+
+// requireCommits returns an error unless HEAD contains the commits. It ignores empty hashes.
+func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
+	repo := &cli.Clone{Dir: t.dir}
+	for _, hash := range hashes {
+		if hash == "" {
+			continue
+		}
+		id, err := signing.ParseHash(hash)
+		if err != nil {
+			return fmt.Errorf("the cluster names no valid commit: %w", err)
+		}
+		if head, err := localgit.ReadID(ctx, t.dir, "rev-parse", "HEAD"); err != nil || !repo.Contains(ctx, head, id) {
+			return cli.WithHint(fmt.Errorf("no patch: this clone is behind the cluster: HEAD does not contain commit %s", id.Short()),
+				"Run `git pull`, or merge the cluster's branch into yours, and try again.")
+		}
+	}
+	return nil
+}
+
+func (t *patchTree) write(path string, data []byte) {
+	t.files[path] = preview.File{Path: path, Mode: cmp.Or(t.files[path].Mode, preview.Plain), Data: data}
+}
+
+// folder returns the regular files below a folder.
+func (t *patchTree) folder(prefix string) composeedit.Files {
+	files := composeedit.Files{}
+	for path, f := range t.files {
+		if name, found := strings.CutPrefix(path, prefix+"/"); found && f.Mode != preview.Symlink {
+			files[name] = f.Data
+		}
+	}
+	return files
+}
+
+// treeUnit is a deployment as the edited files define it.
+type treeUnit struct {
+	name, folder string
+	environment  string   // "" for a deployment without environments
+	granted      []string // its privileges under the edited trust.yaml
+	source       signing.Source
+	tree         signing.Hash
+}
+
+// units returns the deployments of a cluster with the given environments, by name.
+func (t *patchTree) units(environments []string) (map[string]treeUnit, error) {
+	tree, err := preview.NewTree(slices.Collect(maps.Values(t.files)))
+	if err != nil {
+		return nil, err
+	}
+	trust, err := signing.LoadTreeTrust(tree, tree.Root)
+	if err != nil {
+		return nil, err
+	}
+	at, computed, err := trust.PositionOfTree(tree, tree.Root, environments)
+	if err != nil {
+		return nil, err
+	}
+	units := map[string]treeUnit{}
+	for name, u := range at.Units {
+		if name != signing.ClusterUnit {
+			units[name] = treeUnit{name, cmp.Or(u.Folder, name), u.Environment, trust.UnitPrivileges(at, name), computed.Over(tree), u.Tree}
+		}
+	}
+	return units, nil
+}
+
+func (u treeUnit) prefix() string { return "deployments/" + u.folder }
+
+func (u treeUnit) String() string { return signing.QualifiedName(u.folder, u.environment) }
+
+// missingPrivileges returns the privileges that the deployment needs and lacks. It omits the use of another deployment's
+// data, which that deployment's signers approve. The result is nil if the deployment does not compile.
+func (u treeUnit) missingPrivileges() (missing []string) {
+	d, err := desired.CompileWith(signing.NewTreeFS(u.source, u.tree), u.name, u.prefix(), desired.Options{Environment: u.environment, Ungated: true})
+	if err != nil {
+		return nil
+	}
+	for _, need := range d.Needs {
+		allows := func(privileges ...string) bool {
+			return (&desired.Deployment{Name: u.name, Needs: []desired.Need{need}}).Gate(desired.Options{Privileges: privileges}) == nil
+		}
+		if need.From == "" && !allows(u.granted...) && allows(need.Privilege) {
+			missing = append(missing, need.Privilege)
+		}
+	}
+	slices.Sort(missing)
+	return slices.Compact(missing)
+}
+
+// changed returns the sorted paths of the edited files.
+func (t *patchTree) changed() (paths []string) {
+	before := newPatchTree(t.dir, t.original).files
+	for path, f := range t.files {
+		if !bytes.Equal(before[path].Data, f.Data) {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
+// diff returns the edits in the format of git diff.
+func (t *patchTree) diff(ctx context.Context) []byte {
+	prefix, _ := (&cli.Clone{Dir: t.dir}).Output(ctx, "rev-parse", "--show-prefix") // empty outside of a repository
+	before := newPatchTree(t.dir, t.original).files
+	var patch bytes.Buffer
+	for _, path := range t.changed() {
+		from, to := quotePatchPath("a/"+prefix+path), quotePatchPath("b/"+prefix+path)
+		fmt.Fprintf(&patch, "diff --git %s %s\n", from, to)
+		old, exists := before[path]
+		if !exists {
+			from = "/dev/null"
+			patch.WriteString("new file mode 100644\n")
+		}
+		_, rest, _ := bytes.Cut(diff.Diff(from, old.Data, to, t.files[path].Data), []byte("\n")) // the first line is not git's
+		patch.Write(rest)
+	}
+	return patch.Bytes()
+}
+
+func quotePatchPath(path string) string {
+	if strings.ContainsAny(path, " \t\n\"\\") {
+		return strconv.Quote(path)
+	}
+	return path
+}
+
+func (t *patchTree) isCurrentDirectory() bool {
+	here, err := os.Stat(".")
+	root, rootErr := os.Stat(t.dir)
+	return err == nil && rootErr == nil && os.SameFile(here, root)
+}
+
+// trustPaths returns the existing paths of the trust policy, as arguments of git.
+func (t *patchTree) trustPaths() string {
+	if len(t.folder("keys")) > 0 {
+		return trustFile + " keys"
+	}
+	return trustFile
+}

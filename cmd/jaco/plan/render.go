@@ -1,0 +1,287 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// renderPlan prints a plan: first the reasons why the commit would be refused, then the required
+// signatures, then the changes.
+func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
+	fmt.Fprintln(out, planTitle(p))
+	for _, w := range p.Warnings {
+		fmt.Fprintln(out, "! "+terminal.HangingIndent(w, 2))
+	}
+	if len(p.Refused) > 0 {
+		fmt.Fprintln(out, "\nRefused:")
+		for _, r := range p.Refused {
+			fmt.Fprintln(out, "  "+terminal.HangingIndent(cli.EnvironmentPrefix(r.Environment)+RefusalLine(r), 4))
+		}
+	}
+	if p.RefusedWhole {
+		_, err := fmt.Fprintln(out, "\nNone of the changes would be applied.")
+		return err
+	}
+	if len(p.Units) == 0 && len(p.Deployments) == 0 {
+		_, err := fmt.Fprintln(out, "\nNo changes.")
+		return err
+	}
+	fmt.Fprintln(out)
+	if err := renderUnits(out, p, wide); err != nil {
+		return err
+	}
+	for _, part := range []func(io.Writer, *preview.Plan, bool) error{renderChanges, renderIgnoredFields, renderReplicaChanges, renderVolumeChanges} {
+		if err := part(out, p, wide); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func planTitle(p *preview.Plan) string {
+	against := "an empty tree"
+	if !p.Against.IsZero() {
+		against = p.Against.Short()
+	}
+	title := fmt.Sprintf("Plan against %s, trust policy version %d", against, p.TrustVersion)
+	if len(p.Environments) > 0 {
+		title += ", " + cli.DescribeEnvironments(p.Environments)
+	}
+	if p.Offline {
+		return title + ", offline"
+	}
+	return strings.TrimSuffix(title+", cluster "+p.Cluster+" ("+p.ClusterID+")", " ()")
+}
+
+// RefusalLine formats a refusal as "FILE:LINE: FIELD: MESSAGE", and omits the parts that it lacks.
+func RefusalLine(r preview.Refusal) string {
+	if strings.HasPrefix(r.Message, r.File) {
+		return r.Message // the error concerns no file, or the message already starts with the file name
+	}
+	var b strings.Builder
+	b.WriteString(r.File)
+	if r.Line > 0 {
+		b.WriteString(":" + strconv.Itoa(r.Line))
+	}
+	b.WriteString(": ")
+	if r.Field != "" {
+		b.WriteString(r.Field + ": ")
+	}
+	b.WriteString(r.Message)
+	return b.String()
+}
+
+// renderUnits prints the signatures that each changed unit (a deployment or cluster.yaml) needs,
+// with one line per applicable rule of the trust policy.
+func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
+	if len(p.Units) == 0 {
+		return nil
+	}
+	t := terminal.NewTable(out, "UNIT", "CHANGE", "NEEDS", "SIGNED", "FILES")
+	for _, u := range p.Units {
+		name, change := planName(p, u.Unit, u.Environment), string(u.Change)
+		for _, n := range u.Needs {
+			needs := strconv.Itoa(n.Need) + " of " + cmp.Or(strings.Join(n.Eligible, ", "), "(none)")
+			colour := terminal.NoColour
+			if len(n.Eligible) < n.Need {
+				colour = terminal.Red
+			}
+			files := strconv.Itoa(len(n.Files)) + " files"
+			if wide || len(n.Files) == 1 {
+				files = strings.Join(n.Files, " ")
+			}
+			t.Add(terminal.TextCell(name), terminal.TextCell(change), terminal.Cell{Text: needs, Colour: colour}, terminal.TextCell(strings.Join(n.Have, ", ")), terminal.TextCell(files))
+		}
+		for _, v := range u.VerifiedIn {
+			t.Add(terminal.TextCell(name), terminal.TextCell(change), terminal.TextCell("a receipt: "+v.For+" healthy in "+v.Environment), terminal.TextCell(""), terminal.TextCell(""))
+		}
+	}
+	return t.Flush()
+}
+
+func renderChanges(out io.Writer, p *preview.Plan, wide bool) error {
+	if len(p.Deployments) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	t := terminal.NewTable(out, "DEPLOYMENT", "SERVICE", "CHANGE", "FIELDS")
+	for _, d := range p.Deployments {
+		name := planName(p, d.Name, d.Environment)
+		if len(d.Services) == 0 {
+			t.Add(terminal.TextCell(name), terminal.TextCell(""), terminal.TextCell("no service changes"), terminal.TextCell(""))
+		}
+		for _, s := range d.Services {
+			if len(s.Values) == 0 { // from an older node
+				t.Add(terminal.TextCell(name), terminal.TextCell(s.Service), terminal.TextCell(string(s.Kind)), terminal.TextCell(strings.Join(s.Fields, ", ")))
+			}
+			for _, value := range s.Values {
+				if !wide {
+					value.Old, value.New = shortValue(value.Old, value.New), shortValue(value.New, value.Old)
+				}
+				t.Add(terminal.TextCell(name), terminal.TextCell(s.Service), terminal.TextCell(string(s.Kind)), terminal.TextCell(value.String()))
+			}
+			if s.StopFirst {
+				t.Add(terminal.TextCell(name), terminal.TextCell(s.Service), terminal.TextCell("stop-first"), terminal.TextCell("each replica is down until its replacement is ready"))
+			}
+		}
+	}
+	return t.Flush()
+}
+
+// shortValue abbreviates a long value, unless that would hide how it differs from the other value.
+func shortValue(value, other string) string {
+	const width = 120
+	if short := fmt.Sprintf("%.*s", width, value); len(short) < len(value) && !strings.HasPrefix(other, short) {
+		return short + "…"
+	}
+	return value
+}
+
+// planName returns the name of a deployment or another unit in a plan, as users write it.
+func planName(p *preview.Plan, unit, environment string) string {
+	if environment == "" && !p.Offline && unit != signing.ClusterUnit {
+		return (&status.Cluster{Environments: p.Environments}).DisplayName(unit)
+	}
+	return cli.QualifiedName(unit, environment)
+}
+
+// renderIgnoredFields prints the fields that JACO ignores in the changed deployments.
+func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
+	prefix := "\nIgnored:\n"
+	for _, d := range p.Deployments {
+		for _, n := range d.Ignored {
+			if n.Warning {
+				continue
+			}
+			if _, err := fmt.Fprintf(out, "%s  %s\n", prefix, cli.EnvironmentPrefix(d.Environment)+terminal.IgnoredLine(n.File, n.Line, n.Field, n.Message)); err != nil {
+				return err
+			}
+			prefix = ""
+		}
+	}
+	return nil
+}
+
+// renderReplicaChanges prints how many replicas of each service are created, replaced, moved and
+// removed. In wide output, it lists each replica and its nodes instead.
+func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
+	if p.Offline {
+		return nil
+	}
+	fmt.Fprintln(out)
+	if len(p.Replicas) == 0 {
+		_, err := fmt.Fprintln(out, "No replica changes.")
+		return err
+	}
+	if wide {
+		t := terminal.NewTable(out, "REPLICA", "ACTION", "FROM", "TO")
+		for _, r := range p.Replicas {
+			t.Add(terminal.TextCell(fmt.Sprintf("%s/%s.%d", planName(p, r.Deployment, ""), r.Service, r.Slot)), terminal.TextCell(string(r.Action)), terminal.TextCell(r.From), terminal.TextCell(r.To))
+		}
+		return t.Flush()
+	}
+	t := terminal.NewTable(out, "SERVICE", "CREATE", "REPLACE", "MOVE", "REMOVE", "NODES")
+	for i, r := range p.Replicas {
+		if i > 0 && p.Replicas[i-1].Deployment == r.Deployment && p.Replicas[i-1].Service == r.Service {
+			continue
+		}
+		row := []terminal.Cell{terminal.TextCell(planName(p, r.Deployment, "") + "/" + r.Service)}
+		for _, action := range []preview.Action{preview.ActionCreate, preview.ActionReplace, preview.ActionMove, preview.ActionRemove} {
+			row = append(row, terminal.TextCell(strconv.Itoa(p.Count(r.Deployment, r.Service, action))))
+		}
+		t.Add(append(row, terminal.TextCell(strings.Join(affectedNodes(p, r.Deployment, r.Service), ", ")))...)
+	}
+	return t.Flush()
+}
+
+// affectedNodes returns the sorted names of the nodes that a service's replica changes affect.
+func affectedNodes(p *preview.Plan, deployment, service string) []string {
+	var nodes []string
+	for _, r := range p.Replicas {
+		if r.Deployment == deployment && r.Service == service {
+			nodes = append(nodes, r.From, r.To)
+		}
+	}
+	nodes = slices.DeleteFunc(nodes, func(n string) bool { return n == "" })
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
+	if len(p.Volumes) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	t := terminal.NewTable(out, "VOLUME", "ACTION", "DATA ON", "NOTE")
+	for _, v := range p.Volumes {
+		colour := terminal.NoColour
+		if v.Action == preview.VolumePrune || v.Action == preview.VolumeLeave {
+			colour = terminal.Red
+		}
+		var data []string
+		for _, d := range v.Data {
+			data = append(data, d.String())
+		}
+		if v.To != "" {
+			data = append(data, "to "+v.To)
+		}
+		action, note := string(v.Action), volumeNote(v.Action)
+		if v.Action == preview.VolumeMake {
+			action = "create"
+		}
+		switch {
+		case v.Restored:
+			note = "restored from a backup"
+		case v.HostPath != "" && v.Action == preview.VolumeMake:
+			note = "copied from host path " + v.HostPath + " while its services are stopped; the path is kept"
+		case v.HostPath != "":
+			note = "has the files of host path " + v.HostPath
+		case v.Action == preview.VolumeUse || v.Action == preview.VolumeMake:
+			note = cmp.Or(uncertainDataNote(&v, p.Offline), note)
+		}
+		name := cli.EnvironmentPrefix(v.Environment) + v.Engine
+		t.Add(terminal.TextCell(name), terminal.Cell{Text: action, Colour: colour}, terminal.TextCell(strings.Join(data, ", ")), t.Reason(name, note))
+	}
+	return t.Flush()
+}
+
+// uncertainDataNote returns the note for a volume whose data the plan has not found, or "".
+func uncertainDataNote(v *preview.Volume, offline bool) string {
+	switch unchecked := offline || len(v.Unchecked) > 0; {
+	case unchecked && v.Action == preview.VolumeMake:
+		return "created empty; existing volumes not checked"
+	case unchecked:
+		return "needs the existing data; not checked"
+	case v.Action == preview.VolumeUse && len(v.Data) == 0:
+		return "needs existing data, but no node has it"
+	}
+	return ""
+}
+
+func volumeNote(a preview.VolumeAction) string {
+	switch a {
+	case preview.VolumeMake:
+		return "created empty on each node that needs it"
+	case preview.VolumeUse:
+		return "the new replica uses the existing data"
+	case preview.VolumeKeep:
+		return "no longer used; stays on its nodes"
+	case preview.VolumePrune:
+		return "deleted with its data (x-jaco-prune: true)"
+	case preview.VolumeMove:
+		return "The volume is copied to the node in x-jaco-node while the service runs.\nThe service stops only while the last changes are copied."
+	case preview.VolumeLeave:
+		return "The volume's node is removed, so its services will wait until you give up the volume.\nTo keep the data, move the volume with x-jaco-node first."
+	}
+	return ""
+}

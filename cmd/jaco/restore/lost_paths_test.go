@@ -1,0 +1,36 @@
+package restore
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+)
+
+func TestLostHostPaths(t *testing.T) {
+	const line = `{backup: "2026-12-19T03:15:02", exact: true, from: main}`
+	st := &status.Status{
+		Nodes: []status.Node{{Name: "n1"}}, Deployments: []status.Deployment{{Name: "shop"}},
+		Backups: []status.Backup{{Deployment: "shop", Volume: "host-srv-db", HostPath: "/srv/db", Lost: &status.LostVolume{
+			Listed: true, Restore: line, BackupAt: new(time.Time), Verification: cluster.VerifiedReadBack,
+		}}},
+		Unprotected: []status.Unprotected{
+			{Deployment: "shop", HostPath: "/srv/files", Nodes: []string{"n2"}}, {Deployment: "shop", HostPath: "/srv/logs", Nodes: []string{"n1"}},
+		},
+		HostPaths: []status.HostPath{{Node: "n2", Path: "/srv/files", State: status.HostPathLive}, {Node: "n1", Path: "/srv/logs", State: status.HostPathLive}},
+	}
+	lost := findLostVolumes(st)
+	changes := editLostVolumes([]preview.File{{Path: "deployments/shop/compose.yaml", Data: []byte(
+		"services:\n  db:\n    image: db:1\n    volumes:\n      - {type: bind, source: /srv/db, target: /d, x-jaco-backup: {schedule: '0 3 * * *'}}\n",
+	)}}, lost)
+	var out strings.Builder
+	if err := printLostVolumes(&out, lost, changes); err == nil || len(lost) != 2 || !strings.Contains(out.String(), "shop:/srv/files") {
+		t.Errorf("the command returns %v and prints:\n%s", err, &out)
+	}
+	if len(changes) != 1 || !strings.Contains(string(changes[0].Data), "type: volume, source: host-srv-db") || !strings.Contains(string(changes[0].Data), line) {
+		t.Errorf("the changes are %+v", changes)
+	}
+}

@@ -1,0 +1,192 @@
+package restore
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+)
+
+// lostVolume is a volume whose data no node of the cluster has.
+type lostVolume struct {
+	label      string // DEPLOYMENT/VOLUME, as users write it
+	deployment *status.Deployment
+	edit       composeedit.Volume
+	backup     time.Time
+	note       string
+	steps      string // status.Backup.RestoreSteps of a host path
+	problem    string // why the volume is left out, or ""
+}
+
+// findLostVolumes returns the lost volumes of the cluster's deployments.
+func findLostVolumes(st *status.Status) []lostVolume {
+	var all []lostVolume
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		backedUp := map[string]bool{}
+		for j := range st.Backups {
+			if b := &st.Backups[j]; b.Deployment == d.Name {
+				if backedUp[b.Volume] = true; b.Lost != nil {
+					all = append(all, chooseRestore(d, b))
+				}
+			}
+		}
+		for name, reason := range missingVolumes(st, d.Name) {
+			if !backedUp[name] {
+				all = append(all, lostVolume{label: d.DisplayName() + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", reason)})
+			}
+		}
+		all = append(all, lostPathsWithoutBackup(st, d)...)
+	}
+	slices.SortFunc(all, func(a, b lostVolume) int { return cmp.Compare(a.label, b.label) })
+	return all
+}
+
+// lostPathsWithoutBackup returns the host paths of a deployment whose data is gone, and that have no backups.
+func lostPathsWithoutBackup(st *status.Status, d *status.Deployment) (lost []lostVolume) {
+	for _, u := range st.Unprotected {
+		for _, h := range st.HostPaths {
+			gone := h.State == status.HostPathMissing ||
+				h.State == status.HostPathLive && !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == h.Node })
+			if u.Deployment == d.Name && u.HostPath == h.Path && slices.Contains(u.Nodes, h.Node) && gone {
+				lost = append(lost, lostVolume{label: d.DisplayName() + u.Label(), deployment: d,
+					problem: cluster.JoinReasons("the host path has no x-jaco-backup", "on node "+h.Node+": "+h.Reason)})
+			}
+		}
+	}
+	return lost
+}
+
+// missingVolumes returns the volumes of a deployment that have a lost copy and no copy in use. It maps each
+// name to the reason that status shows.
+func missingVolumes(st *status.Status, deployment string) map[string]string {
+	missing, present := map[string]string{}, map[string]bool{}
+	for i := range st.Volumes {
+		switch v := &st.Volumes[i]; {
+		case v.Deployment != deployment || v.Name == "" || v.Orphan || v.GivenUp != "":
+		case v.State == cluster.VolumeMissing || !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == v.Node }):
+			missing[v.Name] = v.Reason
+		case v.Live:
+			present[v.Name] = true
+		}
+	}
+	maps.DeleteFunc(missing, func(name, _ string) bool { return present[name] })
+	return missing
+}
+
+// chooseRestore follows the cluster's advice for a lost volume, unless the operator has to decide.
+func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
+	lost := b.Lost
+	v := lostVolume{label: d.DisplayName() + "/" + b.Volume, deployment: d, edit: composeedit.Volume{Name: b.Volume, Value: lost.Restore, Remove: lost.Remove}}
+	switch kept := slices.DeleteFunc(slices.Clone(lost.Remove), composeedit.Removable); {
+	case d.Sync == status.AxisAwaitingApproval: // the change may rename the volume, or remove it
+		v.problem = "a change of this deployment is not in force yet, and may reveal newer backups; approve or confirm it first, as jaco status shows"
+	case lost.LaterCopy != "":
+		v.problem = fmt.Sprintf("node %s has a later copy; use it with `x-jaco-home: %[1]s` in place of any x-jaco-node or x-jaco-failover", lost.LaterCopy)
+	case !lost.Listed || lost.Locked != "":
+		v.problem = lost.Advice
+	case lost.Restore == "" || lost.BackupAt == nil:
+		v.problem = cmp.Or(lost.Advice, "JACO has found no backup under this name at target "+b.Target+
+			"; if the volume was renamed or its deployment is held, follow the advice of jaco status first")
+	case lost.Verification.Doubtful():
+		v.problem = "no backup has passed verification; " + lost.Advice
+	case len(kept) > 0:
+		v.problem = fmt.Sprintf("the volume has %s, so its data may still exist outside the lost nodes; otherwise, %s", strings.Join(kept, " and "), lost.Advice)
+	default:
+		v.backup = *lost.BackupAt
+		if i := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.At.After(v.backup) && e.Verification.Doubtful() }); i >= 0 {
+			v.note = fmt.Sprintf("skips the backup of %s (verification: %s)", b.Entries[i].At.UTC().Format(time.DateTime), b.Entries[i].Verification.Describe())
+		}
+		v.note = cluster.JoinReasons(v.note, lost.Note)
+		if b.HostPath != "" {
+			v.steps = b.RestoreSteps
+			v.note = cluster.JoinReasons(v.note, "a volume replaces host path "+b.HostPath+"; if the path's disk is only unmounted, mount it instead")
+		}
+		if slices.Contains(lost.Remove, "x-jaco-home") {
+			v.note = cluster.JoinReasons(v.note, "x-jaco-home selected one of several copies, and this backup may be from another copy")
+		}
+	}
+	return v
+}
+
+// editLostVolumes returns the changes that restore the volumes, sorted by path. If a deployment's files
+// cannot be edited, it sets the problem of that deployment's volumes.
+func editLostVolumes(tree []preview.File, volumes []lostVolume) []cli.FileChange {
+	before := filesByPath(tree)
+	after := maps.Clone(before)
+	byDeployment := map[string][]*lostVolume{}
+	for i := range volumes {
+		if v := &volumes[i]; v.problem == "" {
+			byDeployment[v.deployment.Name] = append(byDeployment[v.deployment.Name], v)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byDeployment)) {
+		if err := editDeployment(after, byDeployment[name]); err != nil {
+			for _, v := range byDeployment[name] {
+				v.problem = fmt.Sprintf("%v\nFix this and run the command again, or set `x-jaco-restore: %s` manually.", err, v.edit.Value)
+				if v.steps != "" {
+					v.problem += " To do that, " + v.steps + "."
+				}
+			}
+		}
+	}
+	return changedFiles(before, after)
+}
+
+func filesByPath(tree []preview.File) map[string][]byte {
+	files := map[string][]byte{}
+	for _, f := range tree {
+		files[f.Path] = f.Data
+	}
+	return files
+}
+
+// changedFiles returns the new and modified files, sorted by path.
+func changedFiles(before, after map[string][]byte) []cli.FileChange {
+	var changes []cli.FileChange
+	for _, path := range slices.Sorted(maps.Keys(after)) {
+		if old, exists := before[path]; !exists || !bytes.Equal(old, after[path]) {
+			changes = append(changes, cli.FileChange{Path: path, Data: after[path], IsNew: !exists})
+		}
+	}
+	return changes
+}
+
+// editDeployment restores volumes of one deployment in the files of a repository, which are keyed by path.
+func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
+	r, folder := openFolder(files, volumes[0].deployment)
+	for _, v := range volumes {
+		r.Volumes = append(r.Volumes, v.edit)
+	}
+	edited, err := r.Apply(folder)
+	for name, data := range edited {
+		files[r.Prefix+"/"+name] = data
+	}
+	return err
+}
+
+// openFolder returns an empty edit of a deployment, and the deployment's part of a repository's files.
+func openFolder(files map[string][]byte, d *status.Deployment) (*composeedit.Restore, composeedit.Files) {
+	r := &composeedit.Restore{Deployment: d.Name, Prefix: "deployments/" + cmp.Or(d.Folder, d.Name)}
+	folder := composeedit.Files{}
+	for path, data := range files {
+		if name, inside := strings.CutPrefix(path, r.Prefix+"/"); inside {
+			folder[name] = data
+			// Status shows the cluster's first environment for a folder without environments too.
+			if d.Environment != "" && strings.HasPrefix(name, desired.EnvironmentPath(d.Environment, "")+"/") {
+				r.Environment = d.Environment
+			}
+		}
+	}
+	return r, folder
+}

@@ -1,0 +1,73 @@
+package restore
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// targetFile is the --target file of "bootstrap restore".
+type targetFile struct {
+	Path              string      `yaml:"path,omitempty"`
+	S3                *s3Fields   `yaml:"s3,omitempty"`
+	SFTP              *sftpFields `yaml:"sftp,omitempty"`
+	Password          string      `yaml:"password"`
+	PreviousPasswords []string    `yaml:"previous_passwords,omitempty"`
+}
+
+type s3Fields struct {
+	Endpoint  string `yaml:"endpoint"`
+	Bucket    string `yaml:"bucket"`
+	Prefix    string `yaml:"prefix,omitempty"`
+	Region    string `yaml:"region,omitempty"`
+	AccessKey string `yaml:"access_key"`
+	SecretKey string `yaml:"secret_key"`
+	Insecure  bool   `yaml:"insecure,omitempty"`
+}
+
+type sftpFields struct {
+	Host    string `yaml:"host"`
+	Port    int    `yaml:"port"`
+	User    string `yaml:"user"`
+	Path    string `yaml:"path"`
+	Key     string `yaml:"key"`
+	HostKey string `yaml:"host_key"`
+}
+
+// printTargetFile prints the target file for a target in a cluster.yaml. The storage's own key stays empty,
+// because only the cluster can decrypt it; a note asks the user to fill it in.
+func printTargetFile(out, notes io.Writer, clusterFile string, key *rpc.BackupKey) error {
+	data, err := os.ReadFile(clusterFile)
+	if err != nil {
+		return fmt.Errorf("--target-from: %w", err)
+	}
+	settings, err := desired.ParseCluster(data)
+	if err != nil {
+		return err
+	}
+	t, err := settings.BackupTarget(key.Target)
+	if err != nil {
+		return err
+	}
+	file := targetFile{Path: t.Path, Password: key.Password, PreviousPasswords: key.Previous}
+	if t.S3 != nil {
+		file.S3 = new(s3Fields(*t.S3))
+		file.S3.SecretKey = ""
+		fmt.Fprintln(notes, "Fill in s3.secret_key, in plaintext. A key that can only read is enough.")
+	}
+	if t.SFTP != nil {
+		file.SFTP = new(sftpFields(*t.SFTP))
+		file.SFTP.Key = ""
+		fmt.Fprintln(notes, "Fill in sftp.key with the private key, in plaintext.")
+	}
+	text, err := yaml.Marshal(file)
+	if err == nil {
+		_, err = out.Write(text)
+	}
+	return err
+}

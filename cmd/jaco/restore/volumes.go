@@ -1,0 +1,192 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+)
+
+func newRestoreVolumes(global *cli.Flags) *cobra.Command {
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "volumes [DIR]",
+		Short: "Write the edits that restore all lost volumes",
+		Long: `Edit a clone of the fleet repository so that each lost volume is restored from
+its newest good backup. A volume is lost if no node of the cluster has its data.
+The command only writes files: review, commit, sign and push them yourself.
+
+DIR is any directory in the clone. The default is the current directory.
+
+The command first waits until the cluster has fetched the branch and has read the
+backup targets. It sets x-jaco-restore, and removes x-jaco-home and an x-jaco-node
+that names a lost node. With environments, it edits only the environment's files.
+
+The exit code is 1 if a lost volume is left out. The edits for the other volumes
+are still written.`,
+		Example: "  jaco bootstrap restore volumes",
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := cli.FleetRoot(append(args, ".")[0])
+			if err != nil {
+				return err
+			}
+			var st *status.Status
+			if err := cli.WithClient(global, func(client *rpc.Client) (err error) {
+				st, err = awaitBackupLists(cmd.Context(), client, timeout, cmd.ErrOrStderr())
+				return err
+			}); err != nil {
+				return err
+			}
+			return restoreVolumes(cmd.Context(), cmd.OutOrStdout(), dir, st)
+		},
+	}
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "leave out the volumes whose backups are not listed after this `duration`")
+	return cmd
+}
+
+// awaitBackupLists returns a status that reflects the branch head and lists the backups of all lost
+// volumes. After the timeout it accepts missing lists, so that one broken target does not block the rest.
+func awaitBackupLists(ctx context.Context, client *rpc.Client, timeout time.Duration, notes io.Writer) (*status.Status, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, cli.ErrTimeout)
+	defer cancel()
+	retry := &cli.Reconnector{Notes: notes}
+	var current *status.Status // the last status that reflects the branch head
+	var head, printed string
+	for {
+		var st *status.Status
+		var err error
+		if current == nil {
+			head, _, err = client.Refresh(ctx, "")
+		}
+		if err == nil {
+			st, err = client.Status(ctx)
+		}
+		switch {
+		case err == nil:
+			retry.Succeeded()
+			why := "the cluster to verify commit " + terminal.ShortID(head)
+			if current != nil || hasVerified(&st.Sync, head) {
+				current, why = st, unlistedVolume(st)
+			}
+			if why == "" {
+				return st, nil
+			}
+			if why != printed {
+				fmt.Fprintln(notes, "Waiting for "+terminal.Sanitize(why))
+			}
+			printed = why
+		case retry.ShouldRetry(ctx, err):
+		case !errors.Is(context.Cause(ctx), cli.ErrTimeout) && !errors.Is(err, context.DeadlineExceeded):
+			return nil, err
+		}
+		if wait.Sleep(ctx, cli.RefreshInterval) {
+			continue
+		}
+		if current != nil && errors.Is(context.Cause(ctx), cli.ErrTimeout) {
+			return current, nil
+		}
+		return nil, cli.TimeoutError(ctx, ctx.Err(), timeout, retry.Explain("the cluster has not verified the branch head; see jaco status sync"))
+	}
+}
+
+// hasVerified reports whether the cluster has accepted a commit, or has decided not to accept it.
+func hasVerified(s *status.Sync, head string) bool {
+	return s.Accepted == head || s.Head == head && s.State == cluster.SyncSynced && s.Reason != "" ||
+		slices.ContainsFunc(s.Refused, func(r status.Refusal) bool { return r.Head == head })
+}
+
+// unlistedVolume describes the first lost volume whose backups are not known yet, or returns "".
+func unlistedVolume(st *status.Status) string {
+	for i := range st.Backups {
+		if b := &st.Backups[i]; b.Lost != nil && !b.Lost.Listed {
+			return fmt.Sprintf("the backups of %s/%s: %s", b.Deployment, b.Volume, b.Lost.Advice)
+		}
+	}
+	return ""
+}
+
+// restoreVolumes edits the clone in dir, and prints the result.
+func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.Status) error {
+	volumes := findLostVolumes(st)
+	if len(volumes) == 0 {
+		_, err := fmt.Fprintln(out, "No volume is lost, so no file was changed.\n"+
+			"The volumes of a node that is down count as lost only once the node is removed.\n"+
+			"To restore any one volume, run: jaco bootstrap restore volume DEPLOYMENT/VOLUME")
+		return err
+	}
+	if err := checkCloneIsCurrent(ctx, dir, &st.Sync); err != nil {
+		return err
+	}
+	files, err := cli.ReadTree(ctx, dir)
+	if err != nil {
+		return err
+	}
+	changes := editLostVolumes(files, volumes)
+	if err := cli.WriteChanges(dir, changes); err != nil {
+		return err
+	}
+	return printLostVolumes(out, volumes, changes)
+}
+
+// checkCloneIsCurrent returns an error if a clone has commits, but not the accepted commit.
+func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) error {
+	if _, err := localgit.ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "HEAD"); err != nil {
+		return nil //nolint:nilerr // the clone has no commits
+	}
+	if _, err := localgit.Output(ctx, dir, "merge-base", "--is-ancestor", "--end-of-options", sync.Accepted, "HEAD"); err != nil {
+		return cli.WithHint(fmt.Errorf("the clone in %s lacks the cluster's accepted commit %s, so nothing was changed", dir, terminal.ShortID(sync.Accepted)),
+			fmt.Sprintf("Check out the branch %s, and run git pull.", terminal.Sanitize(sync.Branch)))
+	}
+	return nil
+}
+
+// printLostVolumes returns an error if a volume is left out.
+func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileChange) error {
+	t := terminal.NewTable(out, "VOLUME", "BACKUP (UTC)", "NOTE")
+	left := 0
+	for i := range volumes {
+		v := &volumes[i]
+		if v.problem != "" {
+			left++
+			t.Add(terminal.TextCell(v.label), terminal.Cell{Text: "left out", Colour: terminal.Red}, t.Reason(v.label, v.problem))
+		} else {
+			t.Add(terminal.TextCell(v.label), terminal.TextCell(v.backup.UTC().Format(time.DateTime)), t.Reason(v.label, v.note))
+		}
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintln(out)
+	for _, c := range changes {
+		fmt.Fprintln(out, "Wrote", terminal.Sanitize(c.Path))
+	}
+	if len(changes) == 0 {
+		fmt.Fprintln(out, "No file was changed.")
+	}
+	if left < len(volumes) {
+		fmt.Fprint(out, `
+Writes after these backups will not be restored. Review, sign and push the edits:
+  git add deployments && git diff --cached
+  jaco status plan
+  git commit -S -m "Restore the lost volumes" && git push
+  jaco status --wait
+`)
+	}
+	if left > 0 {
+		return fmt.Errorf("%d of %d lost volumes %s left out", left, len(volumes), cluster.OneOrMany(left, "was", "were"))
+	}
+	return nil
+}

@@ -1,0 +1,393 @@
+package show
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// renderStatus prints the overview of "jaco status".
+func renderStatus(out io.Writer, st *status.Status, wide bool) error {
+	c := st.Cluster
+	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready, leader %s", c.Name, c.ID, c.Ready, c.Nodes, cmp.Or(c.Leader, "none"))
+	if len(c.Environments) > 0 {
+		fmt.Fprint(out, ", ", cli.DescribeEnvironments(c.Environments))
+	}
+	fmt.Fprintln(out)
+	renderWarnings(out, &c)
+	renderSyncLine(out, &st.Sync)
+	if invalid := st.Sync.Invalid; invalid != nil {
+		fmt.Fprintf(out, "Invalid  %s  %s\n", terminal.ShortID(invalid.Revision), terminal.HangingIndent(invalid.Reason, labelWidth))
+	}
+	for _, r := range st.Sync.Refused {
+		if r.Head == st.Sync.Head && st.Sync.Accepted != st.Sync.Head {
+			fmt.Fprintf(out, "Refused  %s  %s\n         Run `jaco status sync` to see how to fix this.\n", terminal.ShortID(r.Revision), terminal.HangingIndent(r.Reason, labelWidth))
+		}
+	}
+	for _, p := range pendingSettings(&st.Sync) {
+		newProblemWriter(out, wide).text("Waiting  "+terminal.ShortID(p.Revision)+"  ", strings.Repeat(" ", labelWidth), p.Reason)
+		renderNextStep(out, &p, wide)
+		renderIgnoredTags(out, st.Sync.IgnoredTagsOf(p.Deployment), wide)
+	}
+	fmt.Fprintln(out)
+	if len(st.Deployments) == 0 {
+		_, err := fmt.Fprintln(out, "No deployments. To create one, push a signed commit that adds deployments/NAME/compose.yaml.")
+		return err
+	}
+	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		t.Add(terminal.TextCell(d.DisplayName()), syncCell(d.Sync), healthCell(d.Health), terminal.TextCell(replicaCount(d)),
+			terminal.TextCell(terminal.RevisionText(d.Revision, wide)), terminal.TextCell(terminal.RevisionText(d.Target, wide)), terminal.TextCell(strings.Join(d.Signers, ",")))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	writer := newProblemWriter(out, wide)
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		problems := d.Explain()
+		if outdated := d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect; outdated && len(problems) > 0 {
+			problems = problems[1:] // renderOutdated prints the first
+		}
+		writer.deployment(d, problems)
+	}
+	for _, o := range st.Sync.Outdated {
+		if o.Deployment != signing.ClusterUnit { // the warnings already cover cluster.yaml
+			renderOutdated(out, &c, o)
+		}
+	}
+	renderReviewAll(out, &st.Sync)
+	renderSchedules(out, st)
+	renderActions(out, st.Deployments, "")
+	renderNotes(out, st.Deployments, "")
+	renderIgnored(out, st.Deployments, "", wide)
+	if wide {
+		renderOtherIgnoredTags(out, &st.Sync)
+	}
+	return nil
+}
+
+// renderWarnings prints the cluster's warnings. They are never truncated, because the user must act
+// on them.
+func renderWarnings(out io.Writer, c *status.Cluster) {
+	for _, w := range c.Warnings {
+		newProblemWriter(out, false).text("Warning  ", strings.Repeat(" ", labelWidth), w)
+	}
+}
+
+func renderSyncLine(out io.Writer, s *status.Sync) {
+	fmt.Fprintf(out, "Sync     %s  %s %s  accepted %s", s.State, s.Repo, s.Branch, terminal.OrDash(terminal.ShortID(s.Accepted)))
+	if len(s.Signers) > 0 {
+		fmt.Fprintf(out, " by %s", strings.Join(s.Signers, ", "))
+	}
+	if s.Head != "" && s.Head != s.Accepted {
+		fmt.Fprintf(out, ", head %s", terminal.ShortID(s.Head))
+	}
+	fmt.Fprintln(out)
+}
+
+// renderSync prints the repository's sync state, including the changes that await approval and the
+// advice for a refused head. Wide output adds earlier refusals, all ignored tags, and the git commands that approve
+// without a review.
+func renderSync(out io.Writer, st *status.Status, wide bool) error {
+	s := &st.Sync
+	renderSyncLine(out, s)
+	if s.Reason != "" {
+		fmt.Fprintf(out, "Reason   %s\n", terminal.HangingIndent(s.Reason, labelWidth))
+	}
+	if s.FetchedAt != nil {
+		fmt.Fprintf(out, "Fetched  %s\n", s.FetchedAt.Local().Format("2006-01-02 15:04:05"))
+	}
+	for _, r := range s.ImageTagsBy {
+		where := strings.Join(r.Paths, ", ")
+		if len(r.Environments) > 0 {
+			where += " (" + strings.Join(r.Environments, ", ") + ")"
+		}
+		fmt.Fprintf(out, "Forge    %s may change image tags without approval in %s\n", strings.Join(r.Forges, ", "), where)
+	}
+	if s.Invalid != nil {
+		fmt.Fprintf(out, "\nInvalid  cluster.yaml at %s; the last valid version stays in force\n%s\n", terminal.ShortID(s.Invalid.Revision), terminal.Indent(s.Invalid.Reason))
+	}
+	for _, p := range s.Pending {
+		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", st.Cluster.DisplayName(p.Deployment), terminal.ShortID(p.Revision), p.Reason)
+		renderNextStep(out, &p, wide)
+		if p.Review != "" && wide {
+			renderCommand(out, p.Command)
+		}
+		renderIgnoredTags(out, s.IgnoredTagsOf(p.Deployment), wide)
+	}
+	for _, o := range s.Outdated {
+		renderOutdated(out, &st.Cluster, o)
+	}
+	renderReviewAll(out, s)
+	for _, r := range s.Refused {
+		if !wide && (r.Head != s.Head || s.Accepted == s.Head) { // the branch has moved on
+			continue
+		}
+		fmt.Fprintf(out, "\nRefused  %s  at %s (%s)\n", terminal.ShortID(r.Revision), r.At.Local().Format("2006-01-02 15:04:05"), r.Code)
+		fmt.Fprintln(out, terminal.Indent(r.Reason))
+		if r.Advice != "" {
+			fmt.Fprintln(out, terminal.Indent(r.Advice))
+		}
+	}
+	if wide {
+		renderOtherIgnoredTags(out, s)
+	}
+	return nil
+}
+
+// renderNextStep prints the command for a waiting change. If a patch fixes the change, only wide output has the command
+// that discards it.
+func renderNextStep(out io.Writer, p *status.Pending, wide bool) {
+	if !p.Patchable {
+		renderCommand(out, p.NextStep())
+		return
+	}
+	w := newProblemWriter(out, wide)
+	w.step(status.Step{Text: "To increase the version in your clone", Command: p.NextStep()})
+	if wide && p.Command != "" {
+		w.step(status.Step{Text: "To discard the change instead", Command: p.Command})
+	}
+}
+
+// pendingSettings returns the waiting changes of cluster.yaml and of the trust policy.
+func pendingSettings(s *status.Sync) []status.Pending {
+	return slices.DeleteFunc(slices.Clone(s.Pending), func(p status.Pending) bool {
+		return p.Deployment != signing.ClusterUnit && p.Deployment != signing.TrustUnit
+	})
+}
+
+// renderOutdated prints why a deployment or cluster.yaml is in the state PolicyOutdated or Suspect,
+// and the command that clears the state.
+func renderOutdated(out io.Writer, c *status.Cluster, o status.Outdated) {
+	fmt.Fprintf(out, "\n%s  %s\n%s\n", o.Sync, c.DisplayName(o.Deployment), terminal.Indent(o.Reason))
+	renderCommand(out, o.NextStep())
+}
+
+// renderReviewAll prints the command that approves several outdated deployments at once.
+func renderReviewAll(out io.Writer, s *status.Sync) {
+	if len(s.Outdated) > 1 && s.Outdated[0].Review != "" {
+		fmt.Fprintln(out, "\nTo review and approve all of these at once, run: jaco audit review --sign")
+	}
+}
+
+// renderCommand prints command on an indented line, unless it is empty.
+func renderCommand(out io.Writer, command string) {
+	if command != "" {
+		fmt.Fprintf(out, "  %s\n", command)
+	}
+}
+
+// renderDeployment prints one deployment with its replicas.
+func renderDeployment(out io.Writer, d *status.Deployment, service string, wide bool) error {
+	colours := terminal.NewTable(out).Colours
+	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
+		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
+		terminal.OrDash(terminal.ShortID(d.Revision)), terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
+	newProblemWriter(out, wide).deployment(d, d.Explain())
+	if err := renderReplicas(out, d, service, wide); err != nil {
+		return err
+	}
+	renderNextCommands(out, d, service)
+	renderActions(out, []status.Deployment{*d}, service)
+	renderNotes(out, []status.Deployment{*d}, service)
+	renderIgnored(out, []status.Deployment{*d}, service, wide)
+	return nil
+}
+
+// renderReplicas prints the table of a deployment's replicas. Except in wide output, it omits the containers and
+// addresses, and lists the reasons below the table.
+func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bool) error {
+	if len(d.Services) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	header := []string{"SERVICE", "SLOT", "REPLICA", "NODE", "PHASE", "REVISION", "IMAGE"}
+	if wide {
+		header = append(header, "CONTAINER", "ADDRESS", "REASON")
+	}
+	t := terminal.NewTable(out, header...)
+	var reasons []string
+	add := func(s *status.Service, r *status.Replica, slot, reason string) {
+		row := []terminal.Cell{
+			terminal.TextCell(s.Name), terminal.TextCell(slot), terminal.TextCell(r.ID), terminal.TextCell(r.Node), phaseCell(r.Phase), terminal.TextCell(terminal.RevisionText(r.Revision, wide)),
+			terminal.TextCell(imageText(r.Image, wide)), terminal.TextCell(r.ContainerID), terminal.TextCell(r.Address), terminal.ReasonCell(reason, wide),
+		}
+		if t.Add(row[:len(header)]...); reason != "" && !wide {
+			reasons = append(reasons, strings.TrimSuffix(s.Name+"."+slot, ".")+": "+terminal.ReasonCell(reason, wide).Text)
+		}
+	}
+	for i := range d.Services {
+		s := &d.Services[i]
+		if service != "" && s.Name != service {
+			continue
+		}
+		if len(s.Replicas) == 0 {
+			add(s, &status.Replica{Image: s.Image}, "", s.Reason)
+		}
+		for _, r := range s.Replicas {
+			add(s, &r, strconv.Itoa(r.Slot), replicaReason(r))
+		}
+	}
+	if len(reasons) > 0 {
+		t.Notes = append(t.Notes, strings.Join(reasons, "\n")+"\n")
+	}
+	return t.Flush()
+}
+
+// renderNextCommands prints the command that rolls a deployment back or, for a service, the commands that open a shell.
+func renderNextCommands(out io.Writer, d *status.Deployment, service string) {
+	if service == "" && d.Rollback != nil && d.Rollback.Command != "" && d.Blocker() == nil {
+		fmt.Fprintf(out, "\nTo return to revision %s, run: %s\n", terminal.ShortID(d.Rollback.Revision), terminal.Sanitize(d.Rollback.Command))
+	}
+	prefix := "\n"
+	for _, s := range d.Services {
+		for _, r := range s.Replicas {
+			if s.Name == service && r.Phase.Live() && r.ContainerID != "" {
+				fmt.Fprintf(out, "%sShell    %s.%d, on %s: docker exec -it %s sh\n", prefix, s.Name, r.Slot, r.Node, status.ShellQuote(terminal.ShortID(r.ContainerID)))
+				prefix = ""
+			}
+		}
+	}
+}
+
+// replicaReason returns a replica's reason, followed by its restart count and the cause of the last
+// restart, if any.
+func replicaReason(r status.Replica) string {
+	if r.Restarts == nil {
+		return r.Reason
+	}
+	restarts := "1 restart"
+	if r.Restarts.Count > 1 {
+		restarts = fmt.Sprintf("%d restarts", r.Restarts.Count)
+	}
+	if n := r.Restarts.OOMKills; n > 0 {
+		restarts += fmt.Sprintf(" (%d OOM)", n)
+	}
+	text := restarts + " since " + r.Restarts.Since.UTC().Format("2006-01-02 15:04")
+	if why := r.Restarts.Reason; why != "" {
+		text += ": " + why
+	}
+	if r.Reason != "" {
+		text = r.Reason + "; " + text
+	}
+	return text
+}
+
+func syncCell(s status.SyncAxis) terminal.Cell {
+	switch s {
+	case status.AxisSynced:
+		return terminal.Cell{Text: string(s), Colour: terminal.Green}
+	case status.AxisInvalid, status.AxisSuspect, status.AxisHeld:
+		return terminal.Cell{Text: string(s), Colour: terminal.Red}
+	}
+	return terminal.Cell{Text: string(s), Colour: terminal.Yellow}
+}
+
+func healthCell(h status.HealthAxis) terminal.Cell {
+	switch h {
+	case status.HealthHealthy:
+		return terminal.Cell{Text: string(h), Colour: terminal.Green}
+	case status.HealthDegraded, status.HealthMissing:
+		return terminal.Cell{Text: string(h), Colour: terminal.Red}
+	}
+	return terminal.Cell{Text: string(h), Colour: terminal.Yellow}
+}
+
+func phaseCell(p cluster.Phase) terminal.Cell {
+	switch p {
+	case "":
+		return terminal.TextCell("")
+	case cluster.Healthy, cluster.Running, cluster.Complete:
+		return terminal.Cell{Text: string(p), Colour: terminal.Green}
+	case cluster.Unhealthy, cluster.Failed, cluster.Rejected, cluster.Lost:
+		return terminal.Cell{Text: string(p), Colour: terminal.Red}
+	}
+	return terminal.Cell{Text: string(p), Colour: terminal.Yellow}
+}
+
+// replicaCount returns "healthy/desired", summed over the services that should keep running.
+func replicaCount(d *status.Deployment) string {
+	healthy, desired := 0, 0
+	for _, s := range d.Services {
+		if !s.Completed() || len(d.Services) == 1 {
+			healthy, desired = healthy+s.Healthy, desired+s.Desired
+		}
+	}
+	return fmt.Sprintf("%d/%d", healthy, desired)
+}
+
+// imageText returns an image reference. Except in wide output, a digest is abbreviated.
+func imageText(image string, wide bool) string {
+	if name, digest, pinned := strings.Cut(image, "@sha256:"); pinned {
+		return name + "@sha256:" + terminal.RevisionText(digest, wide)
+	}
+	return image
+}
+
+// labelWidth is the width of labels such as "Warning  " at the start of a line.
+const labelWidth = 9
+
+// renderIgnored prints the warnings about files and, in wide output, the ignored fields. If a service is given, it prints
+// only that service's fields.
+func renderIgnored(out io.Writer, deployments []status.Deployment, service string, wide bool) {
+	prefix := "\n"
+	for i := range deployments {
+		for _, f := range deployments[i].Ignored {
+			otherService := service != "" && !strings.HasPrefix(f.Field+".", "services."+service+".")
+			if otherService || !f.Warning && !wide {
+				continue
+			}
+			label := "Ignored"
+			if f.Warning {
+				label = "Warning"
+			}
+			fmt.Fprint(out, prefix)
+			newProblemWriter(out, wide).text(label+"  ", strings.Repeat(" ", labelWidth), terminal.IgnoredLine(f.File, f.Line, f.Field, f.Message))
+			prefix = ""
+		}
+	}
+}
+
+// maxFinishedActions is the number of finished actions that status prints for each deployment.
+const maxFinishedActions = 5
+
+// renderActions prints the pending and the last finished exec, restart, retry and rollback tags. If service is
+// not empty, it omits the tags for other services.
+func renderActions(out io.Writer, deployments []status.Deployment, service string) {
+	prefix := "\n"
+	for i := range deployments {
+		finished := 0
+		for _, a := range deployments[i].Actions {
+			if service != "" && a.Service != "" && a.Service != service {
+				continue
+			}
+			if a.State != status.TagPending {
+				if finished++; finished > maxFinishedActions {
+					continue
+				}
+			}
+			text := fmt.Sprintf("%s by %s: %s", a.Tag, strings.Join(a.Signers, ", "), a.State)
+			if a.Reason != "" {
+				text += ": " + a.Reason
+			}
+			fmt.Fprintf(out, "%sTag      %s\n", prefix, text)
+			prefix = ""
+			for _, line := range [][2]string{{"Command", a.Command}, {"Approve", a.Approve}, {"Logs", a.Logs}} {
+				if line[1] != "" {
+					fmt.Fprintf(out, "  %-8s %s\n", line[0]+":", line[1])
+				}
+			}
+		}
+	}
+}

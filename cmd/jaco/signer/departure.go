@@ -1,0 +1,230 @@
+package signer
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"filippo.io/age/armor"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// clusterFacts holds the cluster's state for the list of steps after a removal. A field is nil if no node provided it.
+type clusterFacts struct {
+	status   *status.Status
+	position *rpc.Position
+}
+
+func readClusterFacts(ctx context.Context, global *cli.Flags) (facts clusterFacts) {
+	ctx, cancel := context.WithTimeout(ctx, cli.NodeTimeout)
+	defer cancel()
+	_ = cli.WithClient(global, func(client *rpc.Client) (err error) { // the report states that no cluster answered
+		if facts.status, err = client.Status(ctx); err == nil {
+			facts.position, err = client.Position(ctx)
+		}
+		return err
+	})
+	return facts
+}
+
+func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
+	r.printChanges()
+	r.printPolicySteps("Remove signer " + r.name)
+	r.printSecretsStep("Remove " + r.name + " from the secrets")
+	r.printRemainingAccess(keys)
+	if len(r.policy.changes) > 0 {
+		r.printOutdated(facts)
+	}
+	r.printTokens(facts.status)
+	r.printSecretsToChange(keys)
+	r.step("Remove " + r.name + " from the git host, the nodes' SSH keys, your OIDC issuer and password files.\n" +
+		"   Root on a voter can read all secrets and backup passwords. If " + r.name + " had that access, see\n" +
+		"   docs/security/incidents.md#after-a-voter-was-compromised.")
+}
+
+// printRemainingAccess lists the files that were not changed, but that the person may be able to decrypt.
+func (r *signerReport) printRemainingAccess(keys readingKeys) {
+	var readable, unknown []string
+	for _, f := range r.secrets.files {
+		isEdited := slices.ContainsFunc(r.secrets.edited, func(e secretFile) bool { return e.path == f.path })
+		if !isEdited && f.removalFlags(keys) != nil {
+			readable = append(readable, f.path)
+		}
+		strangers := slices.DeleteFunc(f.recipients(), func(key string) bool {
+			return keys.has(key) || slices.ContainsFunc(r.policy.before.Signers, func(s signing.Signer) bool { return r.policy.readingKeys(s.Name).has(key) })
+		})
+		if len(strangers) > 1 { // one is the deployment's own recipient
+			unknown = append(unknown, strangers...)
+		}
+	}
+	if len(readable) > 0 {
+		r.step("Someone who can decrypt the following files must run:", r.cleanupCommands(keys)...)
+		r.list("   Until then, "+r.name+" can read every new value in:", readable)
+	}
+	if len(unknown) > 0 {
+		r.step("Check who has these keys. `jaco status recipient NAME` prints a deployment's own key.")
+		r.list("   If a key is "+r.name+"'s, run `jaco bootstrap signer remove "+r.name+" --age KEY`:", slices.Compact(slices.Sorted(slices.Values(unknown))))
+	}
+	if len(r.secrets.unparsed) > 0 {
+		r.step("Remove " + r.name + " from these files with `sops rotate`, and change their secrets.")
+		r.list("   JACO cannot read their recipients:", r.secrets.unparsed)
+	}
+}
+
+// cleanupCommands returns the commands that remove a former signer's keys from the encrypted files.
+func (r *signerReport) cleanupCommands(keys readingKeys) (commands []string) {
+	for _, f := range r.secrets.files {
+		for _, key := range f.recipients() {
+			if keys.has(key) {
+				commands = append(commands, "jaco bootstrap signer remove "+r.name+" \\\n       --age "+status.ShellQuote(withoutKeyComment(key)))
+			}
+		}
+		if flags := f.removalFlags(readingKeys{signing: keys.signing}); slices.Contains(flags, "--rm-pgp") {
+			commands = append(commands, "sops rotate -i "+strings.Join(flags[slices.Index(flags, "--rm-pgp"):], " ")+" "+status.ShellQuote(terminal.Sanitize(f.path)))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(commands)))
+}
+
+// printOutdated names the running revisions whose approvals no longer suffice under the new policy.
+func (r *signerReport) printOutdated(facts clusterFacts) {
+	const command = "jaco audit review --sign"
+	if facts.position == nil {
+		r.step("Deployments that rely on an approval by "+r.name+" keep running, as PolicyOutdated.\n   Approve them again:", command)
+		return
+	}
+	at := facts.position.Position
+	var outdated []string
+	for _, unit := range slices.Sorted(maps.Keys(at.Units)) {
+		if unit != signing.TrustUnit && r.policy.after.For(at, unit).Judge(unit, at.Units[unit]).Outdated {
+			outdated = append(outdated, facts.status.Cluster.DisplayName(unit))
+		}
+	}
+	if len(outdated) > 0 {
+		r.step("Once the policy is in force, approve again what relies on "+r.name+"'s approval:", command)
+		r.list("   These keep running and can be rolled back, but are PolicyOutdated until then:", outdated)
+	}
+}
+
+// printTokens lists all active tokens, because a token's owner need not be its user.
+func (r *signerReport) printTokens(st *status.Status) {
+	if st == nil {
+		r.step("No cluster answered. On a node, list the tokens, and revoke each one that "+r.name+" has or knows.\n"+
+			"   The new policy revokes only the tokens that "+r.name+" owns.", "jaco status tokens")
+		return
+	}
+	var owned, likely, others []string
+	for i := range st.Tokens {
+		k := &st.Tokens[i]
+		command := terminal.Sanitize(fmt.Sprintf("jaco bootstrap token --revoke %s  # %s, owner: %s", status.ShellQuote(k.ID), k.Name, cmp.Or(k.Owner, "none")))
+		switch {
+		case k.State != cluster.TokenActive:
+		case k.Owner == r.name:
+			owned = append(owned, command)
+		case strings.Contains(k.Name, r.name):
+			likely = append(likely, command)
+		default:
+			others = append(others, command)
+		}
+	}
+	if len(owned)+len(likely)+len(others) == 0 {
+		r.step("Check on a node that no token is active. You can see none from here.", "jaco status tokens")
+		return
+	}
+	r.step("Revoke tokens on a node, and replace those that CI uses.")
+	for _, group := range []struct {
+		heading  string
+		commands []string
+	}{
+		{"The new policy revokes " + r.name + "'s own tokens. To revoke them now:", owned},
+		{"These are named after " + r.name + ", but stay valid:", likely},
+		{"These stay valid too. Revoke each one that " + r.name + " has or knows:", others},
+	} {
+		if len(group.commands) > 0 {
+			fmt.Fprintln(r.out, "   "+group.heading)
+			r.commands(group.commands...)
+		}
+	}
+}
+
+func (r *signerReport) printSecretsToChange(keys readingKeys) {
+	var files []string
+	for _, f := range r.secrets.files {
+		if f.removalFlags(keys) == nil {
+			continue
+		}
+		if f.Format() == sops.Binary {
+			files = append(files, f.path)
+			continue
+		}
+		for _, key := range f.Keys() {
+			files = append(files, f.path+": "+key)
+		}
+	}
+	readable, others := clusterSecrets(os.DirFS(r.policy.dir), keys)
+	if len(files)+len(readable)+len(others) == 0 {
+		return
+	}
+	r.step("Change the secrets that " + r.name + " could read. The old commits still contain them.")
+	r.list("   With `sops edit FILE`:", files)
+	r.list("   With age (docs/reference/cluster-yaml.md#encrypted-values):", readable)
+	r.list("   These are not encrypted to "+r.name+". Change those that "+r.name+" wrote or knows:", others)
+	if len(files) > 0 {
+		fmt.Fprintf(r.out, "   For a database, first change the password in the database, and then its secret. The database\n"+
+			"   ignores a new secret. See %s.\n", review.PasswordGuide)
+	}
+	if len(readable)+len(others) > 0 {
+		fmt.Fprintln(r.out, "   Keep an old backup password; see docs/data/backup-targets.md#change-a-targets-password.")
+	}
+}
+
+// clusterSecrets lists the encrypted values of cluster.yaml and clusters/, split by whether the person may be a recipient.
+func clusterSecrets(clone fs.FS, keys readingKeys) (readable, others []string) {
+	names, _ := fs.Glob(clone, "clusters/*.yaml") // the pattern is valid
+	for _, name := range append([]string{desired.ClusterFile}, names...) {
+		data, _ := fs.ReadFile(clone, name) // the file is optional
+		for _, value := range desired.EncryptedValues(data) {
+			if mayDecrypt(value.Armored, keys) {
+				readable = append(readable, name+": "+value.Field)
+			} else {
+				others = append(others, name+": "+value.Field)
+			}
+		}
+	}
+	return readable, others
+}
+
+// mayDecrypt reports whether an age file may be encrypted to a person. The header identifies an SSH key by the first four
+// bytes of its fingerprint. An age key is anonymous, so any age key besides the cluster's may be the person's.
+func mayDecrypt(armored string, keys readingKeys) bool {
+	data, _ := io.ReadAll(armor.NewReader(strings.NewReader(armored))) // the header comes before any damage
+	header, _, _ := strings.Cut(string(data), "\n---")
+	all := slices.Clone(keys.signing)
+	for _, recipient := range keys.recipients {
+		parsed, _ := signing.ParseKeys([]byte(recipient)) // fails for an age key
+		all = append(all, parsed...)
+	}
+	for _, key := range all {
+		sum, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(key.Fingerprint, "SHA256:"))
+		if err == nil && strings.Contains(header, key.Kind+" "+base64.RawStdEncoding.EncodeToString(sum[:4])) {
+			return true
+		}
+	}
+	return strings.Count(header, "\n-> ")-strings.Count(header, "\n-> ssh-") > 1
+}

@@ -1,0 +1,154 @@
+// Package signer implements "jaco bootstrap signer". It adds or removes a signer by editing the trust policy and
+// the recipients of secrets in the user's clone, and prints the remaining steps.
+package signer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+)
+
+// signerFlags holds the flags of "jaco bootstrap signer add" and "remove".
+type signerFlags struct {
+	repo, age       string
+	root, noSecrets bool
+}
+
+// Command returns the command "bootstrap signer".
+func Command(global *cli.Flags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "signer",
+		Short: "Add or remove a colleague",
+		Args:  cli.UsageArgs(cobra.NoArgs),
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	var flags signerFlags
+	add := &cobra.Command{
+		Use:   "add NAME KEYFILE",
+		Short: "Write the edits that add a colleague",
+		Long: `Add a person's public SSH or OpenPGP key to keys/ and trust.yaml in your clone,
+and print the commands that commit the edits.
+
+The person also gets access to the encrypted files that you can read and that
+they may approve. This needs sops and your private key. For an existing signer,
+the command adds only the missing access.`,
+		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…",
+		Args:    cli.UsageArgs(cobra.ExactArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return addSigner(cmd.Context(), cmd.OutOrStdout(), args[0], args[1], flags)
+		},
+	}
+	add.Flags().BoolVar(&flags.root, "root", false, "also let the person approve changes of trust.yaml")
+	add.Flags().StringVar(&flags.age, "age", "", "public age `key` for secrets, unless KEYFILE is ssh-ed25519 or ssh-rsa")
+	remove := &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Write the edits that remove a colleague",
+		Long: `Remove a signer from keys/, trust.yaml and .sops.yaml in your clone, and encrypt
+their secrets with new data keys. This needs sops and your private key.
+
+The command prints how to commit the edits, the services that restart, the
+tokens to revoke and the secrets to change.`,
+		Example: "  jaco bootstrap signer remove bob",
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return removeSigner(cmd.Context(), cmd.OutOrStdout(), global, args[0], flags)
+		},
+	}
+	remove.Flags().StringVar(&flags.age, "age", "", "another public `key` with which the person reads secrets")
+	for _, sub := range []*cobra.Command{add, remove} {
+		sub.Flags().BoolVar(&flags.noSecrets, "no-secrets", false, "do not change .sops.yaml and the encrypted files")
+		sub.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+func addSigner(ctx context.Context, out io.Writer, name, keyFile string, flags signerFlags) error {
+	key, err := readSignerKey(keyFile, flags.age)
+	if err != nil {
+		return err
+	}
+	policy, err := openPolicyEdit(ctx, flags.repo)
+	if err != nil {
+		return err
+	}
+	if err := policy.add(name, key, flags.root); err != nil {
+		return err
+	}
+	secrets, err := openSecretsEdit(ctx, policy.dir)
+	if err != nil {
+		return err
+	}
+	recipients := policy.recipientsOf(name, key)
+	if !flags.noSecrets && len(recipients) > 0 {
+		if err := secrets.share(ctx, recipients, func(file string) bool { return secrets.mayApprove(policy.after, name, file) }); err != nil {
+			return err
+		}
+	}
+	report, err := applySignerEdits(out, name, policy, secrets)
+	if err != nil {
+		return err
+	}
+	report.printAddition(flags.noSecrets, len(recipients) > 0)
+	return nil
+}
+
+func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name string, flags signerFlags) error {
+	policy, err := openPolicyEdit(ctx, flags.repo)
+	if err != nil {
+		return err
+	}
+	keys := policy.readingKeys(name)
+	if flags.age != "" {
+		recipient, err := checkAgeFlag(flags.age)
+		if err != nil {
+			return err
+		}
+		keys.recipients = append(keys.recipients, recipient)
+	}
+	// With --age, the command also cleans up the secrets of a person who is no longer a signer.
+	if findSigner(policy.before, name) != nil || flags.age == "" {
+		if err := policy.remove(name); err != nil {
+			return err
+		}
+	}
+	secrets, err := openSecretsEdit(ctx, policy.dir)
+	if err != nil {
+		return err
+	}
+	if !flags.noSecrets {
+		if err := secrets.withdraw(ctx, keys); err != nil {
+			return err
+		}
+	}
+	report, err := applySignerEdits(out, name, policy, secrets)
+	if err != nil {
+		return err
+	}
+	report.printRemoval(keys, readClusterFacts(ctx, global))
+	return nil
+}
+
+// applySignerEdits writes all files or none, and returns the report about them.
+func applySignerEdits(out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
+	before := secrets.compileAffected(policy.after)
+	if err := cli.WriteChanges(policy.dir, slices.Concat(policy.changes, secrets.changes)); err != nil {
+		return nil, err
+	}
+	restarts := replacedServices(before, secrets.compileAffected(policy.after))
+	return &signerReport{out: out, name: name, policy: policy, secrets: secrets, restarts: restarts}, nil
+}
+
+// errUnchanged ends the errors of the signer commands.
+var errUnchanged = errors.New("nothing was changed")
+
+// refuseEdit returns an error that states that no file was written, followed by the fix.
+func refuseEdit(problem, fix string) error {
+	return cli.WithHint(fmt.Errorf("%s; %w", problem, errUnchanged), fix)
+}

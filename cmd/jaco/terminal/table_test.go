@@ -1,0 +1,63 @@
+package terminal
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestTableColours(t *testing.T) {
+	render := func(colours bool) string {
+		var out bytes.Buffer
+		table := NewTable(&out, "NAME", "STATE")
+		if table.Colours {
+			t.Error("a buffer was detected as a terminal")
+		}
+		table.Colours = colours
+		table.Add(TextCell("café"), Cell{"Healthy", Green})
+		table.Add(TextCell(""), Cell{"Failed", Red})
+		check(t, table.Flush())
+		return out.String()
+	}
+	if want := "NAME  STATE\ncafé  Healthy\n-     Failed\n"; render(false) != want {
+		t.Errorf("without colours:\n%q, want\n%q", render(false), want)
+	}
+	want := "\x1b[1mNAME\x1b[0m  \x1b[1mSTATE\x1b[0m\ncafé  \x1b[32mHealthy\x1b[0m\n\x1b[90m-\x1b[0m     \x1b[31mFailed\x1b[0m\n"
+	if render(true) != want {
+		t.Errorf("with colours:\n%q, want\n%q", render(true), want)
+	}
+}
+
+func TestTableReportsWriteErrors(t *testing.T) {
+	broken := errors.New("broken pipe")
+	if err := NewTable(writerFunc(func([]byte) (int, error) { return 0, broken }), "A").Flush(); !errors.Is(err, broken) {
+		t.Errorf("flush returned %v", err)
+	}
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+func TestReasonCell(t *testing.T) {
+	long := strings.Repeat("é", 61)
+	for _, test := range []struct {
+		reason string
+		wide   bool
+		want   string
+	}{
+		{"", false, "-"},
+		{"short", false, "short"},
+		{"two\nlines", false, "two…"},
+		{"two\nlines", true, "two…"},
+		{"ends with a line\n", false, "ends with a line"},
+		{strings.Repeat("é", 60), false, strings.Repeat("é", 60)},
+		{long, false, strings.Repeat("é", 57) + "…"},
+		{long, true, long},
+	} {
+		if got := ReasonCell(test.reason, test.wide).Text; got != test.want {
+			t.Errorf("reason %q, wide %v: %q, want %q", test.reason, test.wide, got, test.want)
+		}
+	}
+}
