@@ -8,61 +8,49 @@
 package checkout
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"strconv"
 
+	"github.com/jaco-sh/jaco/agent/replicadir"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // Directory stores the files of a node's replicas, in one subdirectory per replica. It may be used
 // concurrently for different replicas.
-type Directory struct{ path string }
+type Directory struct{ replicadir.Store }
 
 // New returns a Directory for an absolute path. The directory is created by the first Put.
-func New(path string) *Directory { return &Directory{path} }
-
-// Put implements agent.MountedFiles.
-func (d *Directory) Put(replica string, mounts []desired.Mount) ([]string, error) {
-	if !filepath.IsLocal(replica) || filepath.Base(replica) != replica || replica == "." {
-		return nil, fmt.Errorf("write repository files: invalid replica ID %q", replica)
-	}
-	if err := d.Remove(replica); err != nil {
-		return nil, err
-	}
-	paths, err := d.put(filepath.Join(d.path, replica), mounts)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("write repository files: %w", err), d.Remove(replica))
-	}
-	return paths, nil
+func New(path string) *Directory {
+	return &Directory{replicadir.Store{Path: path, Content: "repository files"}}
 }
 
-func (d *Directory) put(own string, mounts []desired.Mount) (paths []string, err error) {
-	if err := os.MkdirAll(own, 0o700); err != nil {
-		return nil, err
+// Put implements agent.MountedFiles.
+func (d *Directory) Put(replica string, mounts []desired.Mount) (paths []string, err error) {
+	if err := os.MkdirAll(d.Path, 0o700); err != nil {
+		return nil, fmt.Errorf("store repository files: %w", err)
 	}
-	root, err := os.OpenRoot(own)
+	err = d.Replace(replica, func(root *os.Root) error {
+		for i := range mounts {
+			at := strconv.Itoa(i)
+			made := map[string]bool{".": true}
+			for _, file := range mounts[i].Files {
+				name := path.Join(at, file.Path)
+				if err := makeParents(root, path.Dir(name), made, file); err != nil {
+					return err
+				}
+				if err := replicadir.WriteFile(root, name, []byte(file.Data), file.UID, file.GID, file.Mode); err != nil {
+					return err
+				}
+			}
+			paths = append(paths, filepath.Join(root.Name(), at))
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
-	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	for i := range mounts {
-		at := strconv.Itoa(i)
-		made := map[string]bool{".": true}
-		for _, file := range mounts[i].Files {
-			name := path.Join(at, file.Path)
-			if err := makeParents(root, path.Dir(name), made, file); err != nil {
-				return nil, err
-			}
-			if err := write(root, name, file); err != nil {
-				return nil, err
-			}
-		}
-		paths = append(paths, filepath.Join(own, at))
 	}
 	return paths, nil
 }
@@ -85,40 +73,4 @@ func makeParents(root *os.Root, name string, made map[string]bool, file desired.
 		err = root.Chmod(name, 0o755)
 	}
 	return err
-}
-
-func write(root *os.Root, name string, file desired.File) error {
-	f, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(file.Data)
-	if err == nil {
-		err = f.Chown(int(file.UID), int(file.GID))
-	}
-	if err == nil {
-		err = f.Chmod(fs.FileMode(file.Mode & 0o777))
-	}
-	return errors.Join(err, f.Close())
-}
-
-// Remove implements agent.MountedFiles.
-func (d *Directory) Remove(replica string) error {
-	if err := os.RemoveAll(filepath.Join(d.path, replica)); err != nil {
-		return fmt.Errorf("remove the files of replica %s: %w", replica, err)
-	}
-	return nil
-}
-
-// Replicas implements agent.MountedFiles.
-func (d *Directory) Replicas() ([]string, error) {
-	entries, err := os.ReadDir(d.path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list the files of replicas: %w", err)
-	}
-	var names []string
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, nil
 }

@@ -48,7 +48,7 @@ func TestPut(t *testing.T) {
 			}
 		}
 	}
-	if info, err := os.Stat(filepath.Join(d.path, "r1")); err != nil || info.Mode().Perm() != 0o700 {
+	if info, err := os.Stat(filepath.Join(d.Path, "r1")); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the directory is accessible to users other than root: %v, %v", info, err)
 	}
 	if names, err := d.Replicas(); err != nil || len(names) != 1 || names[0] != "r1" {
@@ -67,7 +67,7 @@ func TestPut(t *testing.T) {
 func TestPutStaysInside(t *testing.T) {
 	d := New(filepath.Join(t.TempDir(), "files"))
 	for _, name := range []string{"../x", "a/../../../x", "../../x"} {
-		if paths, err := d.Put("r1", []desired.Mount{{Files: []desired.File{{Path: name, Mode: 0o644}}}}); err == nil && !strings.HasPrefix(filepath.Join(paths[0], name), filepath.Join(d.path, "r1")+"/") {
+		if paths, err := d.Put("r1", []desired.Mount{{Files: []desired.File{{Path: name, Mode: 0o644}}}}); err == nil && !strings.HasPrefix(filepath.Join(paths[0], name), filepath.Join(d.Path, "r1")+"/") {
 			t.Errorf("%s was written", name)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"strconv"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/replicadir"
 )
 
 // ErrNoTmpfs is returned when there is no tmpfs and none can be mounted.
@@ -25,93 +26,67 @@ var ErrNoTmpfs = errors.New("no tmpfs for secrets")
 
 // Directory stores the files of a node's replicas, in one subdirectory per replica. It may be used
 // concurrently for different replicas.
-type Directory struct{ path string }
+type Directory struct{ replicadir.Store }
 
 var _ agent.LineFiles = (*Directory)(nil)
 
 // New returns a Directory for an absolute path. The directory is created by the first Put.
-func New(path string) *Directory { return &Directory{path} }
+func New(path string) *Directory {
+	return &Directory{replicadir.Store{Path: path, Content: "secrets"}}
+}
 
 // ensure creates the directory and makes sure that it is on a tmpfs.
 func (d *Directory) ensure() error {
-	if err := os.MkdirAll(filepath.Dir(d.path), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(d.Path), 0o700); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
 	}
-	if err := os.Mkdir(d.path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(d.Path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
 	}
-	info, err := os.Lstat(d.path)
+	info, err := os.Lstat(d.Path)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
 	}
 	if !info.IsDir() {
-		return fmt.Errorf("%w: %s is not a directory: move or remove it", ErrNoTmpfs, d.path)
+		return fmt.Errorf("%w: %s is not a directory: move or remove it", ErrNoTmpfs, d.Path)
 	}
-	found, err := inMemory(d.path)
+	found, err := inMemory(d.Path)
 	if err == nil && !found {
-		err = mount(d.path)
+		err = mount(d.Path)
 	}
 	if err != nil {
-		return fmt.Errorf("%w at %s: %w: run jacod as root, or mount a tmpfs there", ErrNoTmpfs, d.path, err)
+		return fmt.Errorf("%w at %s: %w: run jacod as root, or mount a tmpfs there", ErrNoTmpfs, d.Path, err)
 	}
-	if err := os.Chmod(d.path, 0o700); err != nil {
+	if err := os.Chmod(d.Path, 0o700); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
 	}
 	return nil
 }
 
 // Put implements agent.SecretFiles.
-func (d *Directory) Put(replica string, files []agent.SecretFile) ([]string, error) {
-	if !filepath.IsLocal(replica) || filepath.Base(replica) != replica || replica == "." {
-		return nil, fmt.Errorf("store secrets: invalid replica ID %q", replica)
-	}
+func (d *Directory) Put(replica string, files []agent.SecretFile) (paths []string, err error) {
 	if err := d.ensure(); err != nil {
 		return nil, err
 	}
-	if err := d.Remove(replica); err != nil {
-		return nil, err
-	}
-	own := filepath.Join(d.path, replica)
-	if err := os.Mkdir(own, 0o700); err != nil {
-		return nil, fmt.Errorf("store secrets: %w", err)
-	}
-	var paths []string
-	for i, file := range files {
-		path := filepath.Join(own, strconv.Itoa(i))
-		if err := write(path, file); err != nil {
-			return nil, errors.Join(fmt.Errorf("store secrets: %w", err), d.Remove(replica))
+	err = d.Replace(replica, func(root *os.Root) error {
+		for i, file := range files {
+			name := strconv.Itoa(i)
+			if err := replicadir.WriteFile(root, name, file.Data, file.UID, file.GID, file.Mode); err != nil {
+				return err
+			}
+			paths = append(paths, filepath.Join(root.Name(), name))
 		}
-		paths = append(paths, path)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return paths, nil
 }
 
-func write(path string, file agent.SecretFile) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(file.Data)
-	if err == nil {
-		err = f.Chown(int(file.UID), int(file.GID))
-	}
-	if err == nil {
-		err = f.Chmod(fs.FileMode(file.Mode & 0o777))
-	}
-	return errors.Join(err, f.Close())
-}
-
-// Remove implements agent.SecretFiles.
-func (d *Directory) Remove(replica string) error {
-	if err := os.RemoveAll(filepath.Join(d.path, replica)); err != nil {
-		return fmt.Errorf("remove secrets of replica %s: %w", replica, err)
-	}
-	return nil
-}
-
 // Read implements agent.LineFiles.
 func (d *Directory) Read(replica string) ([]byte, error) {
-	data, err := os.ReadFile(filepath.Join(d.path, filepath.Base(replica), "0"))
+	data, err := os.ReadFile(filepath.Join(d.Path, filepath.Base(replica), "0"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -119,17 +94,4 @@ func (d *Directory) Read(replica string) ([]byte, error) {
 		return nil, fmt.Errorf("read the stored file of replica %s: %w", replica, err)
 	}
 	return data, nil
-}
-
-// Replicas implements agent.SecretFiles.
-func (d *Directory) Replicas() ([]string, error) {
-	entries, err := os.ReadDir(d.path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list secrets: %w", err)
-	}
-	var names []string
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, nil
 }

@@ -70,11 +70,11 @@ func TestFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if found, err := inMemory(d.path); err != nil || !found {
+	if found, err := inMemory(d.Path); err != nil || !found {
 		t.Errorf("the files are not on a tmpfs: %v", err)
 	}
 	for path, mode := range map[string]fs.FileMode{
-		filepath.Dir(d.path): 0o700 | fs.ModeDir, d.path: 0o700 | fs.ModeDir, filepath.Join(d.path, "a"): 0o700 | fs.ModeDir, paths[0]: 0o440, paths[1]: 0o444,
+		filepath.Dir(d.Path): 0o700 | fs.ModeDir, d.Path: 0o700 | fs.ModeDir, filepath.Join(d.Path, "a"): 0o700 | fs.ModeDir, paths[0]: 0o440, paths[1]: 0o444,
 	} {
 		info, err := os.Stat(path)
 		if err != nil || info.Mode() != mode {
@@ -89,7 +89,7 @@ func TestFiles(t *testing.T) {
 		t.Errorf("owner %+v", info.Sys())
 	}
 	// Put again, as after a restart of the daemon.
-	again := New(d.path)
+	again := New(d.Path)
 	paths, err = again.Put("a", []agent.SecretFile{{Data: []byte("three"), Mode: 0o444}})
 	if err != nil || len(paths) != 1 {
 		t.Fatal(paths, err)
@@ -117,7 +117,7 @@ func TestAfterAReboot(t *testing.T) {
 	if _, err := d.Put("a", []agent.SecretFile{{Data: []byte("one"), Mode: 0o444}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Unmount(d.path, unix.MNT_DETACH); err != nil {
+	if err := unix.Unmount(d.Path, unix.MNT_DETACH); err != nil {
 		t.Fatal(err)
 	}
 	if held, err := d.Replicas(); err != nil || len(held) != 0 {
@@ -127,7 +127,7 @@ func TestAfterAReboot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if found, err := inMemory(d.path); err != nil || !found {
+	if found, err := inMemory(d.Path); err != nil || !found {
 		t.Errorf("the files are not on a tmpfs: %v", err)
 	}
 	if data, err := os.ReadFile(paths[0]); err != nil || string(data) != "one" {
