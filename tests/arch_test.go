@@ -64,7 +64,7 @@ var heavy = map[string][]string{
 	"golang.zx2c4.com/wireguard":             {"mesh/wireguard"},
 	"github.com/miekg/dns":                   {"mesh/dns", "ingress/dns01"},
 	"github.com/libdns/":                     {"ingress/dns01"},
-	"github.com/vishvananda/netlink":         {"agent/docker", "mesh/wireguard", "mesh/bridge", "mesh/firewall", "mesh/vacant", "mesh", "cmd/jacod/edge", "cmd/jacod/host"},
+	"github.com/vishvananda/netlink":         {"agent/docker", "mesh/wireguard", "mesh/bridge", "mesh/firewall", "mesh/linkwatch", "mesh/vacant", "mesh", "cmd/jacod/edge", "cmd/jacod/host"},
 	"github.com/caddyserver/certmagic":       {"ingress", "ingress/storage"},
 	"github.com/caddyserver/caddy":           {"ingress"},
 	"github.com/mholt/caddy-l4":              {"ingress"},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/mesh/linkwatch"
 )
 
 // The delay before reconnecting to the engine doubles from minReconnectBackoff to
@@ -94,25 +94,13 @@ func (t linkEvents) none() bool { return !t.all && len(t.links)+len(t.names) == 
 // messages to the channel. If the previous summary is still in the channel, the two summaries are
 // merged.
 func receive(socket *nl.NetlinkSocket, touched chan linkEvents) error {
-	for {
-		messages, from, err := socket.Receive()
-		t := linkEvents{links: map[int]bool{}, names: map[string]bool{}}
-		switch {
-		case errors.Is(err, unix.ENOBUFS):
-			t.all = true
-		case errors.Is(err, os.ErrClosed):
-			return err
-		case err != nil:
-			return fmt.Errorf("receive events: %w", err)
-		case from.Pid != nl.PidKernel:
-			continue
-		default:
-			for i := range messages {
-				t.add(&messages[i])
-			}
+	return linkwatch.Receive(socket, func(messages []syscall.NetlinkMessage, lost bool) {
+		t := linkEvents{all: lost, links: map[int]bool{}, names: map[string]bool{}}
+		for i := range messages {
+			t.add(&messages[i])
 		}
 		if t.none() {
-			continue
+			return
 		}
 		select {
 		case earlier := <-touched:
@@ -120,7 +108,7 @@ func receive(socket *nl.NetlinkSocket, touched chan linkEvents) error {
 		default:
 		}
 		touched <- t // cannot block, because this goroutine is the only sender
-	}
+	})
 }
 
 func (t *linkEvents) merge(other linkEvents) {
@@ -145,7 +133,7 @@ func (t *linkEvents) add(m *syscall.NetlinkMessage) {
 		if nl.DeserializeIfInfomsg(m.Data).Family != unix.AF_UNSPEC {
 			return
 		}
-		if name := attribute(m.Data[unix.SizeofIfInfomsg:], unix.IFLA_IFNAME); strings.HasPrefix(name, interfacePrefix) {
+		if name := linkwatch.Attribute(m.Data[unix.SizeofIfInfomsg:], unix.IFLA_IFNAME); strings.HasPrefix(name, interfacePrefix) {
 			t.names[strings.TrimSuffix(name, "\x00")] = true
 		}
 	case unix.RTM_DELADDR:
@@ -153,20 +141,6 @@ func (t *linkEvents) add(m *syscall.NetlinkMessage) {
 			t.links[int(nl.DeserializeIfAddrmsg(m.Data).Index)] = true
 		}
 	}
-}
-
-// attribute returns the value of a netlink attribute, or "" if it is missing.
-func attribute(data []byte, kind uint16) string {
-	attributes, err := nl.ParseRouteAttr(data)
-	if err != nil {
-		return ""
-	}
-	for _, a := range attributes {
-		if a.Attr.Type == kind {
-			return string(a.Value)
-		}
-	}
-	return ""
 }
 
 // damaged reports whether any bridge that the events refer to was ready and is now broken. It waits

@@ -3,10 +3,8 @@ package wireguard
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"sync"
 	"syscall"
 
@@ -14,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/mesh/linkwatch"
 )
 
 // watched identifies the interface and routes whose netlink events are relevant. It is immutable.
@@ -75,29 +74,16 @@ func (d *Device) Watch(ctx context.Context, changed func()) error {
 // receive signals the channel whenever a relevant netlink message arrives, until the socket is
 // closed. Signals that have not been received yet are merged.
 func (d *Device) receive(socket *nl.NetlinkSocket, events chan<- struct{}) error {
-	for {
-		messages, from, err := socket.Receive()
-		var matters bool
-		switch {
-		case errors.Is(err, unix.ENOBUFS):
-			matters = true // events were lost
-		case errors.Is(err, os.ErrClosed):
-			return err
-		case err != nil:
-			return fmt.Errorf("receive events: %w", err)
-		case from.Pid != nl.PidKernel:
-			continue
-		default:
-			w := d.watched.Load()
-			for i := range messages {
-				matters = matters || w.concerns(&messages[i])
-			}
+	return linkwatch.Receive(socket, func(messages []syscall.NetlinkMessage, lost bool) {
+		w := d.watched.Load()
+		matters := lost
+		for i := range messages {
+			matters = matters || w.concerns(&messages[i])
 		}
-		if !matters {
-			continue
+		if matters {
+			wait.Wake(events)
 		}
-		wait.Wake(events)
-	}
+	})
 }
 
 // concerns reports whether m is about the watched interface or routes. It returns false if w is
@@ -112,7 +98,7 @@ func (w *watched) concerns(m *syscall.NetlinkMessage) bool {
 			return false
 		}
 		info := nl.DeserializeIfInfomsg(m.Data)
-		return int(info.Index) == w.index || attribute(m.Data[unix.SizeofIfInfomsg:], unix.IFLA_IFNAME) == w.name+"\x00"
+		return int(info.Index) == w.index || linkwatch.Attribute(m.Data[unix.SizeofIfInfomsg:], unix.IFLA_IFNAME) == w.name+"\x00"
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		return len(m.Data) >= unix.SizeofIfAddrmsg && int(nl.DeserializeIfAddrmsg(m.Data).Index) == w.index
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
@@ -132,25 +118,11 @@ func (w *watched) concernsRoute(data []byte) bool {
 		return true
 	}
 	attributes := data[unix.SizeofRtMsg:]
-	if out := attribute(attributes, unix.RTA_OIF); len(out) == 4 && int(binary.NativeEndian.Uint32([]byte(out))) == w.index {
+	if out := linkwatch.Attribute(attributes, unix.RTA_OIF); len(out) == 4 && int(binary.NativeEndian.Uint32([]byte(out))) == w.index {
 		return true
 	}
-	address, ok := netip.AddrFromSlice([]byte(attribute(attributes, unix.RTA_DST)))
+	address, ok := netip.AddrFromSlice([]byte(linkwatch.Attribute(attributes, unix.RTA_DST)))
 	return ok && w.routes[netip.PrefixFrom(address, int(message.Dst_len))]
-}
-
-// attribute returns the value of a netlink attribute, or "" if it is missing.
-func attribute(data []byte, kind uint16) string {
-	attributes, err := nl.ParseRouteAttr(data)
-	if err != nil {
-		return ""
-	}
-	for _, a := range attributes {
-		if a.Attr.Type == kind {
-			return string(a.Value)
-		}
-	}
-	return ""
 }
 
 // checkDrift calls the callback if the interface has drifted or cannot be read. It waits for a
