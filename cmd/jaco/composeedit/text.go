@@ -141,9 +141,16 @@ func (w *writer) list(before, after *yaml.Node, limit int) {
 			next = before.Content[i+1].Line - 1
 		}
 		end = w.contentEnd(old.Line-1, next)
+		surplus := len(rest) - (len(before.Content) - i)
+		inserted := slices.IndexFunc(rest, func(item *yaml.Node) bool { return equal(old, item) })
+		if inserted > 0 && inserted <= surplus {
+			at := w.contentEnd(0, old.Line-1) // above the comments of the old item
+			w.replace(at, at, &yaml.Node{Kind: yaml.SequenceNode, Content: rest[:inserted]}, column)
+			rest = rest[inserted:]
+		}
 		switch {
 		case len(rest) > 0 && equal(old, rest[0]):
-		case len(rest) < len(before.Content)-i: // the item was removed
+		case surplus < 0: // the item was removed
 			w.copyTo(old.Line - 1)
 			w.next = end
 			continue

@@ -6,15 +6,31 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
-// EditYAML applies a change to the top-level mapping of a YAML file, and keeps the text of all other entries.
-func EditYAML(text []byte, change func(root *yaml.Node)) ([]byte, error) {
-	return edit(text, func(d *document) { change(d.root) })
+// AddEntries adds at least one entry, given as lines of YAML, to the top-level list or mapping with the given key.
+// It keeps the text of all other entries. New items go at the start of a list, and new keys at the end of a mapping.
+func AddEntries(text []byte, key string, lines []string) ([]byte, error) {
+	var added yaml.Node
+	if err := yaml.Unmarshal([]byte(strings.Join(lines, "\n")), &added); err != nil {
+		return nil, err
+	}
+	entries := added.Content[0]
+	return edit(text, func(d *document) {
+		switch old := d.unshared(d.root, key); {
+		case old == nil || len(old.Content) == 0:
+			d.set(d.root, key, entries)
+		case old.Kind == yaml.SequenceNode:
+			old.Content = slices.Concat(entries.Content, old.Content)
+		default:
+			old.Content = slices.Concat(old.Content, entries.Content)
+		}
+	})
 }
 
 // TrustVersion returns the version in a trust.yaml.

@@ -30,13 +30,32 @@ func TestAddGrantsKeepsLayout(t *testing.T) {
 	}
 }
 
-func TestEditYAMLRemovesOnlyTheLinesOfAnItem(t *testing.T) {
-	got, err := EditYAML([]byte("list:\n  - a   # first\n  - b\n\n  - c   # last\n"), func(root *yaml.Node) {
-		list := root.Content[1]
+func TestEditRemovesOnlyTheLinesOfAnItem(t *testing.T) {
+	got, err := edit([]byte("list:\n  - a   # first\n  - b\n\n  - c   # last\n"), func(d *document) {
+		list := d.root.Content[1]
 		list.Content = []*yaml.Node{list.Content[0], list.Content[2]}
 	})
 	if want := "list:\n  - a   # first\n\n  - c   # last\n"; err != nil || string(got) != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestAddEntriesKeepsLayout(t *testing.T) {
+	const item, pair = "- a: 1\n  b: \"2\"", "front: {internal: true}"
+	for name, c := range map[string]struct{ lines, before, after string }{
+		"only comments": {pair, "# none\n", "# none\nkey:\n  front: {internal: true}\n"},
+		"null":          {pair, "key:\n\nz:   1\n", "key:\n  front: {internal: true}\n\nz:   1\n"},
+		"empty mapping": {pair, "key: {}\n", "key:\n  front: {internal: true}\n"},
+		"empty list":    {item, "key: []\n", "key:\n  - a: 1\n    b: \"2\"\n"},
+		"mapping":       {pair, "key:\n    back:   {} # ours\nz: 1", "key:\n    back:   {} # ours\n    front: {internal: true}\nz: 1"},
+		"list": {item,
+			"key: # rules\n# first\n- a:   x # why\n\n# second\n- {a:  y}\n",
+			"key: # rules\n- a: 1\n  b: \"2\"\n# first\n- a:   x # why\n\n# second\n- {a:  y}\n"},
+	} {
+		got, err := AddEntries([]byte(c.before), "key", []string{c.lines})
+		if err != nil || string(got) != c.after {
+			t.Errorf("%s: got error %v and\n%s\nwant\n%s", name, err, got, c.after)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/proxyimport"
 	"github.com/jaco-sh/jaco/desired/yamlhint"
@@ -91,7 +92,7 @@ func (r *Result) addACME(fleet fs.FS, a acmeAccount) error {
 		fields = append(fields, "ca: "+yamlhint.Word(a.ca))
 	}
 	entry := "acme: {" + strings.Join(fields, ", ") + "}"
-	text, err := insertEntries(string(data), "ingress", []string{entry})
+	text, err := composeedit.AddEntries(data, "ingress", []string{entry})
 	switch own := settings.Ingress.ACME; {
 	case a.obstacle != "":
 		r.Todo = append(r.Todo, "the proxy's ACME account is not copied, because "+a.obstacle+"; set ingress.acme in cluster.yaml (docs/network/certificates.md)")
@@ -99,7 +100,7 @@ func (r *Result) addACME(fleet fs.FS, a acmeAccount) error {
 	case own != nil || err != nil:
 		r.Todo = append(r.Todo, "the proxy orders certificates with "+entry+"; to keep that, edit `ingress` in cluster.yaml")
 	default:
-		r.Files[desired.ClusterFile] = File{Data: []byte(text)}
+		r.Files[desired.ClusterFile] = File{Data: text}
 		r.Todo = append(r.Todo, "review the proxy's ACME account, which is copied to cluster.yaml: "+entry)
 	}
 	return nil

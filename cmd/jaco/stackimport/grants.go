@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -120,48 +119,13 @@ func (r *Result) addNetworks(fleet fs.FS, networks []sharedNetwork) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	text, err := insertEntries(string(data), "networks", entries)
+	text, err := composeedit.AddEntries(data, "networks", entries)
 	if err != nil {
 		return fmt.Errorf("edit %s: %w", desired.ClusterFile, err)
 	}
 	if _, err := fs.Stat(fleet, "clusters"); err == nil {
 		r.Todo = append(r.Todo, "if a file in clusters/ replaces cluster.yaml, copy the new networks into that file")
 	}
-	r.Files[desired.ClusterFile] = File{Data: []byte(text)}
+	r.Files[desired.ClusterFile] = File{Data: text}
 	return nil
-}
-
-// insertEntries adds lines at the start of a top-level list or mapping, and keeps all other text of the file.
-func insertEntries(text, key string, entries []string) (string, error) {
-	var document yaml.Node
-	if err := yaml.Unmarshal([]byte(text), &document); err != nil {
-		return "", err
-	}
-	if text != "" && !strings.HasSuffix(text, "\n") {
-		text += "\n"
-	}
-	lines := strings.SplitAfter(text, "\n")
-	block := func(indent int) string {
-		prefix := strings.Repeat(" ", indent)
-		return prefix + strings.Join(entries, "\n"+prefix) + "\n"
-	}
-	var pairs []*yaml.Node
-	if len(document.Content) > 0 {
-		pairs = document.Content[0].Content
-	}
-	for pair := range slices.Chunk(pairs, 2) {
-		name, value := pair[0], pair[len(pair)-1]
-		switch {
-		case name.Value != key:
-			continue
-		case len(value.Content) == 0 && value.Line == name.Line:
-			lines[name.Line-1] = key + ":\n" + block(2)
-		case value.Style&yaml.FlowStyle != 0 || len(value.Content) == 0:
-			return "", fmt.Errorf("write %s with one entry on each line, without brackets around all entries", key)
-		default:
-			lines[name.Line-1] += block(value.Column - 1)
-		}
-		return strings.Join(lines, ""), nil
-	}
-	return text + key + ":\n" + block(2), nil
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 )
 
 // SOPSFile is the configuration of the program sops, at the root of the fleet repository.
@@ -56,15 +58,14 @@ func (r *Result) AddSOPSRules(fleet fs.FS, recipients map[string][]string) {
 	if len(lines) == 0 {
 		return
 	}
-	var text string
 	if err == nil {
-		text, err = insertEntries(string(data), "creation_rules", lines)
+		data, err = composeedit.AddEntries(data, "creation_rules", lines)
 	}
 	if err != nil {
 		r.Todo = append(r.Todo, fmt.Sprintf("cannot edit %s (%v); add these rules at the start of creation_rules:\n%s", SOPSFile, err, strings.Join(lines, "\n")))
 		return
 	}
-	r.Files[SOPSFile] = File{Data: []byte(text)}
+	r.Files[SOPSFile] = File{Data: data}
 	if len(overruled) > 0 {
 		r.Todo = append(r.Todo, fmt.Sprintf("the new rules in %s take precedence over an existing rule for %s; "+
 			"to let more people decrypt, add their keys to the new rules and run `sops updatekeys` on each file", SOPSFile, strings.Join(overruled, ", ")))

@@ -8,13 +8,14 @@ import (
 
 func TestAddSOPSRules(t *testing.T) {
 	const rule = "  - path_regex: ^deployments/shop/\n    age: \"age1shop,ssh-ed25519 AAAA\"\n"
+	const flowRule = `{path_regex: ^deployments/shop/, age: "age1shop,ssh-ed25519 AAAA"}`
 	for name, test := range map[string]struct{ before, after, todo string }{
 		"no file":         {after: "creation_rules:\n" + rule},
 		"no rules":        {before: "stores: {}\n", after: "stores: {}\ncreation_rules:\n" + rule},
 		"another folder":  {before: "creation_rules:\n  - path_regex: ^k8s/\n", after: "creation_rules:\n" + rule + "  - path_regex: ^k8s/\n"},
 		"rule for all":    {before: "creation_rules:\n  - age: age1bob\n", after: "creation_rules:\n" + rule + "  - age: age1bob\n", todo: "take precedence"},
 		"sufficient rule": {before: "creation_rules:\n  - age: [age1bob, age1shop, ssh-ed25519 AAAA alice]\n"},
-		"brackets":        {before: "creation_rules: [{age: age1bob}]\n", todo: "- path_regex: ^deployments/shop/"},
+		"brackets":        {before: "creation_rules: [{age: age1bob}]\n", after: "creation_rules: [" + flowRule + ", {age: age1bob}]\n", todo: "take precedence"},
 		"invalid":         {before: "creation_rules: [", todo: "- path_regex: ^deployments/shop/"},
 	} {
 		fleet := fstest.MapFS{}
