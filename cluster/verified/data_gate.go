@@ -193,7 +193,9 @@ func (g *DataGate) HasSuccessor(engine string) bool {
 	return g.families[desired.BaseVolume(engine)]
 }
 
-// isNewer reports whether v has had writes in place of own, which is the data of m or nil.
+// isNewer reports whether volume v may have later writes than own, which is the volume that m mounts. For example,
+// a service used volume a, then b, and a revert returns it to a. Then b is newer. If the mounted volume has no data,
+// own is nil, and every volume is newer.
 func (g *DataGate) isNewer(v, own *boundVolume, m *mountPoint) bool {
 	switch {
 	case own == nil:
@@ -226,6 +228,8 @@ func (g *DataGate) releasedShortlyBefore(a *Accepted, v *boundVolume) bool {
 }
 
 // sameChange reports whether another deployment has released v together with a revision of a that has not converged.
+// For example, one commit removes a database and its volume from deployment shop, and adds the database to
+// deployment db. For db, the old volume is then part of the same change.
 func (g *DataGate) sameChange(a *Accepted, v *boundVolume) bool {
 	if slices.Contains(g.status(v.Deployment).Awaits, v.DockerName) && slices.Contains(g.status(a.Name).Awaits, v.DockerName) {
 		return true
