@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // MetadataAccess restricts the connections from containers to a cloud's metadata service.
@@ -16,10 +15,6 @@ type MetadataAccess struct {
 
 // metadataAccess returns the value of State.Metadata. The view must be the node's accepted view, whose
 // newest revisions have the current privileges. The previous State may be nil.
-//
-// A network has access if all deployments on it have the privilege. Access is not granted by address,
-// because containers on one bridge can impersonate each other, and because the leader could forge a
-// replica's address. A network's rules are also in place before its first container starts.
 func metadataAccess(accepted *verified.View, services []Service, previous *State) *MetadataAccess {
 	if accepted.TrustUnreadable && previous != nil {
 		return previous.Metadata
@@ -27,16 +22,16 @@ func metadataAccess(accepted *verified.View, services []Service, previous *State
 	if !accepted.RestrictsMetadata {
 		return nil
 	}
-	granted := map[string]bool{} // by network
+	networks := verified.MetadataBlockers{}
 	for i := range services {
-		a := accepted.Deployments[services[i].Deployment]
-		hasPrivilege := a != nil && slices.Contains(a.Allowed, desired.PrivilegeCloudMetadata)
+		var privileges []string
+		if a := accepted.Deployments[services[i].Deployment]; a != nil {
+			privileges = a.Allowed
+		}
 		for _, at := range services[i].Networks {
-			if soFar, seen := granted[at.Network]; soFar || !seen {
-				granted[at.Network] = hasPrivilege
-			}
+			networks.Attach(at.Network, services[i].Deployment, privileges)
 		}
 	}
-	maps.DeleteFunc(granted, func(_ string, hasAccess bool) bool { return !hasAccess })
-	return &MetadataAccess{Networks: slices.Sorted(maps.Keys(granted))}
+	maps.DeleteFunc(networks, func(network string, _ []string) bool { return !networks.HasAccess(network) })
+	return &MetadataAccess{Networks: slices.Sorted(maps.Keys(networks))}
 }

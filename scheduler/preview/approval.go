@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -42,50 +43,51 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 	}
 }
 
-// warnOfMissingApprovals adds a warning if a commit's signature may not be enough for a changed
-// unit: an earlier change of the unit lacks approvals, or a forge may squash the commits.
-func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
-	var pending []signing.Pending
-	if p.view() != nil {
-		pending = p.State.View.Pending
-	}
-	waiting := slices.IndexFunc(pending, func(change signing.Pending) bool {
-		return change.Unit == u.Unit && len(change.Paths) > 0 && !change.Invalid
-	})
-	forges := p.Trust.Proposers()
-	switch {
-	case waiting >= 0 && (u.Unit == signing.TrustUnit || p.Units[u.Unit].Waits != u.Tree):
-		p.plan.Warnf(status.CodeAwaitingApproval, "%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
-			"After the push, `%s` approves both changes.", u.Scope, pending[waiting].Reason, verified.ApproveCommand(u.Scope))
-	case waiting < 0 && len(forges) > 0 && u.Unit != signing.TrustUnit:
-		p.plan.Proposers = forges
-	}
-}
-
-// warnOfUnpinnedImages warns if a change needs a receipt that cannot exist. The new revision may be nil.
-func (p *planner) warnOfUnpinnedImages(name string, d *desired.Deployment) {
-	for i := 0; d != nil && len(p.changed[name].VerifiedIn) > 0 && i < len(d.Services); i++ {
-		if s := &d.Services[i]; !strings.Contains(s.Container.Image, "@sha256:") {
-			p.plan.Warnf(status.CodeUnpinnedImage, "%s needs a receipt, but no receipt can match, because the image of service %s is not pinned by digest\n"+
-				"Write it as NAME:TAG@sha256:…, or run `jaco bootstrap images --promote`.", p.changed[name].Scope, s.Name)
+// waitingChange returns the earlier change of a unit that lacks approvals, or nil. The view may be nil.
+func waitingChange(view *verified.View, unit string) *signing.Pending {
+	for i := 0; view != nil && i < len(view.Pending); i++ {
+		if change := &view.Pending[i]; change.Unit == unit && len(change.Paths) > 0 && !change.Invalid {
+			return change
 		}
 	}
+	return nil
 }
 
-// warnOfStricterRename adds a warning if a new deployment may be a removed one that had a weaker rule. A
-// commit's signature does not approve such a rename, because the diff hides the lines.
-func (p *planner) warnOfStricterRename(u signing.UnitReview) {
-	if u.Known || u.Tree.IsZero() || p.verifyOptions().Rules < signing.RulesChanges {
-		return
+// earlierChangeWarnings returns a warning if u builds on an earlier change that lacks approvals. The parameter
+// waitingTree is the content of that change.
+func earlierChangeWarnings(u signing.UnitReview, earlier *signing.Pending, waitingTree signing.Hash) []string {
+	if u.Unit != signing.TrustUnit && u.Tree == waitingTree {
+		return nil
 	}
-	folder, environment := p.after.Locate(u.Unit)
-	for _, old := range slices.Sorted(maps.Keys(p.changed)) {
-		from, _ := p.position().Locate(old)
-		if old != signing.TrustUnit && old != signing.ClusterUnit && p.removed(old) &&
-			!p.Trust.In(environment).Implies("deployments/"+from+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
-			p.plan.Warnf(status.CodeAwaitingApproval, "the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
-				"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old)
-			return
+	return []string{fmt.Sprintf("%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
+		"After the push, `%s` approves both changes.", u.Scope, earlier.Reason, verified.ApproveCommand(u.Scope))}
+}
+
+// unpinnedImages returns a warning for each image that prevents a required receipt. The new revision may be nil.
+func unpinnedImages(u signing.UnitReview, next *desired.Deployment) (warnings []string) {
+	for i := 0; next != nil && len(u.VerifiedIn) > 0 && i < len(next.Services); i++ {
+		if s := &next.Services[i]; !strings.Contains(s.Container.Image, "@sha256:") {
+			warnings = append(warnings, fmt.Sprintf("%s needs a receipt, but no receipt can match, because the image of service %s is not pinned by digest\n"+
+				"Write it as NAME:TAG@sha256:…, or run `jaco bootstrap images --promote`.", u.Scope, s.Name))
 		}
 	}
+	return warnings
+}
+
+// stricterRenames returns a warning if u is a new deployment that may replace a removed deployment with a weaker
+// rule. A commit's signature does not approve such a rename, because the diff hides the lines.
+func stricterRenames(u signing.UnitReview, changed map[string]signing.UnitReview, trust *signing.Trust, before, after signing.Position) []string {
+	if u.Known || u.Tree.IsZero() {
+		return nil
+	}
+	folder, environment := after.Locate(u.Unit)
+	for _, old := range slices.Sorted(maps.Keys(changed)) {
+		from, _ := before.Locate(old)
+		if old != signing.TrustUnit && old != signing.ClusterUnit && changed[old].Tree.IsZero() &&
+			!trust.In(environment).Implies("deployments/"+from+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
+			return []string{fmt.Sprintf("the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
+				"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old)}
+		}
+	}
+	return nil
 }

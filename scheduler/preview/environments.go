@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -126,13 +125,14 @@ func repositoryPaths(paths []string, environment string) []string {
 	return out
 }
 
-// warnIgnoredFiles warns of files and folders that no cluster reads because of their names.
-func (p *planner) warnIgnoredFiles() {
-	trust, files := p.Trust, signing.NewTreeFS(p.source, p.Tree.Root)
-	if written, err := signing.LoadTreeTrust(p.source, p.Tree.Root); err == nil { // review reports an invalid policy
+// ignoredFiles returns a warning for each file or folder of a tree that no cluster reads because of its name. It
+// uses the given trust policy only if the tree has no valid policy.
+func ignoredFiles(source signing.Source, root signing.Hash, trust *signing.Trust) (warnings []string) {
+	files := signing.NewTreeFS(source, root)
+	if written, err := signing.LoadTreeTrust(source, root); err == nil { // review reports an invalid policy
 		trust = written
 	}
-	ignored := func(file, why string) { p.plan.Warn(status.CodeIgnoredSetting, file+" is ignored: "+why) }
+	ignored := func(file, why string) { warnings = append(warnings, file+" is ignored: "+why) }
 	if _, err := fs.Stat(files, misnamedClusterFile); err == nil {
 		ignored(misnamedClusterFile, "rename it to "+desired.ClusterFile)
 	}
@@ -148,8 +148,9 @@ func (p *planner) warnIgnoredFiles() {
 		}
 	}
 	for _, folder := range entriesOf(files, "deployments") {
-		p.plan.Warn(status.CodeIgnoredSetting, undeclaredEnvironments(files, trust, path.Join("deployments", folder.Name()))...)
+		warnings = append(warnings, undeclaredEnvironments(files, trust, path.Join("deployments", folder.Name()))...)
 	}
+	return warnings
 }
 
 // undeclaredEnvironments returns a warning for each folder in a deployment's env/ that looks like

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -87,7 +88,7 @@ func (p *planner) searchVolumes(ctx context.Context) {
 			}
 		}
 		if s.volume.Engine == "" {
-			p.warnOfComposeVolume(s, nodes)
+			p.plan.Warn(status.CodeDataRisk, composeVolumeWarnings(s, nodes, p.privileges(p.policy, s.deployment.Name))...)
 			continue
 		}
 		for _, node := range nodes {
@@ -99,11 +100,11 @@ func (p *planner) searchVolumes(ctx context.Context) {
 	}
 }
 
-// warnOfComposeVolume warns that a volume starts empty, although the given nodes have the volume of the
-// Compose project.
-func (p *planner) warnOfComposeVolume(s searchedVolume, nodes []string) {
+// composeVolumeWarnings returns a warning that a volume starts empty, although the given nodes have the volume
+// of the Compose project.
+func composeVolumeWarnings(s searchedVolume, nodes, privileges []string) []string {
 	if len(nodes) == 0 {
-		return
+		return nil
 	}
 	d, v := s.deployment, s.volume
 	edit := "set `external: true` and `name: " + s.name + "` " + d.VolumePlace(v.Name)
@@ -122,7 +123,7 @@ func (p *planner) warnOfComposeVolume(s searchedVolume, nodes []string) {
 	if len(nodes) > 1 {
 		edit += ", and choose the node with x-jaco-home"
 	}
-	p.plan.Warnf(status.CodeDataRisk, "%s: volume %s will start empty, although the Docker Compose volume %s exists on %s; "+
+	return []string{fmt.Sprintf("%s: volume %s will start empty, although the Docker Compose volume %s exists on %s; "+
 		"to use that data, %s; to start empty, set `x-jaco-from: %s`; the existing volume needs a privilege first, and %s",
-		d.Name, v.Name, s.name, strings.Join(nodes, ", "), edit, desired.FromNothing, d.VolumeGrantAdvice(p.privileges(p.policy, d.Name), s.name))
+		d.Name, v.Name, s.name, strings.Join(nodes, ", "), edit, desired.FromNothing, d.VolumeGrantAdvice(privileges, s.name))}
 }

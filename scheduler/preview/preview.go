@@ -78,7 +78,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	if err := p.review(); err != nil {
 		return nil, err
 	}
-	p.warnIgnoredFiles()
+	p.plan.Warn(status.CodeIgnoredSetting, ignoredFiles(p.source, p.Tree.Root, p.Trust)...)
 	if p.plan.RefusedWhole {
 		return p.plan, nil
 	}
@@ -93,10 +93,14 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.checkConflicts()
 	p.refuseEarlyPrivileges()
 	p.warnPolicyEffects()
-	p.warnOfMetadataAccess()
-	p.warnLogins()
+	after := p.deploymentsAfter()
+	settings := p.clusterSettings()
+	oldFleet := metadataInput{deployments: p.old, trust: p.Trust, position: p.position()}
+	nextFleet := metadataInput{deployments: after, trust: cmp.Or(p.grants, p.policy), position: p.after}
+	p.plan.Warn(status.CodeTrustChange, metadataWarnings(oldFleet, nextFleet, settings, p.displayName)...)
+	p.plan.Warn(status.CodeRouteRisk, loginWarnings(p.old, after, p.refused, p.lacksIssuer(), p.displayName)...)
 	p.plan.Warn(status.CodeRiskyField, ambiguousNames(p.old, p.next, p.removed)...)
-	p.warnLimits()
+	p.plan.Warn(status.CodeNearLimit, limitWarnings(p.policy, settings, after, p.next, p.verifyOptions().Rules)...)
 	p.searchVolumes(ctx)
 	p.leftVolumes()
 	p.addDeployments()
@@ -173,8 +177,14 @@ func (p *planner) review() error {
 	for _, u := range review.Units {
 		p.plan.Units = append(p.plan.Units, unitOf(u, p.environmentOf(u.Unit)))
 		p.guardedSections(u)
-		p.warnOfMissingApprovals(u)
-		p.warnOfStricterRename(u)
+		if earlier := waitingChange(p.view(), u.Unit); earlier != nil {
+			p.plan.Warn(status.CodeAwaitingApproval, earlierChangeWarnings(u, earlier, p.Units[u.Unit].Waits)...)
+		} else if u.Unit != signing.TrustUnit {
+			p.plan.Proposers = p.Trust.Proposers()
+		}
+		if p.verifyOptions().Rules >= signing.RulesChanges {
+			p.plan.Warn(status.CodeAwaitingApproval, stricterRenames(u, p.changed, p.Trust, p.position(), p.after)...)
+		}
 	}
 	if err := p.checkMassDeletion(); err != nil {
 		return err
@@ -213,7 +223,7 @@ func (p *planner) checkMassDeletion() error {
 	options.Branch = p.Branch
 	guard, err := claimcheck.PruneGuard(p.source, p.position(), verdict, options)
 	if err != nil || guard == nil {
-		p.warnOfWaitingRemovals(verdict.Pending)
+		p.plan.Warn(status.CodeAwaitingApproval, waitingRemovals(verdict.Pending)...)
 		return err
 	}
 	p.plan.RefusedWhole = true
@@ -224,17 +234,18 @@ func (p *planner) checkMassDeletion() error {
 	return nil
 }
 
-// warnOfWaitingRemovals adds one warning for each command that confirms removals.
-func (p *planner) warnOfWaitingRemovals(waiting []signing.Pending) {
+// waitingRemovals returns one warning for each command that confirms removals.
+func waitingRemovals(waiting []signing.Pending) (warnings []string) {
 	for len(waiting) > 0 {
 		first := waiting[0]
 		var names []string
 		for ; len(waiting) > 0 && waiting[0].Command == first.Command; waiting = waiting[1:] {
 			names = append(names, waiting[0].Unit)
 		}
-		p.plan.Warnf(status.CodeAwaitingApproval, "removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
-			cluster.ListNames(names), strings.Join(first.Eligible, " or "), first.Command)
+		warnings = append(warnings, fmt.Sprintf("removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
+			cluster.ListNames(names), strings.Join(first.Eligible, " or "), first.Command))
 	}
+	return warnings
 }
 
 func unitOf(u signing.UnitReview, environment string) Unit {
@@ -548,9 +559,9 @@ func (p *planner) addDeployments() {
 			}
 			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields), Values: values, StopFirst: stopsFirst(c, after)})
 		}
-		p.warnOfUnpinnedImages(name, after)
-		p.warnOfReturns(name, running, after)
-		p.warnOfPasswords(name, running, after)
+		p.plan.Warn(status.CodeUnpinnedImage, unpinnedImages(p.changed[name], after)...)
+		p.plan.Warn(status.CodeDataRisk, imageReturns(p.displayName(name), p.accepted(name), running, after)...)
+		p.plan.Warn(status.CodeSecretRisk, passwordWarnings(p.displayName(name), running, after)...)
 		if after != nil {
 			for _, n := range after.Notes(p.privileges(p.policy, name)) {
 				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message, Code: status.FieldCode(n.Warning), Warning: n.Warning})

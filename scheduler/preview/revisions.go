@@ -26,6 +26,14 @@ func (p *planner) baseline() *verified.View {
 	return p.current
 }
 
+// deploymentsAfter returns the newest valid revision of each deployment that exists after the change.
+func (p *planner) deploymentsAfter() map[string]*desired.Deployment {
+	after := maps.Clone(p.old)
+	maps.DeleteFunc(after, func(name string, _ *desired.Deployment) bool { return p.removed(name) })
+	maps.Copy(after, p.next)
+	return after
+}
+
 // statusOf returns the recorded status of a deployment, or the zero value.
 func (p *planner) statusOf(name string) cluster.DeploymentStatus {
 	for _, s := range p.State.Deployments {

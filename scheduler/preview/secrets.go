@@ -39,7 +39,7 @@ func (p *planner) checkSecrets(ctx context.Context) {
 	shared := sharedRecipients{}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		files := recipientsByFile(p.next[name])
-		p.warnPlaintextFiles(name, files)
+		p.plan.Warn(status.CodeSecretRisk, plaintextFiles(p.source, p.changed[name], files)...)
 		if len(files) == 0 {
 			continue
 		}
@@ -169,16 +169,12 @@ func recipientsByFile(d *desired.Deployment) map[string][]string {
 	return files
 }
 
-// warnPlaintextFiles warns of files that are named like encrypted files but are not, or only partly,
-// encrypted. It skips the files that the deployment uses, which the compiler has already checked.
-func (p *planner) warnPlaintextFiles(name string, used map[string][]string) {
-	u, changed := p.changed[name]
-	if !changed {
-		return
-	}
-	folder := signing.NewTreeFS(p.source, u.Tree)
+// plaintextFiles returns a warning for each changed file that is named like an encrypted file but is not, or only
+// partly, encrypted. It skips the files that the deployment uses, which the compiler has already checked.
+func plaintextFiles(source signing.Source, u signing.UnitReview, used map[string][]string) (warnings []string) {
+	folder := signing.NewTreeFS(source, u.Tree)
 	for _, file := range u.Paths {
-		relative := strings.TrimPrefix(file, "deployments/"+cmp.Or(u.Folder, name)+"/")
+		relative := strings.TrimPrefix(file, "deployments/"+cmp.Or(u.Folder, u.Unit)+"/")
 		if _, ok := sops.FormatOf(relative); !ok || strings.HasPrefix(path.Base(relative), ".sops.") {
 			continue
 		}
@@ -191,13 +187,14 @@ func (p *planner) warnPlaintextFiles(name string, used map[string][]string) {
 		}
 		switch parsed, err := sops.Parse(relative, data); {
 		case errors.Is(err, sops.ErrNotEncrypted):
-			p.plan.Warn(status.CodeSecretRisk, file+" is not encrypted, although its name suggests it; do not commit secrets in plaintext")
+			warnings = append(warnings, file+" is not encrypted, although its name suggests it; do not commit secrets in plaintext")
 		case err == nil:
 			if warning := desired.UnencryptedWarning(parsed); warning != "" {
-				p.plan.Warn(status.CodeSecretRisk, desired.Note{File: file, Message: warning}.String())
+				warnings = append(warnings, desired.Note{File: file, Message: warning}.String())
 			}
 		}
 	}
+	return warnings
 }
 
 // checkClusterValues refuses the values of a changed cluster.yaml that are not encrypted to the

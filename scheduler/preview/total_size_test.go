@@ -62,12 +62,11 @@ func TestPlanWarnsAboutFleetSize(t *testing.T) {
 		return &desired.Deployment{Size: desired.Size{Bytes: mebibytes << 20}}
 	}
 	p := &planner{
-		plan: &Plan{}, policy: &signing.Trust{},
 		old: map[string]*desired.Deployment{"big": sized(200), "shop": sized(1)}, next: map[string]*desired.Deployment{"shop": sized(5)},
 	}
-	p.warnLimits()
+	got := limitWarnings(&signing.Trust{}, desired.Cluster{}, p.deploymentsAfter(), p.next, p.verifyOptions().Rules)
 	const want = "the fleet is at 80% of the limit on the size of all deployments: 205 MiB of 256 MiB"
-	if got := p.plan.Warnings; len(got) != 1 || !strings.HasPrefix(got[0], want) {
+	if len(got) != 1 || !strings.HasPrefix(got[0], want) {
 		t.Errorf("warnings = %q, want %q", got, want)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -27,11 +26,8 @@ func TestWarningOfEarlierChange(t *testing.T) {
 	waits := signing.Hash{1}
 	view := &verified.View{Pending: []signing.Pending{{Unit: "shop", Paths: []string{"deployments/shop/.env"}, Reason: "signed by erin"}}}
 	for tree, want := range map[signing.Hash]bool{waits: false, {2}: true} {
-		p := &planner{plan: &Plan{}, Input: Input{
-			Trust: &signing.Trust{}, Units: map[string]signing.Unit{"shop": {Waits: waits}}, State: &scheduler.Input{View: view},
-		}}
-		p.warnOfMissingApprovals(signing.UnitReview{Unit: "shop", Scope: "shop", Tree: tree})
-		if got := strings.Join(p.plan.Warnings, "\n"); strings.Contains(got, "does not approve it: signed by erin") != want {
+		warnings := earlierChangeWarnings(signing.UnitReview{Unit: "shop", Scope: "shop", Tree: tree}, waitingChange(view, "shop"), waits)
+		if got := strings.Join(warnings, "\n"); strings.Contains(got, "does not approve it: signed by erin") != want {
 			t.Errorf("tree %s: warnings %q; want a warning: %t", tree.Short(), got, want)
 		}
 	}

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,19 +15,19 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// warnOfPasswords warns if a new revision changes a database's password variable. Either revision may be nil.
-func (p *planner) warnOfPasswords(name string, running, next *desired.Deployment) {
+// passwordWarnings returns a warning for each database whose password variable changes. Either revision may be nil.
+func passwordWarnings(displayName string, running, next *desired.Deployment) (warnings []string) {
 	for _, warning := range review.PasswordWarnings(running, next) {
-		p.plan.Warn(status.CodeSecretRisk, p.displayName(name)+": "+warning)
+		warnings = append(warnings, displayName+": "+warning)
 	}
+	return warnings
 }
 
-// warnOfReturns warns if a new revision returns a service with data to an earlier image.
-// Either revision may be nil.
-func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) {
-	a := p.accepted(name)
-	if a == nil || running == nil || next == nil {
-		return
+// imageReturns returns a warning for each service with data that goes back to an image from the history of the
+// accepted revision. Any of the three revisions may be nil.
+func imageReturns(displayName string, accepted *verified.Accepted, running, next *desired.Deployment) (warnings []string) {
+	if accepted == nil || running == nil || next == nil {
+		return nil
 	}
 	for i := range running.Services {
 		s, to := &running.Services[i], next.Service(running.Services[i].Name)
@@ -35,15 +36,16 @@ func (p *planner) warnOfReturns(name string, running, next *desired.Deployment) 
 			continue
 		}
 		ranLater := false // the revisions are sorted newest first
-		for d := range a.Revisions() {
+		for d := range accepted.Revisions() {
 			old := cmp.Or(d.Service(s.Name), &desired.Service{}).Container.Image
 			if ranLater = ranLater || old == s.Container.Image; ranLater && old == to.Container.Image {
-				p.plan.Warnf(status.CodeDataRisk, "%s/%s returns to the earlier image %s, which may be unable to read the data that %s has written",
-					p.displayName(name), s.Name, desired.ShortImage(old), desired.ShortImage(s.Container.Image))
+				warnings = append(warnings, fmt.Sprintf("%s/%s returns to the earlier image %s, which may be unable to read the data that %s has written",
+					displayName, s.Name, desired.ShortImage(old), desired.ShortImage(s.Container.Image)))
 				break
 			}
 		}
 	}
+	return warnings
 }
 
 // cancelledEdits returns the warnings about edits that have no effect because a later file overrides them. The
@@ -60,21 +62,18 @@ func cancelledEdits(source signing.Source, accepted *verified.Accepted, approved
 	return desired.CancelledEdits(signing.NewTreeFS(source, oldTree), signing.NewTreeFS(source, nextTree), next.Name, next.Path(), options)
 }
 
-// warnLimits warns about the limits that the repository would almost reach after the change. It
-// omits the limits of unchanged deployments, which may belong to other teams.
-func (p *planner) warnLimits() {
-	warnings := slices.Concat(p.policy.NearLimits(), p.clusterSettings().NearLimits)
+// limitWarnings names the limits that the repository would almost reach with all its deployments. It omits the
+// limits of unchanged deployments, which may belong to other teams.
+func limitWarnings(trust *signing.Trust, settings desired.Cluster, all, changed map[string]*desired.Deployment, rules signing.Rules) []string {
+	warnings := slices.Concat(trust.NearLimits(), settings.NearLimits)
+	for _, d := range changed {
+		warnings = append(warnings, d.NearLimits...)
+	}
 	var total desired.Size
-	for name, d := range p.old {
-		if p.next[name] == nil && !p.removed(name) {
-			total = total.Add(d.Size)
-		}
+	for _, d := range all {
+		total = total.Add(d.Size)
 	}
-	for _, d := range p.next {
-		total, warnings = total.Add(d.Size), append(warnings, d.NearLimits...)
-	}
-	warnings = append(warnings, total.NearLimits(verified.MaxFleetSize(p.verifyOptions().Rules))...)
-	p.plan.Warn(status.CodeNearLimit, warnings.Messages()...)
+	return append(warnings, total.NearLimits(verified.MaxFleetSize(rules))...).Messages()
 }
 
 // backupsBeforeUpdate warns of the before_update backups that the rollout of the given view will
