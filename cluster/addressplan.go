@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math/bits"
 	"net/netip"
 	"slices"
 )
@@ -98,22 +97,6 @@ func (p *AddressPlan) Block(node string) (netip.Prefix, error) {
 		return block, nil
 	}
 	return netip.Prefix{}, fmt.Errorf("the address pool %s has %w for node %s", p.pool, ErrNoAddresses, node)
-}
-
-// Free returns the number of minimum-size slices that are free in a node's blocks.
-func (p *AddressPlan) Free(node string) int {
-	n := p.nodes[node]
-	if n == nil {
-		return 0
-	}
-	p.open(n)
-	free := 0
-	for i := range n.blocks {
-		for _, word := range n.blocks[i].used {
-			free += bits.OnesCount64(^word)
-		}
-	}
-	return free
 }
 
 // Slice allocates a network's next subnet on a node. The subnet is sized for the number of

@@ -22,8 +22,7 @@ const headRef = "refs/jaco/head"
 // keeps a bare mirror of a remote repository, and reads a local repository in place. It never
 // creates a checkout. See Config.Partial for a mirror without old history.
 //
-// Object and Contains may be called during a fetch. Calls of ListHead, Fetch and Push are
-// serialized.
+// Object and Contains may be called during a fetch. Calls of Fetch and Push are serialized.
 type Mirror struct {
 	config Config
 	remote dialer // nil for a local repository
@@ -167,14 +166,7 @@ func (m *Mirror) isBroken() bool {
 	return m.broken
 }
 
-// ListHead returns the branch head. It queries the refs but fetches no objects.
-func (m *Mirror) ListHead(ctx context.Context) (signing.Hash, error) {
-	m.fetching.Lock()
-	defer m.fetching.Unlock()
-	return m.listHead(ctx)
-}
-
-// listHead is like ListHead, but the caller must hold m.fetching.
+// listHead returns the branch head without fetching objects. The caller must hold m.fetching.
 func (m *Mirror) listHead(ctx context.Context) (signing.Hash, error) {
 	if m.remote == nil {
 		head, _, err := m.localRefs()

@@ -203,20 +203,6 @@ func (s *Server) disconnectAll() {
 	}
 }
 
-// InFlight returns the number of requests, TCP connections and tunnels that this node has open to a
-// replica, on all its ports.
-func (s *Server) InFlight(replica string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n := int64(0)
-	for key, b := range s.backends {
-		if key.replica == replica {
-			n += b.active.Load()
-		}
-	}
-	return int(n)
-}
-
 // Close closes a replica's tunnels and returns their number. WebSocket clients receive a close
 // frame. Ordinary requests in flight are not affected.
 func (s *Server) Close(replica string) int {

@@ -4,7 +4,7 @@
 //
 // The package keeps these invariants:
 //
-//   - Build is a pure function from the state and local settings to a printable Plan. It refuses a
+//   - The printable Plan is a pure function of the state and local settings. The planner refuses a
 //     state in which two nodes or two networks share an address, because no firewall rule could
 //     distinguish them. The previous configuration then stays in place.
 //   - Reconciliation is level-triggered: every pass starts from the latest state. If an event is

@@ -20,10 +20,10 @@ import (
 )
 
 var (
-	// ErrNoBlock is returned by Build when the node has joined the cluster but the leader has not
+	// ErrNoBlock is returned when the node has joined the cluster but the leader has not
 	// assigned it addresses yet.
 	ErrNoBlock = errors.New("the cluster has not assigned an address block to this node yet")
-	// ErrConflict is returned by Build when the state is inconsistent, for example because
+	// ErrConflict is returned when the state is inconsistent, for example because
 	// addresses overlap or lie outside the pool.
 	ErrConflict = errors.New("conflicting addresses in the cluster state")
 )
@@ -47,7 +47,7 @@ const _ = uint(firewall.BlockBits - cluster.BlockBits)
 // dnsPort is the port of the resolvers in a compose file's dns field.
 const dnsPort = 53
 
-// Local holds the inputs of Build that come from this machine and not from the cluster state.
+// Local holds the inputs of a Plan that come from this machine and not from the cluster state.
 type Local struct {
 	Interface string         // name of the WireGuard interface, at most 15 bytes
 	Mode      wireguard.Mode // requested WireGuard implementation
@@ -94,18 +94,8 @@ type slice struct {
 	bridge  string // name of the bridge interface
 }
 
-// Build computes the node's network configuration. It is pure and does not retain state. It fails
-// with ErrNoBlock or ErrConflict. The DNS part comes from BuildDNS, which cannot fail.
-func Build(state *edgestate.State, local Local) (Plan, error) {
-	plan, err := buildHost(state, local)
-	if err != nil {
-		return Plan{}, err
-	}
-	plan.DNS = BuildDNS(state, local)
-	return plan, nil
-}
-
-// buildHost is like Build but leaves Plan.DNS empty.
+// buildHost computes the node's network configuration, except for Plan.DNS, which comes from BuildDNS.
+// It fails with ErrNoBlock or ErrConflict.
 func buildHost(state *edgestate.State, local Local) (Plan, error) {
 	self, err := check(state)
 	if err != nil {

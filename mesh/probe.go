@@ -49,7 +49,7 @@ type Probe struct {
 func (m *Mesh) setProbeTargets(plan Plan) {
 	targets := make([]wireguard.Target, 0, len(plan.WireGuard.Peers))
 	for i, p := range plan.WireGuard.Peers {
-		// Build lists WireGuard.Peers and Firewall.Peers in the same order.
+		// A Plan lists WireGuard.Peers and Firewall.Peers in the same order.
 		targets = append(targets, wireguard.Target{Name: p.Name, Address: plan.Firewall.Peers[i]})
 	}
 	if old := m.targets.Swap(&targets); old == nil || !slices.Equal(*old, targets) {

@@ -23,7 +23,7 @@ type Config struct {
 	// cluster and will receive the log from the leader. Without it, Run returns ErrNoState for an
 	// empty directory. Join has no effect if the directory already contains a log.
 	//
-	// Set Join only until HasState has returned true once, and never again without a new admission.
+	// Set Join only until the directory contains a log, and never again without a new admission.
 	// A voter that has lost its log has forgotten its votes and the entries that it acknowledged.
 	// It must be removed from the membership (see Remove) before it joins again.
 	Join bool

@@ -94,24 +94,6 @@ func (c *Consensus) bootstrap(voters ...raft.Server) error {
 	return nil
 }
 
-// HasState reports whether the directory contains a log that Run can resume from. It must not be
-// called while Run is running.
-func (c *Consensus) HasState() (bool, error) {
-	err := checkLog(c.cfg.Dir, filepath.Join(c.cfg.Dir, logFile))
-	if errors.Is(err, ErrNoState) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	s, err := c.openStores(false)
-	if err != nil {
-		return false, err
-	}
-	has, err := s.hasState()
-	return has, errors.Join(err, s.close())
-}
-
 // Run participates in the cluster. It returns nil when ctx is done, or an error if it cannot
 // continue. Before it returns, it tries to transfer leadership to another voter, closes the
 // listener and all connections, and waits for its goroutines to exit.

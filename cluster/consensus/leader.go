@@ -212,12 +212,6 @@ func (c *Consensus) WaitLeader(ctx context.Context) (name, address string, err e
 	}
 }
 
-// IsLeader reports whether this node considers itself the leader.
-func (c *Consensus) IsLeader() bool {
-	r, err := c.currentRaft()
-	return err == nil && r.State() == raft.Leader
-}
-
 // LeadershipTransfer transfers leadership to the most up-to-date voter. A transfer takes
 // milliseconds, whereas electing a replacement for a lost leader takes about a second.
 func (c *Consensus) LeadershipTransfer(ctx context.Context) error {

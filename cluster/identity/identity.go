@@ -4,7 +4,6 @@ import (
 	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -100,43 +99,14 @@ func KeyHash(cert *x509.Certificate) [32]byte { return sha256.Sum256(cert.RawSub
 // especially TLS handshakes. Stored signatures depend on it, so it must never change.
 const signaturePrefix = "jaco node signature 1\x00"
 
-// ErrBadSignature is returned by Verify for an invalid signature.
-var ErrBadSignature = errors.New("bad node signature")
-
 // Sign signs the SHA-256 digest of exported data, such as an audit bundle. It returns the
-// signature, and the certificate that Verify needs to check it.
+// signature, and the certificate that package proof needs to check it.
 func (i *Identity) Sign(digest []byte) (signature, certPEM []byte, err error) {
 	if len(digest) != sha256.Size {
 		return nil, nil, fmt.Errorf("sign digest: want %d bytes, got %d", sha256.Size, len(digest))
 	}
 	c := i.current.Load()
 	return ed25519.Sign(c.key, append([]byte(signaturePrefix), digest...)), encodePEM(pemCertificate, c.certificate.Leaf.Raw), nil
-}
-
-// Verify checks a signature made by Sign, and returns the name of the signing node. The certificate
-// must have been issued by the given CA. It may have expired, because signed records are kept for
-// years. Errors wrap ErrBadSignature or ErrBadCertificate.
-func Verify(authorityPEM, certPEM, digest, signature []byte) (string, error) {
-	ca, cluster, err := parseAuthorityCertificate(authorityPEM)
-	if err != nil {
-		return "", fmt.Errorf("verify node signature: CA certificate: %w", err)
-	}
-	cert, err := parseCertificate(certPEM)
-	if err != nil {
-		return "", fmt.Errorf("verify node signature: %w", err)
-	}
-	node, err := verifyNode(cert, ca, cluster)
-	if err != nil {
-		return "", fmt.Errorf("verify node signature: %w", err)
-	}
-	public, ok := cert.PublicKey.(ed25519.PublicKey)
-	if !ok {
-		return "", fmt.Errorf("verify node signature: %w: not an ed25519 key", ErrBadCertificate)
-	}
-	if len(digest) != sha256.Size || !ed25519.Verify(public, append([]byte(signaturePrefix), digest...), signature) {
-		return "", fmt.Errorf("verify node signature: %w of node %s", ErrBadSignature, node)
-	}
-	return node, nil
 }
 
 // SignReceipt signs a receipt with the node's key, and returns its text. The text includes the

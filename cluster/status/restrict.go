@@ -28,9 +28,6 @@ func (r Reader) MayRead(deployment string) bool {
 	return !r.Partial() || desired.CheckName(folder) == nil && r.Covers(folder, environment)
 }
 
-// MayReadLogs reports whether the reader may see the container logs of a deployment.
-func (r Reader) MayReadLogs(deployment string) bool { return !r.NoLogs && r.MayRead(deployment) }
-
 // Status returns the part of a status that the reader may see. For a partial scope, that is a new document
 // with only the fields that are listed here, so a field that is added to Status stays hidden.
 func (r Reader) Status(all *Status) *Status {
