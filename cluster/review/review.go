@@ -49,6 +49,9 @@ type Change struct {
 	desired.FieldChange
 	// Summarized is set if a sentence of Review.Summary describes the change.
 	Summarized bool `json:"-"`
+	// Redundant is set for an item of a list of signers, such as root.signers.1, because the whole list is a change
+	// too. Only JSON and YAML output include such an item.
+	Redundant bool `json:"-"`
 }
 
 // Of returns the review of a comparison. The policy identifies the signers of the commits.

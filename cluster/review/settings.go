@@ -90,7 +90,7 @@ var policyDangers = map[string]string{
 
 // addSettings adds the values that differ between two versions of a YAML file, and returns the new version.
 func (r *Review) addSettings(src signing.Source, file signing.FileChange) (data []byte, err error) {
-	var settings [2]map[string]string
+	var settings [2]map[string]setting
 	for i, version := range []signing.FileVersion{file.Old, file.New} {
 		if data, err = readFile(src, version); err != nil {
 			return nil, fmt.Errorf("read %s: %w", file.Path, err)
@@ -100,9 +100,9 @@ func (r *Review) addSettings(src signing.Source, file signing.FileChange) (data 
 	all := maps.Clone(settings[0])
 	maps.Copy(all, settings[1])
 	for _, field := range slices.Sorted(maps.Keys(all)) {
-		if before, after := settings[0][field], settings[1][field]; before != after {
+		if before, after := settings[0][field].value, settings[1][field].value; before != after {
 			change := desired.FieldChange{Field: field, Old: hideEncrypted(before), New: hideEncrypted(after), Private: true}
-			r.Changes = append(r.Changes, Change{FieldChange: change})
+			r.Changes = append(r.Changes, Change{FieldChange: change, Redundant: all[field].isListedSigner})
 		}
 	}
 	return data, nil
@@ -115,32 +115,38 @@ func hideEncrypted(value string) string {
 	return value
 }
 
+// setting is a value of a YAML document.
+type setting struct {
+	value          string
+	isListedSigner bool // the value is part of a list of signers
+}
+
 // flatten returns the scalars of a YAML document by their paths, such as "rules.0.approvals". A list of signers is
-// one value. It returns an empty map for an invalid document.
-func flatten(data []byte) map[string]string {
-	settings := map[string]string{}
-	var visit func(path string, value any)
-	visit = func(path string, value any) {
+// also one value. It returns an empty map for an invalid document.
+func flatten(data []byte) map[string]setting {
+	settings := map[string]setting{}
+	var visit func(path string, value any, inSigners bool)
+	visit = func(path string, value any, inSigners bool) {
 		switch value := value.(type) {
 		case map[string]any:
 			for key, child := range value {
-				visit(strings.TrimPrefix(path+"."+key, "."), child)
+				visit(strings.TrimPrefix(path+"."+key, "."), child, inSigners)
 			}
 		case []any:
 			if strings.HasSuffix(path, ".signers") {
-				settings[path] = strings.ReplaceAll(strings.Trim(fmt.Sprint(value), "[]"), " ", ", ")
-				return
+				settings[path] = setting{value: strings.ReplaceAll(strings.Trim(fmt.Sprint(value), "[]"), " ", ", ")}
+				inSigners = true
 			}
 			for i, child := range value {
-				visit(fmt.Sprintf("%s.%d", path, i), child)
+				visit(fmt.Sprintf("%s.%d", path, i), child, inSigners)
 			}
 		default:
-			settings[path] = fmt.Sprint(value)
+			settings[path] = setting{value: fmt.Sprint(value), isListedSigner: inSigners}
 		}
 	}
 	var document map[string]any
 	if yaml.Unmarshal(data, &document) == nil { // the decoder limits the expansion of aliases
-		visit("", document)
+		visit("", document, false)
 	}
 	return settings
 }

@@ -53,7 +53,7 @@ func effectLines(r *review.Review) (lines []string) {
 	lines = append(lines, r.Summary...)
 	for _, c := range r.Changes {
 		switch {
-		case c.Summarized:
+		case c.Summarized, c.Redundant:
 		case c.Service == "":
 			lines = append(lines, c.String())
 		case c.Kind == desired.Added || c.Kind == desired.Removed:
