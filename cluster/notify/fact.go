@@ -353,7 +353,7 @@ func unitName(unit string) string {
 func downReason(s *status.Status, n *cluster.Node) string {
 	for i := range s.Nodes {
 		if s.Nodes[i].Name == n.Name && s.Nodes[i].Reason != "" {
-			return s.Nodes[i].Reason
+			return s.Nodes[i].ShortReason()
 		}
 	}
 	return "no heartbeat since " + n.Since.UTC().Format(time.RFC3339)

@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -22,6 +23,27 @@ type StayingReplica struct {
 	Replica string `json:"replica"` // DEPLOYMENT/SERVICE.SLOT
 	Reason  string `json:"reason"`  // why it cannot move, and what to do
 	Code    Code   `json:"code,omitempty"`
+}
+
+// TextWithReasons is like Text, but adds why the first few replicas stay. It is part of Node.Reason.
+func (d *Drain) TextWithReasons() string {
+	const limit = 4
+	parts := []string{d.Text()}
+	for _, s := range d.Stays[:min(len(d.Stays), limit)] {
+		parts = append(parts, s.Replica+" cannot move: "+s.Reason)
+	}
+	if more := len(d.Stays) - limit; more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more (see `jaco status nodes -o json`)", more))
+	}
+	return cluster.JoinReasons(parts...)
+}
+
+// ShortReason returns Reason without the replicas that stay on a drained node, for output that lists them separately.
+func (s *Node) ShortReason() string {
+	if s.Drain == nil {
+		return s.Reason
+	}
+	return strings.Replace(s.Reason, s.Drain.TextWithReasons(), s.Drain.Text(), 1)
 }
 
 // Summary is like Text, but also names the replicas that stay.

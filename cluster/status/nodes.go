@@ -105,7 +105,7 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 		reasons.add(s.upgradeCode(), soft.Upgrade.Text())
 	}
 	if s.Drain != nil {
-		reasons.add(CodeDraining, s.Drain.Text())
+		reasons.add(CodeDraining, s.Drain.TextWithReasons())
 	}
 	if f := s.Firewall; f != nil && !f.Ready && n.State != cluster.NodeDown && f.Reason != "" && !strings.Contains(n.Reason, f.Reason) {
 		reasons.add(CodeFirewallNotReady, "containers cannot start: "+f.Reason) // the node's record includes this problem only if it persists

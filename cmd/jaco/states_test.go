@@ -198,7 +198,7 @@ var states = map[string]func(*status.Status){
 	"draining":           func(s *status.Status) { s.Nodes[0].Drain = &status.Drain{Moving: 2} },
 	"drained": func(s *status.Status) {
 		s.Nodes[0].Drain.Stays = []status.StayingReplica{{Replica: "gitea/db.1", Reason: "its path is here"}, {Replica: "shop/db.1", Reason: "its volume is here"}}
-		s.Nodes[0].Reason = s.Nodes[0].Drain.Text()
+		s.Nodes[0].Reason = s.Nodes[0].Drain.TextWithReasons()
 	},
 	"down": func(s *status.Status) {
 		s.Nodes[1].State, s.Nodes[1].HeartbeatAge, s.Nodes[1].Reason = cluster.NodeDown, new(90.5), "the whole reason"

@@ -58,7 +58,7 @@ func (w problemWriter) node(st *status.Status, n *status.Node) {
 	fmt.Fprintln(w.out)
 	p := st.NodeProblem(n)
 	if p == nil || w.wide || n.State != cluster.NodeDown {
-		w.text("", "    ", n.Name+": "+n.Reason)
+		w.text("", "    ", n.Name+": "+n.ShortReason())
 	}
 	switch {
 	case p == nil:
