@@ -1,6 +1,8 @@
 package adopt
 
 import (
+	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -10,6 +12,8 @@ import (
 	"testing"
 
 	"filippo.io/age"
+	"filippo.io/age/armor"
+	"filippo.io/age/plugin"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/agent"
@@ -141,6 +145,40 @@ func TestEncrypterRefusesUnusableKeys(t *testing.T) {
 		_, err := (&encrypter{recipients: []string{key}}).encrypt(t.Context(), "shop", "token.sops.txt", []byte("x"))
 		if err == nil || strings.Contains(err.Error(), private) {
 			t.Errorf("key %.10q: error %v", key, err)
+		}
+	}
+}
+
+// plainPlugin is an age plugin whose stanza holds the file key in plaintext.
+const plainPlugin = `#!/bin/sh
+while read -r line && [ "$line" != "-> done" ]; do
+  [ "$line" != "-> wrap-file-key" ] || read -r key
+done
+printf -- '-> recipient-stanza 0 plain\n%s\n-> done\n\n' "$key"
+cat >/dev/null
+`
+
+// plainIdentity decrypts the files of plainPlugin.
+type plainIdentity struct{}
+
+func (plainIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) { return stanzas[0].Body, nil }
+
+func TestEncrypterRunsAgePlugin(t *testing.T) {
+	bin := t.TempDir()
+	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+	node := rig.Must[*age.X25519Identity](t)(age.GenerateX25519Identity())
+	e := &encrypter{recipients: []string{plugin.EncodeRecipient("plain", []byte("public")), node.Recipient().String()}}
+	_, err := e.encrypt(t.Context(), "shop", "token.sops.txt", []byte("secret"))
+	wantParts(t, fmt.Sprint(err), "age-plugin-plain")
+
+	check(t, os.WriteFile(filepath.Join(bin, "age-plugin-plain"), []byte(plainPlugin), 0o700))
+	data := rig.Must[[]byte](t)(e.encrypt(t.Context(), "shop", "token.sops.txt", []byte("secret")))
+	file := rig.Must[*sops.File](t)(sops.Parse("token.sops.txt", data))
+	for i, reader := range []age.Identity{plainIdentity{}, node} {
+		wrapped := rig.Must[io.Reader](t)(age.Decrypt(armor.NewReader(strings.NewReader(file.WrappedKeys()[i].Armored)), reader))
+		plaintext := rig.Must[*sops.Plaintext](t)(file.Decrypt(rig.Must[[]byte](t)(io.ReadAll(wrapped))))
+		if got := rig.Must[[]byte](t)(plaintext.Bytes()); string(got) != "secret" {
+			t.Errorf("recipient %d decrypts %q", i, got)
 		}
 	}
 }
