@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
@@ -180,6 +181,7 @@ func (v *bundleVerifier) verifyClaim(claim bundledClaim) (BundleClaim, error) {
 			v.warn("claim %d of commit %s is valid at its stated time, but that time is disputed by %s", claim.Number, claim.Commit.Short(), reported.TimeDisputed)
 		}
 		reported.setVerdict(v.tracks[valid].at, results[valid].verdict)
+		reported.setTagSigners(v.objects, v.tracks[valid].at, results[valid].verdict)
 	}
 	v.tracks = advanceTracks(v.tracks, results, claim.Claim, reported.TimeDisputed != "", refused)
 	return reported, nil
@@ -199,15 +201,53 @@ func (c *BundleClaim) setVerdict(from signing.Position, verdict *signing.Verdict
 	c.Reanchored = c.Reanchored || verdict.Reanchored != nil
 }
 
+// setTagSigners names the signer of each tag that counted. The name comes from the first policy that lists the
+// key, among those in force during the claim. For example, bob may have approved the policy that removes him.
+func (c *BundleClaim) setTagSigners(objects signing.Source, from signing.Position, verdict *signing.Verdict) {
+	if len(verdict.Tags) == 0 {
+		return
+	}
+	for _, commit := range slices.Concat([]signing.Hash{from.PolicyCommit()}, verdict.Policies, []signing.Hash{verdict.Position.PolicyCommit()}) {
+		trust, err := signing.LoadTrust(objects, commit)
+		if err != nil {
+			continue // the caller reports a failure to read an object
+		}
+		for i := range c.Tags {
+			if tag := &c.Tags[i]; tag.Signer == "" && slices.Contains(verdict.Tags, tag.ID) {
+				tag.Signer = tagSigner(objects, trust, tag.ID, c.Time)
+			}
+		}
+	}
+}
+
+// tagSigner returns the name under which a policy lists the signer of a tag, or "".
+func tagSigner(objects signing.Source, trust *signing.Trust, id signing.Hash, now time.Time) string {
+	tag, err := readTag(objects, id)
+	if err != nil {
+		return ""
+	}
+	signer, err := trust.TagSigner(tag, now)
+	if err != nil {
+		return ""
+	}
+	return signer
+}
+
+func readTag(objects signing.Source, id signing.Hash) (*signing.Tag, error) {
+	data, err := signing.ReadObject(objects, id, signing.TagObject)
+	if err != nil {
+		return nil, err
+	}
+	return signing.DecodeTag(data)
+}
+
 // tagsOf returns the ids and names of a claim's approval tags.
 func (v *bundleVerifier) tagsOf(claim cluster.Claim) []BundleTag {
 	tags := []BundleTag{}
 	for _, id := range claim.Tags {
 		tag := BundleTag{ID: id}
-		if data, err := signing.ReadObject(v.objects, id, signing.TagObject); err == nil {
-			if decoded, err := signing.DecodeTag(data); err == nil {
-				tag.Name = decoded.Name
-			}
+		if decoded, err := readTag(v.objects, id); err == nil {
+			tag.Name = decoded.Name
 		}
 		tags = append(tags, tag)
 	}

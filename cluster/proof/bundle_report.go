@@ -90,6 +90,8 @@ type BundleRequest struct {
 type BundleTag struct {
 	ID   signing.Hash `json:"id"`
 	Name string       `json:"name"` // without "refs/tags/"; "" if the object is not a tag
+	// Signer is set if the tag counted, unless only a trust policy that is not in force lists its key.
+	Signer string `json:"signer,omitempty"`
 }
 
 // BundleSignature is one valid signature over the bundle's head.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hiddeco/sshsig"
@@ -92,7 +93,9 @@ func (r *signedRig) claimTags(named, judged []signing.Hash) {
 // in the report.
 func TestBundleWithTags(t *testing.T) {
 	r, tag := approvedRig(t)
-	r.claimTags([]signing.Hash{tag}, []signing.Hash{tag})
+	ignored := r.signedTag("approve/blog/1", r.At.Commit, clustertest.Key("alice"))
+	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
+	r.claimTags([]signing.Hash{ignored, tag}, []signing.Hash{tag})
 	if waits(r.At, "shop") {
 		t.Fatalf("the change still waits: %+v", r.At.Units["shop"])
 	}
@@ -101,8 +104,43 @@ func TestBundleWithTags(t *testing.T) {
 		t.Fatal(err)
 	}
 	last := report.Claims[len(report.Claims)-1]
-	if diff := cmp.Diff([]BundleTag{{ID: tag, Name: "approve/shop/1"}}, last.Tags); diff != "" {
+	want := []BundleTag{{ID: ignored, Name: "approve/blog/1"}, {ID: tag, Name: "approve/shop/1", Signer: "bob"}}
+	if diff := cmp.Diff(want, last.Tags); diff != "" {
 		t.Errorf("tags (-want +got):\n%s", diff)
+	}
+}
+
+// TestBundleNamesApproverOfUnsignedCommit covers a claim whose only signature is on a tag.
+func TestBundleNamesApproverOfUnsignedCommit(t *testing.T) {
+	r := newSignedRig(t)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease4})
+	claim := func(commit signing.Hash, tags ...signing.Hash) {
+		r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
+		rules := cluster.RulesOf(cluster.FormatRelease4)
+		verdict, err := signing.Verify(r.Objects, r.At, commit, cluster.VerifyOptions(rules, r.Now.Add(time.Second), "main", tags))
+		if err != nil {
+			t.Fatal(err)
+		}
+		content, err := cluster.ReadContent(r.Objects, verdict.Position, rules, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		last, _ := r.State.Read().LastClaim()
+		r.Must(&cluster.AdvanceRevision{Claim: cluster.Claim{Number: last.Number + 1, From: r.At.Commit, Commit: commit, Digest: content.Digest, Tags: tags}})
+		r.At = verdict.Position
+	}
+	files := clustertest.Fleet(t, "shop:3")
+	files["trust.yaml"] = strings.Replace(files["trust.yaml"], "version: 1", "version: 2\nunsigned_commits: wait", 1)
+	claim(r.History.Commit(r.At.Commit, files, "wait", clustertest.Key("alice")))
+	files["deployments/shop/compose.yaml"] = "services:\n  api:\n    image: shop:4\n"
+	unsigned := r.History.Commit(r.At.Commit, files, "change", nil)
+	claim(unsigned, r.signedTag("approve/shop/1", unsigned, clustertest.Key("alice")))
+	report, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last := report.Claims[len(report.Claims)-1]; len(last.Signers) > 0 || last.Tags[0].Signer != "alice" {
+		t.Errorf("got %+v, want only alice's tag", last)
 	}
 }
 

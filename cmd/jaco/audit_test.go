@@ -45,6 +45,19 @@ func TestBundleReportShowsRefusedClaims(t *testing.T) {
 	}
 }
 
+func TestBundleReportNamesTagSigners(t *testing.T) {
+	var out strings.Builder
+	check(t, showBundleReport(&out, &proof.BundleReport{}, listOf(t,
+		proof.BundleClaim{Number: 1, Commits: 1, Tags: []proof.BundleTag{{Signer: "carol"}}},
+		proof.BundleClaim{Number: 2, Commits: 1, Signers: []string{"alice"}, Tags: []proof.BundleTag{{Signer: "bob"}, {}, {Signer: "bob"}}},
+	), "table"))
+	for _, want := range []string{"  carol (tag)\n", "  alice, bob (tag)\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("want %q in:\n%s", want, out.String())
+		}
+	}
+}
+
 func TestBundleReportListsRequests(t *testing.T) {
 	var out strings.Builder
 	check(t, showBundleReport(&out, &proof.BundleReport{Requests: []proof.BundleRequest{

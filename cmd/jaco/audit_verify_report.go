@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -83,9 +84,17 @@ func printBundleSummary(out io.Writer, report *proof.BundleReport, claims int) {
 }
 
 func claimRow(c proof.BundleClaim) []terminal.Cell {
-	signed := terminal.TextCell(strings.Join(c.Signers, ", "))
+	names := slices.Clone(c.Signers)
+	for _, tag := range c.Tags {
+		if tag.Signer != "" {
+			names = append(names, tag.Signer+" (tag)")
+		}
+	}
+	slices.Sort(names)
+	signers := strings.Join(slices.Compact(names), ", ")
+	signed := terminal.TextCell(signers)
 	if len(c.Reapproved) > 0 {
-		signed = terminal.TextCell(strings.TrimSpace(strings.Join(c.Signers, ", ") + " (reapproved: " + strings.Join(c.Reapproved, ", ") + ")"))
+		signed = terminal.TextCell(strings.TrimSpace(signers + " (reapproved: " + strings.Join(c.Reapproved, ", ") + ")"))
 	}
 	if c.Refused != "" {
 		signed = terminal.Cell{Text: terminal.Sanitize("refused: " + c.Refused), Colour: terminal.Red}
