@@ -56,6 +56,20 @@ func readAll(t *testing.T, dir string) map[string]string {
 
 var noon = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
+// saver returns a function that saves a cluster's backup in a target with the password "secret".
+func saver(t *testing.T, target, clusterID string) func(deployment, volume string, in archive.Input) {
+	key, err := cluster.NewBackupTargetKey("secret")
+	must(t, err)
+	client := archive.New("/proc/self/exe", t.TempDir(), archive.Config{})
+	return func(deployment, volume string, in archive.Input) {
+		password, err := key.Password(deployment)
+		must(t, err)
+		place := archive.Place{Path: target, Folder: cluster.BackupFolder(deployment, password), Password: password}
+		_, err = client.Save(t.Context(), place, archive.Source{Cluster: clusterID, Deployment: deployment, Volume: volume}, in)
+		must(t, err)
+	}
+}
+
 // newTarget returns a target with the password "secret". It has files and two dumps of shop@prod, and a dump of shop@staging.
 func newTarget(t *testing.T) string {
 	target, volume := t.TempDir(), t.TempDir()
@@ -65,16 +79,7 @@ func newTarget(t *testing.T) string {
 	}
 	must(t, os.Chmod(filepath.Join(volume, "photos/cat.jpg"), 0o755|fs.ModeSetuid))
 	must(t, os.Symlink("..", filepath.Join(volume, "up")))
-	key, err := cluster.NewBackupTargetKey("secret")
-	must(t, err)
-	client := archive.New("/proc/self/exe", t.TempDir(), archive.Config{})
-	save := func(deployment, name string, in archive.Input) {
-		password, err := key.Password(deployment)
-		must(t, err)
-		place := archive.Place{Path: target, Folder: cluster.BackupFolder(deployment, password), Password: password}
-		_, err = client.Save(t.Context(), place, archive.Source{Cluster: "0123456789abcdef", Deployment: deployment, Volume: name}, in)
-		must(t, err)
-	}
+	save := saver(t, target, "0123456789abcdef")
 	prod := archive.Labels{Environment: "prod"}
 	save("shop", "uploads", archive.Input{Directory: volume, At: noon, Labels: prod})
 	save("shop", "data", archive.Input{Stream: strings.NewReader("good"), At: noon, Labels: prod})
@@ -130,4 +135,33 @@ func TestRun(t *testing.T) {
 	if !maps.Equal(readAll(t, target), saved) {
 		t.Error("the target has changed")
 	}
+}
+
+func TestBackupsFromBeforeEnvironments(t *testing.T) {
+	target := t.TempDir()
+	save := saver(t, target, "0123456789abcdef")
+	dump := func(text string, hours time.Duration, environment string) archive.Input {
+		return archive.Input{Stream: strings.NewReader(text), At: noon.Add(hours * time.Hour), Labels: archive.Labels{Environment: environment}}
+	}
+	// extract checks the dump of noon, and whether the output has a warning. The dump "" means a failure.
+	extract := func(environment, want string, warns bool) {
+		t.Helper()
+		r := Request{Folder: "shop", Environment: environment, Volume: "data", Time: noon, Directory: t.TempDir()}
+		var out strings.Builder
+		err := Run(t.Context(), &out, fmt.Appendf(nil, "path: %s\npassword: secret\n", target), &r)
+		got := readAll(t, r.Directory)["data.dump"]
+		if got != want || (err != nil) != (want == "") || strings.Contains(out.String(), "Warning") != warns {
+			t.Errorf("shop@%s: got the dump %q, want %q: %v\n%s", environment, got, want, err, &out)
+		}
+	}
+	save("shop", "data", dump("before", 0, ""))
+	extract("prod", "before", true)
+
+	save("shop--staging", "data", dump("staging without a label", 0, ""))
+	extract("staging", "staging without a label", false)
+
+	save("shop", "data", dump("after", 1, "prod"))
+	saver(t, target, "fedcba9876543210")("shop", "data", dump("another cluster", 0, ""))
+	extract("prod", "before", false)
+	extract("qa", "", false)
 }
