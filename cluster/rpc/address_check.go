@@ -30,7 +30,7 @@ type AddressChoice struct {
 	// Address is the value of --advertise-address. If it is zero, jacod chooses an address.
 	Address netip.Addr
 	// Command is the operator's command line without that flag and without secrets. Error messages
-	// repeat it.
+	// repeat it. It is "" if a script runs init, and jacod then chooses the first of several private addresses.
 	Command string
 }
 

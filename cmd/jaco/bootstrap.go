@@ -92,6 +92,9 @@ cluster refuses.`,
 			if request.Address, err = addressChoice(cmd, flags.address); err != nil {
 				return err
 			}
+			if !terminal.IsTerminal(cmd.InOrStdin()) {
+				request.Address.Command = "" // a script cannot choose among several addresses
+			}
 			if flags.repo == "" {
 				err = flags.merges.complete(cmd, request)
 			} else {

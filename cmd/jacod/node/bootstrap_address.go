@@ -33,8 +33,8 @@ func newAddressChooser(settings config.Config, addresses func() ([]host.Address,
 }
 
 // choose returns the first of these: the address from the flag or jacod.yaml, the address from which
-// a member saw this machine connect, or the only candidate among the interfaces. The parameter seen
-// is "" if no member has reported an address.
+// a member saw this machine connect, or the only candidate among the interfaces. A script gets the first of several
+// private candidates. The parameter seen is "" if no member has reported an address.
 func (c addressChooser) choose(seen string) (netip.Addr, error) {
 	configured, _ := netip.ParseAddr(c.settings.AdvertiseAddress) // zero if it is not set
 	if flag := c.request.Address; flag.IsValid() && configured.IsValid() && flag != configured {
@@ -48,10 +48,10 @@ func (c addressChooser) choose(seen string) (netip.Addr, error) {
 	if source, err := netip.ParseAddr(seen); err == nil && source.IsGlobalUnicast() {
 		return source, nil
 	}
-	switch candidates := host.Candidates(c.settings, c.here); len(candidates) {
-	case 0:
+	switch candidates := host.Candidates(c.settings, c.here); {
+	case len(candidates) == 0:
 		return netip.Addr{}, fmt.Errorf("%w: bring the network up, or pass --advertise-address", host.ErrNoAddress)
-	case 1:
+	case len(candidates) == 1, c.request.Command == "" && candidates[0].Address.IsPrivate():
 		return candidates[0].Address, nil
 	default:
 		return netip.Addr{}, errors.New("this machine has several addresses. Run the command with the address at which other nodes can reach it:" +

@@ -67,6 +67,20 @@ func wantRefusal(t *testing.T, err error, parts ...string) {
 	}
 }
 
+func TestScriptGetsFirstPrivateAddress(t *testing.T) {
+	choose := func(eth0, eth1 string) (netip.Addr, error) {
+		return addressChooser{here: []host.Address{
+			{Interface: "eth1", Address: netip.MustParseAddr(eth1)},
+			{Interface: "eth0", Address: netip.MustParseAddr(eth0)},
+		}}.choose("")
+	}
+	if address, err := choose("192.168.1.5", "10.0.0.5"); err != nil || address.String() != "192.168.1.5" {
+		t.Errorf("got the address %s: %v", address, err)
+	}
+	_, err := choose("203.0.113.1", "198.51.100.1")
+	wantRefusal(t, err, "--advertise-address 203.0.113.1")
+}
+
 func TestInitKeepsAddressBehindNAT(t *testing.T) {
 	var routes testRoutes
 	n := routes.newNode(t, "n1", "eth0=10.0.2.15", "eth1=192.168.56.4")
