@@ -42,10 +42,16 @@ func TestMain(m *testing.M) {
 // The listen command sets $SERVER to the port's address and $CA_HASH to the CA's hash. It writes
 // read.token, expired.token, revoked.token, foreign.token and join.token.
 func TestScripts(t *testing.T) {
+	params := scriptParams(t, "testdata/script")
+	params.UpdateScripts = *update
+	testscript.Run(t, params)
+}
+
+// scriptParams returns the settings and commands for the scripts in a directory.
+func scriptParams(t *testing.T, dir string) testscript.Params {
 	signed := newSignedCluster(t)
-	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata/script",
-		UpdateScripts:       *update,
+	return testscript.Params{
+		Dir:                 dir,
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(env *testscript.Env) error {
@@ -65,7 +71,7 @@ func TestScripts(t *testing.T) {
 			},
 			"anchor": func(ts *testscript.TestScript, _ bool, args []string) { ts.Setenv(args[0], signed.anchor.String()) },
 		},
-	})
+	}
 }
 
 // memberKey is the key of a script's fakeMember in testscript.Env.Values.
