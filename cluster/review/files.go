@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -25,13 +26,19 @@ type File struct {
 	ShortDiff string `json:"-"`
 }
 
+// changedLines returns the added and removed lines of the diff.
+func (f File) changedLines() []string {
+	isContext := func(line string) bool { return line[0] != '+' && line[0] != '-' }
+	return slices.DeleteFunc(slices.Collect(strings.Lines(f.Diff)), isContext)
+}
+
 // diffFile compares two versions of a file line by line, even if the file is binary.
 func diffFile(src signing.Source, change signing.FileChange) (File, error) {
 	file := File{Path: Printable(change.Path), Note: describeModes(change)}
 	before, errBefore := readFile(src, change.Old)
 	after, errAfter := readFile(src, change.New)
 	if err := errors.Join(errBefore, errAfter); err != nil {
-		return file, err
+		return file, fmt.Errorf("read %s: %w", change.Path, err)
 	}
 	file.Diff = hunks(before, after)
 	file.ShortDiff = hideCiphertext(src, change, file.Diff)

@@ -228,8 +228,12 @@ func (f *Forecast) outcomeOf(unit string, m merge, p *signing.Prediction) Outcom
 		o.State = Unchanged
 	default:
 		o.State, o.Have, o.Effect = Approved, append(o.Have, signerNames(state.Signers)...), effectOf(unit, v)
-		if err := checkDeployment(p, p.Trust, unit); err != nil && slices.Contains(v.Approved, unit) {
+		needsTags := len(v.Tags) > len(f.branch.Verdict.Tags)
+		if err := f.checkDeployment(p, p.Trust, unit); err != nil && slices.Contains(v.Approved, unit) {
 			o.State, o.Reason = Refused, oneLine(problemsOf(err)[:1].Error())
+		} else if needsTags && f.PullRequest != nil && f.PullRequest.Stack != nil {
+			folder, environment := v.Position.Locate(unit)
+			f.PullRequest.Stack.adjust(&o, folder, environment)
 		}
 	}
 	if m.planned != nil { // the planned commit's id would mean nothing to the reader

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -99,13 +100,13 @@ func (f *Forecast) releases(before, after *signing.Prediction, except string) (r
 func (f *Forecast) releaseReason(unit string, before, after *signing.Prediction) string {
 	was, now := before.Verdict.Position.Units[unit], after.Verdict.Position.Units[unit]
 	changed, newPolicy := was.Tree != now.Tree, before.Trust.Digest != after.Trust.Digest
-	if !changed && !newPolicy || checkDeployment(after, after.Trust, unit) != nil {
+	if !changed && !newPolicy || f.checkDeployment(after, after.Trust, unit) != nil {
 		return ""
 	}
 	if changed {
 		return "the waiting change " + cmp.Or(effectOf(unit, after.Verdict), "starts") + Outcome{Have: signerNames(now.Signers)}.approvals()
 	}
-	if err := checkDeployment(after, before.Trust, unit); err != nil {
+	if err := f.checkDeployment(after, before.Trust, unit); err != nil {
 		var fields []string
 		for _, problem := range problemsOf(err) {
 			fields = append(fields, cmp.Or(problem.Field, problem.File))
@@ -120,16 +121,14 @@ func (f *Forecast) releaseReason(unit string, before, after *signing.Prediction)
 
 // checkDeployment returns an error if a policy refuses the approved files of a deployment, or if they are invalid.
 // It does not check conflicts with other deployments.
-func checkDeployment(p *signing.Prediction, trust *signing.Trust, unit string) error {
+func (f *Forecast) checkDeployment(p *signing.Prediction, trust *signing.Trust, unit string) error {
 	at := p.Verdict.Position
 	u := at.Units[unit]
 	if unit == signing.ClusterUnit || u.Tree.IsZero() {
 		return nil
 	}
-	_, err := desired.CompileWith(signing.NewTreeFS(p.Source, u.Tree), unit, "deployments/"+cmp.Or(u.Folder, unit), desired.Options{
-		Environment: u.Environment, Privileges: trust.UnitPrivileges(at, unit), ImagesPinned: trust.ImagesPinned, Reserved: trust.For(at, unit),
-		Strict: true, TakeOver: func(desired.Need) string { return "" },
-	})
+	options := claimcheck.CompileOptions(f.Options.Rules, trust, at, unit)
+	_, err := claimcheck.Compile(signing.NewTreeFS(p.Source, u.Tree), unit, u, options)
 	return err
 }
 

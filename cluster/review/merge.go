@@ -2,6 +2,7 @@ package review
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/signing"
@@ -40,6 +41,34 @@ type PullRequest struct {
 	Conflicts bool
 	// Direct is set if the author will push the commits without a forge.
 	Direct bool
+	// Stack is set if the pull request builds on another pull request.
+	Stack *Stack
+}
+
+// Stack describes the pull request below a stacked pull request. A tag approves a change from one content to another. Once
+// the lower pull request is merged, the branch no longer has the content from which the upper pull request's tags start.
+type Stack struct {
+	Below string // the lower branch
+	// Scopes lists the units that both pull requests change, by their names in tags.
+	Scopes []string
+	// MayBeDeployed is set if the lower branch may be a cluster's branch instead of a pull request.
+	MayBeDeployed bool
+}
+
+// adjust corrects the outcome of a unit that tags would approve if the pull request were not stacked.
+func (s *Stack) adjust(o *Outcome, folder, environment string) {
+	if !slices.Contains(s.Scopes, folder) && !slices.Contains(s.Scopes, signing.QualifiedName(folder, environment)) {
+		return
+	}
+	advice := "Merge " + s.Below + " first. Then rebase this pull request, and review it again."
+	if s.MayBeDeployed {
+		o.Effect = "is approved for a cluster that follows " + s.Below
+		o.Notes = append(o.Notes, "If "+s.Below+" is another pull request, this change will wait after both merges. "+advice)
+		return
+	}
+	o.State = Waits
+	o.Reason = "the pull request is stacked on " + s.Below + ", and its approvals may stop counting once that branch is merged"
+	o.Notes = append(o.Notes, advice)
 }
 
 // merge is one way to merge a pull request. The field planned is nil for a fast-forward.

@@ -9,8 +9,10 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -56,26 +58,70 @@ type Change struct {
 
 // Of returns the review of a comparison. The policy identifies the signers of the commits.
 func Of(c *signing.Comparison, trust *signing.Trust, now time.Time) (*Review, error) {
-	r := &Review{Name: c.Scope, Base: c.Base, Head: c.Head, Dangers: []string{}, Commits: []Commit{}, Changes: []Change{}, Files: []File{}}
+	return OfMerge(c, c, trust, now)
+}
+
+// OfMerge returns the review of a pull request. The comparison proposed leads from the pull request's fork to its head, and
+// supplies the commits. The comparison merged leads from the branch to the merge, and supplies the diff, the effects and the
+// dangers. It is nil if the merge does not change the unit.
+func OfMerge(proposed, merged *signing.Comparison, trust *signing.Trust, now time.Time) (*Review, error) {
+	r := &Review{
+		Name: proposed.Scope, Base: proposed.Base, Head: proposed.Head,
+		Dangers: []string{}, Commits: []Commit{}, Changes: []Change{}, Files: []File{},
+	}
+	if err := r.addCommits(proposed, trust, now); err != nil {
+		return nil, err
+	}
+	if merged != nil {
+		if err := r.addContent(merged, trust); err != nil {
+			return nil, err
+		}
+	}
+	if merged == proposed {
+		return r, nil
+	}
+	return r, r.addAbsorbedLines(proposed)
+}
+
+func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
 	for _, change := range c.Files {
 		file, err := diffFile(c.Source, change)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", change.Path, err)
+			return err
 		}
 		r.Files = append(r.Files, file)
 	}
-	if err := r.addCommits(c, trust, now); err != nil {
-		return nil, err
-	}
 	switch c.Unit {
 	case signing.TrustUnit:
-		return r, r.addPolicyChanges(c)
+		return r.addPolicyChanges(c)
 	case signing.ClusterUnit:
-		return r, r.addClusterChanges(c)
+		return r.addClusterChanges(c)
 	}
 	r.addSecretsSummary(c, trust)
 	r.addDeploymentChanges(c)
-	return r, nil
+	return nil
+}
+
+// addAbsorbedLines adds the pull request's own diff of each file in which the merge changes other lines. For example, the
+// branch may already have one of the pull request's edits. A tag approves that edit too, so the reviewer must see it.
+func (r *Review) addAbsorbedLines(proposed *signing.Comparison) error {
+	shown := map[string]File{}
+	for _, file := range r.Files {
+		shown[file.Path] = file
+	}
+	for _, change := range proposed.Files {
+		file, err := diffFile(proposed.Source, change)
+		if err != nil {
+			return err
+		}
+		other, found := shown[file.Path]
+		if found && other.Note == file.Note && slices.Equal(other.changedLines(), file.changedLines()) {
+			continue
+		}
+		file.Note = strings.TrimPrefix(file.Note+"; the pull request's own diff, which your tag approves, differs from the merge", "; ")
+		r.Files = append(r.Files, file)
+	}
+	return nil
 }
 
 func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now time.Time) error {
@@ -156,7 +202,8 @@ func compile(c *signing.Comparison, content signing.Content, files fs.FS) (*desi
 	if content.Tree.IsZero() {
 		return nil, nil
 	}
-	return desired.CompileWith(files, c.Unit, folderOf(c), desired.Options{Ungated: true, Strict: true, Environment: content.Environment})
+	unit := signing.Unit{Folder: c.Folder, Environment: content.Environment}
+	return claimcheck.Compile(files, c.Unit, unit, desired.Options{Ungated: true, Strict: true})
 }
 
 func folderOf(c *signing.Comparison) string { return "deployments/" + cmp.Or(c.Folder, c.Unit) }

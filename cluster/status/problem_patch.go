@@ -19,7 +19,7 @@ func ShellName(name string) string {
 // patchCommand returns the command that applies the fix for a deployment in a clone. The name is "" for the trust policy.
 func patchCommand(name string) string {
 	if name == "" {
-		return "jaco status --patch | git apply"
+		return "jaco status trust --patch | git apply"
 	}
 	return "jaco status " + ShellName(name) + " --patch | git apply"
 }

@@ -19,7 +19,7 @@ func TestMissingPrivilegeAdvisesAPatch(t *testing.T) {
 }
 
 func TestForgottenVersionAdvisesAPatch(t *testing.T) {
-	for forgotten, want := range map[bool]string{true: "jaco status --patch | git apply", false: "git restore"} {
+	for forgotten, want := range map[bool]string{true: "jaco status trust --patch | git apply", false: "git restore"} {
 		p := reviewedStatus(&verified.View{TrustVersionForgotten: forgotten}, signing.Pending{Unit: signing.TrustUnit, Invalid: true, Command: "git restore"})
 		if p.NextStep() != want || p.Command != "git restore" {
 			t.Errorf("the next step is %q, want %q, for %+v", p.NextStep(), want, p)

@@ -126,7 +126,7 @@ type Pending struct {
 	// Invalid is set if the trust policy on the branch needs a new commit, and no approval would help.
 	// Command then restores the policy in force, or is empty.
 	Invalid bool `json:"invalid,omitempty"`
-	// Patchable is set if the policy's version was not increased, which "jaco status --patch" fixes.
+	// Patchable is set if the policy's version was not increased, which "jaco status trust --patch" fixes.
 	Patchable bool `json:"patchable,omitempty"`
 }
 

@@ -2,7 +2,6 @@ package verifier
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -283,8 +282,8 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 		}
 		return result, nil
 	}
-	gate.Environment = key.environment
-	result.deployment, result.invalid = desired.CompileWith(signing.NewTreeFS(watched, tree), name, "deployments/"+cmp.Or(key.folder, name), gate)
+	unit := signing.Unit{Folder: key.folder, Environment: key.environment}
+	result.deployment, result.invalid = claimcheck.Compile(signing.NewTreeFS(watched, tree), name, unit, gate)
 	if watched.err != nil {
 		return nil, fmt.Errorf("compile %s: %w", name, watched.err)
 	}

@@ -9,27 +9,13 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// privilegesOf returns the compiler options that enforce a trust policy's restrictions on a
-// deployment with the given privileges. The options let the deployment take over any volume from another deployment.
-// Takeovers are checked separately by refuseTakeOvers, and only once, because a deployment keeps a
-// volume that it has taken over. The policy must be the result of Trust.For.
-func privilegesOf(trust *signing.Trust, privileges []string) desired.Options {
-	return desired.Options{
-		Privileges: privileges, ImagesPinned: trust.ImagesPinned, Reserved: trust,
-		TakeOver: func(desired.Need) string { return "" },
-	}
-}
-
-// gate returns the result of privilegesOf for a unit, under the policy after the evaluation.
+// gate returns the compiler options for a unit, under the policy after the evaluation.
 func (e *Evaluation) gate(name string) desired.Options {
-	options := privilegesOf(e.Trust.For(e.Verdict.Position, name), e.privileges(name))
-	options.Strict = e.Rules >= signing.RulesChanges
-	return options
+	return claimcheck.CompileOptions(e.Rules, e.Trust, e.Verdict.Position, name)
 }
 
 // policyDigest returns the value of InvalidPin.Policy for a revision that does not compile now.
@@ -54,7 +40,7 @@ func (e *Evaluation) privileges(name string) []string {
 // policy, for example by using a privilege that was withdrawn. It does not consider approvals. An
 // outdated deployment keeps running. The policy must be the result of Trust.For.
 func Outdated(trust *signing.Trust, d *desired.Deployment) error {
-	return d.Gate(privilegesOf(trust, trust.FolderPrivileges(cmp.Or(d.Folder, d.Name), d.Name)))
+	return d.Gate(claimcheck.PolicyOptions(trust, trust.FolderPrivileges(cmp.Or(d.Folder, d.Name), d.Name)))
 }
 
 // candidates returns the sorted names of the units to compile. They are the newly approved units,
@@ -108,15 +94,15 @@ func (e *Evaluation) refuseConflicts(
 			next[name] = result.deployment
 		}
 	}
-	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone, SeparateEnvironments: e.Rules >= signing.RulesChanges}
+	terms := claimcheck.ConflictTerms(e.Rules)
+	terms.Rank = e.ranks(next)
+	terms.Privileges = e.privileges
+	terms.Gone = gone
 	terms.Released, terms.Renamed = record.Released, map[string]string{}
 	for name := range next {
 		if review := e.reviewOf(name); gone[review.Renamed] != nil && takeOvers.MayApprove(review.Renamed, review.Renamers) {
 			terms.Renamed[name] = review.Renamed
 		}
-	}
-	if limited {
-		terms.MaxSize = verified.MaxFleetSize(e.Rules)
 	}
 	if terms.Cluster, err = e.clusterSettings(src, results); err != nil {
 		return err

@@ -261,6 +261,9 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 	for _, waiting := range report.Waiting {
 		fmt.Fprintf(out, "%s\n  Run `jaco status sync` to see the approval command.\n", waiting)
 	}
+	if report.Doubt != "" {
+		fmt.Fprintln(out, "Warning:", report.Doubt)
+	}
 	if len(report.Problems) == 0 {
 		return nil
 	}

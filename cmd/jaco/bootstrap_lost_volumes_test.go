@@ -9,6 +9,7 @@ import (
 
 // lostVolumes is the state of testdata/script/restore_volumes.txtar.
 func lostVolumes(s *status.Status) {
+	s.Cluster.Environments = []string{"prod"}
 	s.Deployments[0].Folder, s.Deployments[0].Environment = "blog", "prod" // its folder has no environments
 	s.Deployments[1].Folder, s.Deployments[1].Environment = "shop", "prod"
 	add := func(deployment, volume string, lost status.LostVolume) {

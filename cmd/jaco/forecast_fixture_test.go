@@ -233,6 +233,7 @@ type verifyingNode struct {
 	pending  []signing.Pending
 	outdated []signing.Reapproval
 	actions  map[string][]status.Action // by deployment
+	rollback *status.Deployment         // if set, the status of shop
 }
 
 func (n *verifyingNode) Position() rpc.Position {
@@ -255,7 +256,11 @@ func (n *verifyingNode) Status() *status.Status {
 		Sync:    status.Sync{Branch: "main", Head: n.tip.String(), Accepted: n.at.Commit.String(), Signers: []string{"alice"}},
 	}
 	for name, u := range n.at.Units {
-		st.Deployments = append(st.Deployments, status.Deployment{Name: name, Environment: u.Environment, Actions: n.actions[name]})
+		d := status.Deployment{Name: name, Environment: u.Environment, Actions: n.actions[name]}
+		if name == "shop" && n.rollback != nil {
+			d = *n.rollback
+		}
+		st.Deployments = append(st.Deployments, d)
 	}
 	for _, o := range n.outdated {
 		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})

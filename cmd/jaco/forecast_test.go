@@ -99,6 +99,17 @@ func TestReviewAsksForEachEnvironment(t *testing.T) {
 	}, "prod", "staging")
 }
 
+// A script for 0.4.0 answers once, and a script for 0.5.0 answers each question.
+func TestSingleAnswerApprovesEveryEnvironment(t *testing.T) {
+	for input, waiting := range map[string][]string{"y\n": nil, "y": nil, "y\ny\ny\n": nil, "y\n\n": {"shop--staging"}, "n\n": {"shop", "shop--staging"}} {
+		m := newTeam(t, teamRules(1), "prod", "staging")
+		m.propose(shopFile, "s/a0/a1/")
+		m.as("bob").run(input, signHead)
+		m.squash()
+		m.wantWaiting(waiting...)
+	}
+}
+
 func TestPolicyReviewListsReleases(t *testing.T) {
 	withAndWithoutNode(t, teamRules(1), func(t *testing.T, m *team) {
 		m.as("erin").edit(shopFile, "s/a0/experiment/").push()

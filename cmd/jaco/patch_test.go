@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -203,6 +204,30 @@ func TestPatchGrantsMissingPrivileges(t *testing.T) {
 			m.wantCleanPlan()
 		})
 	}
+}
+
+func TestPatchCoversOnlyTheUsersWork(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	folder := func(name, field string) map[string]string {
+		return map[string]string{"deployments/" + name + "/compose.yaml": "services: {web: {image: web:1, " + field + "}}\n"}
+	}
+	m.commit(t, m.keys["alice"], folder("theirs", "privileged: true"))
+	m.sh("git config commit.gpgsign false")
+	m.commit(t, nil, folder("guest", "pid: host"))
+	m.commit(t, m.keys["bob"], folder("pushed", "ipc: host"))
+	m.push()
+	m.commit(t, nil, folder("local", "uts: host"))
+	m.as("bob")
+	patch, notes := m.applyPatch("status plan --offline --patch")
+	wantParts(t, patch, "ipc:host", "uts:host", "!privileged", "!pid:host")
+	wantParts(t, notes, "leaves out guest", "leaves out theirs")
+
+	command := regexp.MustCompile(`jaco (status plan deployments/theirs .*)`).FindStringSubmatch(notes)
+	if command == nil {
+		t.Fatalf("no command for theirs in:\n%s", notes)
+	}
+	patch, _ = m.applyPatch(command[1])
+	wantParts(t, patch, "privileged", "!pid:host")
 }
 
 func TestPatchRaisesForgottenVersion(t *testing.T) {

@@ -89,7 +89,7 @@ func TestStatusPatchFixesPushedMistakesInTheTrustPolicy(t *testing.T) {
 	node := m.serveReports()
 	m.as("root").edit("trust.yaml", "s/bob, carol/bob, erin/").push()
 	m.wantWaiting(signing.TrustUnit)
-	wantParts(t, m.run("", "status"), "jaco status --patch")
+	wantParts(t, m.run("", "status"), "jaco status trust --patch")
 	named, _ := m.streams("status trust --patch")
 	patch, notes := m.applyPatch("status --patch")
 	if named != patch {
@@ -138,4 +138,16 @@ func TestStatusPatchDistrustsTheNode(t *testing.T) {
 	patch, notes := m.applyPatch("status shop --patch")
 	wantParts(t, patch, "+    name: secret_data", "!trust.yaml")
 	wantParts(t, notes, "then needs the privilege volume:secret_data")
+}
+
+func TestStatusPatchGrantsOnlyWhatIsApproved(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	node := m.serveReports()
+	m.as("alice").edit(shopFile, `s/^    image: .*/&\n    pid: host/`).push()
+	node.report("shop", status.AxisInvalid)
+	m.as("erin").edit(shopFile, `s/^    image: .*/&\n    privileged: true/`).push()
+	m.wantWaiting("shop")
+	m.as("root").wantNoPatch("status --patch", "leaves out shop", "jaco status shop")
+	patch, _ := m.applyPatch("status shop --patch")
+	wantParts(t, patch, "pid:host", "!privileged")
 }

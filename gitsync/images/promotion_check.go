@@ -3,9 +3,7 @@ package images
 import (
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -19,8 +17,7 @@ const checkedCommits = 400
 // approved, and verifies the later commits as a node does.
 type promotionCheck struct {
 	repository Repository
-	branch     string
-	now        time.Time
+	options    signing.Options
 	source     *signing.Commit
 	target     Target
 }
@@ -102,7 +99,7 @@ func (c promotionCheck) isByRootSigner(commit *signing.Commit) bool {
 	if err != nil {
 		return false
 	}
-	by, err := trust.SignerOf(commit, c.now)
+	by, err := trust.SignerOf(commit, c.options.Now)
 	return err == nil && slices.Contains(trust.Root, by.Signer)
 }
 
@@ -131,10 +128,9 @@ func (c promotionCheck) verifyFrom(start *signing.Commit) (*signing.Verdict, err
 		return nil, err
 	}
 	position.Commit = start.ID
-	return signing.Verify(computed.Over(c.repository), position, c.source.ID, signing.Options{
-		Now: c.now, Branch: c.branch, Tags: c.repository.Tags(), SkipUnreadableTags: true,
-		Rules: signing.RulesChanges, Sections: desired.ClusterSections,
-	})
+	options := c.options
+	options.SkipUnreadableTags = true
+	return signing.Verify(computed.Over(c.repository), position, c.source.ID, options)
 }
 
 // checkUnit returns an error if the target is blocked or lacks approvals.

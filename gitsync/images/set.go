@@ -127,7 +127,7 @@ func (u *Updater) Promote(ctx context.Context, promotions []Promotion, revision 
 				err = fmt.Errorf("branch %s does not contain commit %s", u.Branch, revision.Short())
 			}
 			if err == nil {
-				source, err = readSnapshot(u.Repository, revision)
+				source, err = readSnapshot(u.Repository, revision, head.trust)
 			}
 			if err != nil {
 				return nil, err
@@ -149,7 +149,7 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 	if err := errors.Join(source.checkTarget(from), head.checkTarget(to)); err != nil {
 		return err
 	}
-	check := promotionCheck{repository: u.Repository, branch: u.Branch, now: u.Now(), source: source.commit, target: from}
+	check := promotionCheck{repository: u.Repository, options: u.branchAt(source.commit.ID).Options(), source: source.commit, target: from}
 	if err := check.run(); err != nil {
 		return err
 	}

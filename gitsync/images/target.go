@@ -41,42 +41,12 @@ type snapshot struct {
 	trustErr error
 }
 
-func readSnapshot(src signing.Source, id signing.Hash) (*snapshot, error) {
+func readSnapshot(src signing.Source, id signing.Hash, trust *signing.Trust) (*snapshot, error) {
 	commit, err := signing.ReadCommit(src, id)
 	if err != nil {
 		return nil, fmt.Errorf("read the repository: %w", err)
 	}
-	s := &snapshot{src: src, commit: commit, files: signing.NewTreeFS(src, commit.Tree)}
-	if s.trust, s.trustErr = signing.LoadTrust(src, id); s.trust == nil {
-		if s.trust, err = earlierTrust(src, commit); err != nil {
-			return nil, fmt.Errorf("find the last valid trust.yaml: %w", err)
-		}
-	}
-	return s, nil
-}
-
-// earlierTrust returns the last valid policy before a commit whose trust.yaml is invalid, or nil.
-// Nodes keep that policy until the mistake is fixed.
-func earlierTrust(src signing.Source, commit *signing.Commit) (*signing.Trust, error) {
-	var newest *signing.Trust
-	seen := map[signing.Hash]bool{}
-	for queue := slices.Clone(commit.Parents); len(queue) > 0; queue = queue[1:] {
-		id := queue[0]
-		if seen[id] {
-			continue
-		}
-		seen[id] = true
-		ancestor, err := signing.ReadCommit(src, id)
-		if err != nil {
-			return nil, err
-		}
-		if trust, err := signing.LoadTrust(src, id); err != nil {
-			queue = append(queue, ancestor.Parents...)
-		} else if newest == nil || trust.Version > newest.Version {
-			newest = trust
-		}
-	}
-	return newest, nil
+	return &snapshot{src: src, commit: commit, files: signing.NewTreeFS(src, commit.Tree), trust: trust}, nil
 }
 
 // findEntry returns the entry at a path of a tree. Its ID is zero if the path does not exist.

@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	fleetstate "github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/gitsync"
@@ -98,6 +99,8 @@ type Report struct {
 	// Waiting has one line for each deployment whose commit needs more approvals. The line names
 	// the eligible signers.
 	Waiting []string
+	// Doubt is set if the run relied on a trust policy that may not be in force.
+	Doubt string
 }
 
 // Run checks for newer images once, and pushes the updates. Failures for individual images and
@@ -139,16 +142,39 @@ func mayBeTemporary(err error) bool {
 	return errors.Is(err, gitsync.ErrRefused) || errors.Is(err, gitsync.ErrUnreachable)
 }
 
+// fetchAndAttempt calls attempt under the policy in force. If that refuses the work, and the branch has a newer policy whose
+// approvals the bot cannot find, it tries that policy too.
 func (u *Updater) fetchAndAttempt(ctx context.Context, attempt func(head *snapshot) (*Report, error)) (*Report, error) {
 	id, err := u.Repository.Fetch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	head, err := readSnapshot(u.Repository, id)
+	policy, trustErr := u.branchAt(id).Policy()
+	head, err := readSnapshot(u.Repository, id, policy.Trust)
 	if err != nil {
 		return nil, err
 	}
-	return attempt(head)
+	head.trustErr = trustErr
+	report, err := attempt(head)
+	isRetried := func(err error) bool { return errors.Is(err, gitsync.ErrMoved) || mayBeTemporary(err) }
+	if err == nil || isRetried(err) || policy.Unverified == nil {
+		return report, err
+	}
+	head.trust = policy.Unverified
+	report, errUnverified := attempt(head)
+	switch {
+	case errUnverified == nil:
+		report.Doubt = policy.Doubt()
+		return report, nil
+	case isRetried(errUnverified):
+		return nil, errUnverified
+	}
+	return nil, err
+}
+
+// branchAt returns the branch as it was at a commit, with the tags of the last fetch.
+func (u *Updater) branchAt(commit signing.Hash) *fleetstate.Branch {
+	return &fleetstate.Branch{Source: u.Repository, Name: u.Branch, Tip: commit, Tags: u.Repository.Tags(), Now: u.Now}
 }
 
 // poll makes one attempt to find updates and push them on top of the given branch head.

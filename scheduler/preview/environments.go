@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -63,8 +64,7 @@ func (p *planner) checkTotalSize() error {
 
 // compileUnit compiles the content of a deployment.
 func (p *planner) compileUnit(name string, u signing.Unit, options desired.Options) (*desired.Deployment, error) {
-	options.Environment = u.Environment
-	return desired.CompileWith(signing.NewTreeFS(p.source, u.Tree), name, "deployments/"+cmp.Or(u.Folder, name), options)
+	return claimcheck.Compile(signing.NewTreeFS(p.source, u.Tree), name, u, options)
 }
 
 // privileges returns the privileges that a policy grants to a deployment.

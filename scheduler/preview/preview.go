@@ -339,12 +339,9 @@ func (p *planner) finalRefusal(name string) error {
 // policyOptions returns the options that a trust policy sets for a deployment. They allow the use of
 // other deployments' volumes, which checkTakeOvers checks separately.
 func (p *planner) policyOptions(trust *signing.Trust, name string) desired.Options {
-	return desired.Options{
-		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned, Reserved: trust.For(p.after, name),
-		Strict:   p.verifyOptions().Rules >= signing.RulesChanges,
-		Legacy:   p.verifyOptions().Rules < signing.RulesChanges,
-		TakeOver: func(desired.Need) string { return "" },
-	}
+	options := claimcheck.CompileOptions(p.verifyOptions().Rules, trust, p.after, name)
+	options.Privileges = p.privileges(trust, name)
+	return options
 }
 
 // checkUnchanged refuses the committed files that are invalid, in an offline plan. Being in
@@ -501,17 +498,16 @@ func (p *planner) checkConflicts() {
 			stays[name] = d
 		}
 	}
-	privileges := func(name string) []string { return p.privileges(p.policy, name) }
 	rules := p.verifyOptions().Rules
-	terms := desired.Terms{Privileges: privileges, Gone: gone, Cluster: p.clusterSettings(), SeparateEnvironments: rules >= signing.RulesChanges}
+	terms := claimcheck.ConflictTerms(rules)
+	terms.Privileges = func(name string) []string { return p.privileges(p.policy, name) }
+	terms.Gone = gone
+	terms.Cluster = p.clusterSettings()
 	if rules >= signing.RulesChanges {
 		terms.Rank, terms.Renamed = p.ranks(gone)
 	}
 	if p.view() != nil {
 		terms.Released = p.State.View.Released
-	}
-	if rules >= signing.RulesFleetSize {
-		terms.MaxSize = verified.MaxFleetSize(rules)
 	}
 	refused := takeOvers.Conflicts(stays, p.next, terms)
 	for _, name := range slices.Sorted(maps.Keys(refused)) {

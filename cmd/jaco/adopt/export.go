@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -22,7 +22,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // ExportCommand returns the command "bootstrap export".
@@ -48,7 +47,8 @@ plaintext. The program sops decrypts them with your own key.`,
 				if err != nil {
 					return err
 				}
-				result, err := exportClone(cmd.Context(), ".", st)
+				node, _ := client.Position(cmd.Context()) // nil from a node of an earlier release
+				result, err := exportClone(cmd.Context(), ".", st, node)
 				if err != nil {
 					return err
 				}
@@ -107,8 +107,8 @@ func checkExportFolder(dir string) (string, error) {
 	}
 }
 
-// exportClone converts the running deployments, with the files of a clone.
-func exportClone(ctx context.Context, clone string, st *status.Status) (*stackexport.Result, error) {
+// exportClone converts the running deployments, with the files of a clone. The node's state may be nil.
+func exportClone(ctx context.Context, clone string, st *status.Status, node *rpc.Position) (*stackexport.Result, error) {
 	if st.Partial {
 		return nil, cli.WithHint(errors.New("nothing was exported, because your token shows only some deployments, and no host paths"),
 			"Use a read token for the whole cluster, or run this command on a node.")
@@ -119,52 +119,20 @@ func exportClone(ctx context.Context, clone string, st *status.Status) (*stackex
 	}
 	defer func() { _ = head.Close() }() // it was only read
 	in := stackexport.Input{Status: st, ID: strings.ToLower(rand.Text()[:8])}
-	in.Files = func(revision string) (fs.FS, error) {
-		commit, err := signing.ParseHash(revision)
-		if err != nil {
-			return nil, fmt.Errorf("the cluster reports the invalid revision %q; check `jaco status`", revision)
-		}
-		tree, err := localgit.ReadID(ctx, clone, "rev-parse", "--verify", "--quiet", commit.String()+"^{tree}")
-		if err != nil {
-			return nil, fmt.Errorf("this clone lacks commit %s; run `git fetch` in a full clone of the fleet repository", commit.Short())
-		}
-		return signing.NewTreeFS(head, tree), nil
-	}
-	accepted, err := in.Files(st.Sync.Accepted)
-	if err != nil {
+	in.Revisions = fleet.Cluster{Source: head, Environments: st.Cluster.Environments, Node: node}
+	settings, err := in.Revisions.Settings(st.Sync.Accepted)
+	if _, isInvalid := errors.AsType[desired.Problems](err); isInvalid {
+		return nil, cli.WithHint(err, "Fix that file first, because it defines the shared networks.")
+	} else if err != nil {
 		return nil, err
 	}
-	if in.SharedNetworks, err = readSharedNetworks(accepted, st.Cluster.Environments); err != nil {
-		return nil, cli.WithHint(err, "Fix that file first, because it defines the shared networks.")
-	}
+	in.SharedNetworks = settings.Networks
 	decrypter, err := newSOPSDecrypter()
 	if err != nil {
 		return nil, err
 	}
 	in.Decrypt = func(file desired.EncryptedFile) (*sops.Plaintext, error) { return decrypter.decrypt(ctx, file) }
 	return stackexport.Export(in), nil
-}
-
-// readSharedNetworks returns the networks of the cluster's own cluster.yaml.
-func readSharedNetworks(files fs.FS, environments []string) ([]desired.SharedNetwork, error) {
-	names := []string{desired.ClusterFile}
-	if len(environments) > 0 {
-		names = []string{signing.ClusterFilePath(environments[0]), desired.ClusterFile}
-	}
-	for _, name := range names {
-		data, err := fs.ReadFile(files, name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		} else if err != nil {
-			return nil, err
-		}
-		settings, err := desired.ParseClusterWith(data, desired.Options{})
-		if err != nil {
-			return nil, err
-		}
-		return settings.Networks, nil
-	}
-	return nil, nil
 }
 
 // writeExport creates dir with all of the files, or not at all. Only the owner can enter dir and its direct

@@ -67,6 +67,9 @@ func (f *exportFixture) deploy(files map[string]string) *status.Deployment {
 	commit := f.commit(files)
 	d := status.Deployment{Name: "shop", Environment: f.environment, Revision: commit, Target: commit, Health: status.HealthHealthy}
 	f.status = status.Status{Sync: status.Sync{Accepted: commit}, Nodes: []status.Node{{Name: "node-1"}, {Name: "node-2"}}}
+	if f.environment != "" {
+		f.status.Cluster.Environments = []string{f.environment}
+	}
 	for _, s := range f.compiled.Services {
 		shown := status.Service{Name: s.Name, Desired: s.Replicas, Healthy: s.Replicas, Running: s.Replicas}
 		phase := cluster.Healthy
@@ -89,7 +92,7 @@ func (f *exportFixture) deploy(files map[string]string) *status.Deployment {
 // export writes an export, and returns its folder.
 func (f *exportFixture) export() (string, *stackexport.Result) {
 	f.t.Helper()
-	result := rig.Must[*stackexport.Result](f.t)(exportClone(f.t.Context(), f.clone, &f.status))
+	result := rig.Must[*stackexport.Result](f.t)(exportClone(f.t.Context(), f.clone, &f.status, nil))
 	dir := filepath.Join(f.t.TempDir(), "stacks")
 	check(f.t, writeExport(dir, result.Files))
 	return dir, result

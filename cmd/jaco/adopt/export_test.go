@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackexport"
 	"github.com/jaco-sh/jaco/desired"
@@ -109,6 +110,30 @@ func TestExportUsesTheEnvironment(t *testing.T) {
 	}
 }
 
+// On a cluster with environments, the status names the first environment for a folder without environments too.
+func TestExportOfAFolderWithoutEnvironments(t *testing.T) {
+	f := newExportFixture(t)
+	d := f.deploy(map[string]string{
+		"compose.yaml":      "services: {web: {image: 'web:1', env_file: env/web/plain.env}}",
+		"env/web/plain.env": "A=1\n",
+	})
+	d.Folder, d.Environment = "shop", "prod"
+	f.status.Cluster.Environments = []string{"prod", "staging"}
+	if model, _ := f.load(); model.Services["web"].Environment["A"] != "1" {
+		t.Errorf("the service is %+v, want the variable A", model.Services["web"])
+	}
+}
+
+func TestExportIgnoresUnapprovedSettings(t *testing.T) {
+	f := newExportFixture(t)
+	f.deploy(map[string]string{"compose.yaml": "services: {web: {image: 'web:1'}}"})
+	f.status.Sync.Accepted = f.commit(map[string]string{"../../cluster.yaml": "networks: ["})
+	result, err := exportClone(t.Context(), f.clone, &f.status, &rpc.Position{})
+	if err != nil || len(result.Files) == 0 || len(result.LeftOut) > 0 {
+		t.Errorf("the export returns %+v, %v", result, err)
+	}
+}
+
 func TestExportLeavesOutUncertainDeployments(t *testing.T) {
 	f := newExportFixture(t)
 	f.deploy(exportedFiles())
@@ -187,7 +212,7 @@ func TestExportThatIsIncompleteStopsNothing(t *testing.T) {
 	finish := func() (dir, output string) {
 		var out strings.Builder
 		dir = filepath.Join(t.TempDir(), "stacks")
-		if err := finishExport(&out, dir, "stacks", rig.Must[*stackexport.Result](t)(exportClone(t.Context(), f.clone, &f.status))); err == nil {
+		if err := finishExport(&out, dir, "stacks", rig.Must[*stackexport.Result](t)(exportClone(t.Context(), f.clone, &f.status, nil))); err == nil {
 			t.Errorf("the export succeeded:\n%s", &out)
 		}
 		return dir, out.String()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
@@ -143,8 +144,8 @@ func keyOfTag(b *branchForecaster, tag reviewTag, id signing.Hash) (string, erro
 		return "", err
 	}
 	policies := []*signing.Trust{b.trust}
-	if next, err := signing.LoadTrust(b.repo, tag.commit); err == nil && tag.scope == signing.TrustUnit {
-		policies = append(policies, next)
+	if proposed, err := fleet.OpenCommit(b.repo, tag.commit); err == nil && tag.scope == signing.TrustUnit {
+		policies = append(policies, proposed.Written)
 	}
 	return review.SigningKey(signed, time.Now(), policies...)
 }

@@ -47,9 +47,10 @@ new policy releases.
 With --sign, ask for confirmation, then sign a tag and push it with git. The tag
 approves only the change that was shown. A tag that cannot count is not signed.
 
-With --head, review a pull request instead, and verify its merge with the
-current branch. Each environment has its own question. That needs no cluster,
-but uses the selected cluster's state if a node answers.
+With --head, review the merge of a pull request into the current branch instead.
+That needs no cluster, but uses the selected cluster's state if a node answers.
+Each environment has its own question. If piped input has only one answer, that
+answer applies to all questions.
 
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
 rollback does not complete.`,
@@ -71,6 +72,7 @@ rollback does not complete.`,
 			if flags.head == "" {
 				return cli.WithClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, &flags) })
 			}
+			s.repeatAnswer = !terminal.IsTerminal(cmd.InOrStdin())
 			return s.reviewPullRequest(cmd.Context(), global, name, &flags)
 		},
 	}
@@ -108,6 +110,12 @@ type reviewSession struct {
 	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
 	// requests has a line for each request tag that waits for approval.
 	requests []string
+	// closingNote is printed after the reviews of each question.
+	closingNote string
+
+	// answers holds the input so far. If repeatAnswer is set, a single answer applies to every question.
+	answers      []string
+	repeatAnswer bool
 }
 
 // reviewPullRequest reviews the commit that --head names. An empty name selects all changes.
@@ -131,7 +139,13 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, NodePosition(ctx, global)); err != nil {
 		return err
 	}
-	groups, err := pullRequestReviews(s.branch, fork, name)
+	r := pullRequestReviewer{branch: s.branch, fork: fork}
+	if st := nodeStatus(ctx, global, s.branch.Node); st != nil {
+		r.cluster = &clusterReviewer{repo: s.repo, status: st, trust: s.branch.trust}
+	} else {
+		s.closingNote = "No cluster was asked, so this review assumes that the branch runs. It cannot tell whether the merge ends a rollback."
+	}
+	groups, err := r.reviews(ctx, name)
 	if err == nil {
 		_, err = s.present(ctx, groups)
 	}
@@ -227,6 +241,9 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		for _, section := range g.sections {
 			renderReview(s.out, section)
 		}
+		if s.closingNote != "" {
+			fmt.Fprintf(s.out, "%s\n\n", s.closingNote)
+		}
 		if len(g.tags) > 0 && g.tags[0].scope != "" {
 			if g.tags = s.showOutcomes(g.tags); len(g.tags) == 0 {
 				continue
@@ -278,8 +295,8 @@ func (s *reviewSession) encode(groups []reviewGroup) error {
 	for _, g := range groups {
 		for i, section := range g.sections {
 			item := encodedReview{Review: section.Review}
-			if i < len(g.tags) && g.tags[i].scope != "" {
-				predicted := predictTag(s.branch, g.tags[i], s.key)
+			if at := slices.IndexFunc(g.tags, func(tag reviewTag) bool { return tag.scope != "" && tag.section == i }); at >= 0 {
+				predicted := predictTag(s.branch, g.tags[at], s.key)
 				item.Outcomes, item.Releases = predicted.outcomes, predicted.releases
 			}
 			all = append(all, item)
@@ -309,7 +326,32 @@ func (s *reviewSession) confirm(g reviewGroup) bool {
 		}
 	}
 	fmt.Fprintf(s.out, "%s [y/N] ", strings.Replace(g.question, "%s", strings.Join(scopes, ", "), 1))
-	answer, _ := s.in.ReadString('\n') // the end of the input means no
+	answer := s.readAnswer()
 	fmt.Fprintln(s.out)
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
+}
+
+// readAnswer returns the next line of the input, or "" at its end.
+func (s *reviewSession) readAnswer() string {
+	answer, _ := s.in.ReadString('\n')
+	if answer != "" {
+		s.answers = append(s.answers, answer)
+	} else if s.repeatAnswer && len(s.answers) == 1 {
+		return s.answers[0]
+	}
+	return answer
+}
+
+// nodeStatus returns the status of the cluster whose state is known, or nil.
+func nodeStatus(ctx context.Context, global *cli.Flags, node *rpc.Position) (st *status.Status) {
+	if node == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cli.NodeTimeout)
+	defer cancel()
+	_ = cli.WithClient(global, func(client *rpc.Client) (err error) { // the review states that it lacks the status
+		st, err = client.Status(ctx)
+		return err
+	})
+	return st
 }

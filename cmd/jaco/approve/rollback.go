@@ -132,20 +132,6 @@ func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deploymen
 	return slices.Insert(lines, 0, "To choose another release, add one of:")
 }
 
-// staysRolledBack reports whether a requested rollback will hold a waiting change back. The comparison leads from
-// the revision that runs to that change.
-func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool, error) {
-	if d.Withdrawn == "" {
-		return false, nil
-	}
-	undone, _, err := r.compare(ctx, d.Name, d.Revision, d.Environment, d.Withdrawn)
-	if err != nil {
-		return false, err
-	}
-	running, withdrawn, next := review.Before(net), review.After(undone), review.After(net)
-	return running != nil && withdrawn != nil && next != nil && !verified.EndsRollback(running, withdrawn, next, d.KeptServices), nil
-}
-
 // rollbackTimeout limits how long the command follows a rollback.
 const rollbackTimeout = 5 * time.Minute
 

@@ -3,20 +3,16 @@ package approve
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -42,6 +38,7 @@ type reviewTag struct {
 	// scope is the unit that an approval tag names. It is "" for a rollback tag, which has no outcome.
 	scope           string
 	staysRolledBack bool // a requested rollback holds the approved change back
+	section         int  // the index of the tag's first review in its group
 	outcome         tagOutcome
 }
 
@@ -61,7 +58,7 @@ func tagNumber() int { return 100_000 + rand.IntN(900_000) } //nolint:gosec // i
 
 // compare returns a comparison and its review.
 func compare(src signing.Source, trust *signing.Trust, request signing.CompareRequest) (*signing.Comparison, *review.Review, error) {
-	c, err := trust.Compare(src, request)
+	c, err := fleet.Compare(src, trust, request)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,19 +98,23 @@ func newClusterReviewer(ctx context.Context, repo *cli.Clone, st *status.Status,
 
 // newClusterForecaster returns the forecaster for the changes that wait in a cluster.
 func newClusterForecaster(ctx context.Context, repo *cli.Clone, st *status.Status, node *rpc.Position) (b *branchForecaster, err error) {
-	b = &branchForecaster{repo: repo, branch: st.Sync.Branch, node: node, environments: st.Cluster.Environments, selected: true, refused: refusedRevisions(st)}
+	b = newForecaster(repo, st.Sync.Branch)
+	b.Node = node
+	b.environments = st.Cluster.Environments
+	b.selected = true
+	b.refused = refusedRevisions(st)
 	accepted := st.Sync.Accepted
 	if node != nil {
 		accepted = node.Commit.String()
 	}
-	if b.tip, err = repo.FetchCommit(ctx, accepted); err != nil {
+	if b.Tip, err = repo.FetchCommit(ctx, accepted); err != nil {
 		return nil, err
 	}
 	// A node does not accept unsigned commits at the tip until a tag covers them.
-	if head, err := repo.FetchCommit(ctx, st.Sync.Head); err == nil && repo.Contains(ctx, head, b.tip) {
-		b.tip = head
+	if head, err := repo.FetchCommit(ctx, st.Sync.Head); err == nil && repo.Contains(ctx, head, b.Tip) {
+		b.Tip = head
 	}
-	if b.tags, b.doubt, err = repo.ApprovalTags(ctx); err != nil {
+	if b.Tags, b.doubt, err = repo.ApprovalTags(ctx); err != nil {
 		return nil, err
 	}
 	// A node of an earlier release shows its policy only in the full status. A limited token sees no signers.
@@ -123,7 +124,7 @@ func newClusterForecaster(ctx context.Context, repo *cli.Clone, st *status.Statu
 				accepted = cmp.Or(p.Base, accepted)
 			}
 		}
-		if b.policy, err = repo.FetchCommit(ctx, accepted); err != nil {
+		if b.PolicyCommit, err = repo.FetchCommit(ctx, accepted); err != nil {
 			return nil, err
 		}
 	}
@@ -192,7 +193,9 @@ func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, er
 			return nil, err
 		}
 		again.sections = append(again.sections, reviewSection{all, "All files of " + c.Scope + " at " + c.Head.Short(), []string{string(o.Sync) + ": " + o.Reason}})
-		again.tags = append(again.tags, approvalTag(c, c.Scope, "again-"))
+		tag := approvalTag(c, c.Scope, "again-")
+		tag.section = len(again.tags)
+		again.tags = append(again.tags, tag)
 	}
 	if len(again.tags) > 0 {
 		again.question, again.next = "Approve %s again?", "To approve all of this again, add --sign."
@@ -215,7 +218,7 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 	tag := approvalTag(c, c.Scope, "")
 	if d, err := cli.SelectTarget(r.status, cli.Target{Deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {
 		var net reviewSection
-		if net, tag.staysRolledBack, err = r.netChange(ctx, d, p, change); err != nil {
+		if net, tag.staysRolledBack, err = r.netChange(ctx, d, p.Base, p.Revision, change); err != nil {
 			return g, err
 		}
 		g.sections = append(g.sections, net)
@@ -240,148 +243,9 @@ func rollbacksElsewhere(st *status.Status, p *status.Pending) (warnings []string
 	return warnings
 }
 
-// netChange returns what a waiting change does to a deployment that does not run its approved revision. It also
-// reports whether a requested rollback holds the change back.
-func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, p *status.Pending, change *review.Review) (_ reviewSection, held bool, err error) {
-	c, net, errNet := r.compare(ctx, d.Name, d.Revision, d.Environment, p.Revision)
-	_, undone, errUndone := r.compare(ctx, d.Name, d.Revision, d.Environment, p.Base)
-	if err := cmp.Or(errNet, errUndone); err != nil {
-		return reviewSection{}, false, err
-	}
-	switch held, err = r.staysRolledBack(ctx, d, c); {
-	case err != nil:
-		return reviewSection{}, false, err
-	case held:
-		net.Changes, net.Dangers, net.Files = []review.Change{}, []string{}, []review.File{}
-		note := fmt.Sprintf("The deployment stays rolled back to %s. This change is deployed once another change ends the rollback.", terminal.ShortID(d.Revision))
-		return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, held, nil
-	}
-	omitServices(net, d.KeptServices)
-	for _, c := range net.Changes {
-		if d.RolledBackOnRequest && slices.Contains(undone.Changes, c) {
-			net.Dangers = append(net.Dangers, "this ends the rollback, and brings back "+c.Service+" "+c.String())
-		}
-	}
-	for _, c := range change.Changes {
-		if slices.Contains(d.KeptServices, c.Service) {
-			net.Changes = append(net.Changes, c)
-		}
-	}
-	note := fmt.Sprintf("The approved revision %s was rolled back or has not finished rolling out. This is what changes on the cluster.", terminal.ShortID(p.Base))
-	return reviewSection{net, "Net change of " + c.Scope + commitRange(c), []string{note}}, held, nil
-}
-
-// omitServices removes the effects and dangers of the services that a rollback leaves on the newer revision.
-func omitServices(r *review.Review, names []string) {
-	for _, name := range names {
-		r.Changes = slices.DeleteFunc(r.Changes, func(c review.Change) bool { return c.Service == name })
-		r.Dangers = slices.DeleteFunc(r.Dangers, func(danger string) bool { return strings.HasPrefix(danger, "service "+name+" ") })
-	}
-}
-
 func commitRange(c *signing.Comparison) string {
 	if c.Base.IsZero() {
 		return ", which is new in " + c.Head.Short()
 	}
 	return " from " + c.Base.Short() + " to " + c.Head.Short()
-}
-
-// pullRequestReviews returns the changes between a commit and its merge base with a branch. It returns one group for
-// each environment, one for the units that all environments share, and one for the trust policy. An empty name
-// selects all changes.
-func pullRequestReviews(b *branchForecaster, fork signing.Hash, name string) (groups []reviewGroup, err error) {
-	changes, err := pullRequestChanges(b.repo, b.trust, fork, b.pullRequest.Head)
-	if err != nil {
-		return nil, err
-	}
-	var keys []string // for each group
-	for _, c := range changes {
-		if selected := name == "" || name == c.Unit || name == c.scope || slices.Contains(c.aliases, name); !selected {
-			continue
-		}
-		change, err := review.Of(c.Comparison, b.trust, time.Now())
-		if err != nil {
-			return nil, err
-		}
-		change.Name = c.scope
-		_, key := signing.SplitQualifiedName(c.scope)
-		if c.Unit == signing.TrustUnit {
-			key = "/" // not the name of an environment
-		}
-		if !slices.Contains(keys, key) {
-			keys, groups = append(keys, key), append(groups, reviewGroup{question: "Approve these changes of %s?", next: "To approve them before the merge, add --sign."})
-		}
-		g := &groups[slices.Index(keys, key)]
-		g.sections = append(g.sections, reviewSection{Review: change, title: "Change of " + c.scope + commitRange(c.Comparison)})
-		g.tags = append(g.tags, approvalTag(c.Comparison, c.scope, ""))
-	}
-	return groups, nil
-}
-
-// pullRequestChange is the part of a pull request that one tag approves.
-type pullRequestChange struct {
-	*signing.Comparison
-	scope   string   // the unit's name in the tag
-	aliases []string // the names of a shared unit in each environment
-}
-
-// pullRequestChanges returns the changes between two commits, in every declared environment.
-func pullRequestChanges(src signing.Source, trust *signing.Trust, fork, head signing.Hash) (changes []pullRequestChange, err error) {
-	requests, err := pullRequestUnits(src, trust, fork, head)
-	if err != nil {
-		return nil, err
-	}
-	for _, request := range requests {
-		c, err := trust.Compare(src, request)
-		if err != nil {
-			return nil, err
-		}
-		scope := c.Scope
-		if c.Shared && c.From.Environment == "" { // one tag serves all environments
-			scope = request.Unit
-		}
-		if at := slices.IndexFunc(changes, func(other pullRequestChange) bool { return other.scope == scope }); at >= 0 {
-			changes[at].aliases = append(changes[at].aliases, c.Scope)
-		} else if len(c.Files) > 0 {
-			changes = append(changes, pullRequestChange{c, scope, []string{c.Scope}})
-		}
-	}
-	return changes, nil
-}
-
-// pullRequestUnits lists the trust policy, and the units that differ between two commits in any environment.
-func pullRequestUnits(src signing.Source, trust *signing.Trust, base, head signing.Hash) ([]signing.CompareRequest, error) {
-	requests := []signing.CompareRequest{{Unit: signing.TrustUnit, Base: base, Head: head}}
-	clusters := slices.Collect(slices.Chunk(trust.Environments, 1))
-	if len(clusters) == 0 {
-		clusters = [][]string{nil}
-	}
-	for _, environments := range clusters {
-		before, errBefore := unitsAt(src, trust, base, environments)
-		after, errAfter := unitsAt(src, trust, head, environments)
-		if err := errors.Join(errBefore, errAfter); err != nil {
-			return nil, err
-		}
-		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
-		slices.Sort(names)
-		for _, unit := range slices.Compact(names) {
-			if was, is := before[unit], after[unit]; was.Tree != is.Tree || was.Environment != is.Environment {
-				request := signing.CompareRequest{Unit: unit, Environments: environments, Base: base, BaseEnvironment: was.Environment, Head: head}
-				if was.Tree.IsZero() { // the folder may exist, but only for other environments
-					request.Base = signing.Hash{}
-				}
-				requests = append(requests, request)
-			}
-		}
-	}
-	return requests, nil
-}
-
-func unitsAt(src signing.Source, trust *signing.Trust, id signing.Hash, environments []string) (map[string]signing.Unit, error) {
-	commit, err := signing.ReadCommit(src, id)
-	if err != nil {
-		return nil, fmt.Errorf("read commit %s: %w", id.Short(), err)
-	}
-	at, _, err := trust.PositionOfTree(src, commit.Tree, environments)
-	return at.Units, err
 }

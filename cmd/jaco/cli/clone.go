@@ -34,12 +34,27 @@ func (c *Clone) Object(id signing.Hash) (signing.Object, error) {
 	}
 	object, err := c.Head.Object(id)
 	if err == nil && len(object.Data) <= maxCachedObject {
-		if c.objects == nil {
-			c.objects = make(map[signing.Hash]signing.Object)
-		}
-		c.objects[id] = object
+		c.remember(id, object)
 	}
 	return object, err
+}
+
+func (c *Clone) remember(id signing.Hash, object signing.Object) {
+	if c.objects == nil {
+		c.objects = make(map[signing.Hash]signing.Object)
+	}
+	c.objects[id] = object
+}
+
+// AddMerge returns an unsigned commit that merges head into tip with the given tree. Only Object provides that commit; it
+// is not written to the repository.
+func (c *Clone) AddMerge(tip, head, tree signing.Hash) (signing.Hash, error) {
+	const identity = "jaco <jaco@invalid> 1 +0000"
+	text := fmt.Appendf(nil, "tree %s\nparent %s\nparent %s\nauthor %s\ncommitter %[4]s\n\nMerge the pull request\n", tree, tip, head, identity)
+	commit := signing.Object{Type: signing.CommitObject, Data: text}
+	id, err := signing.HashObject(commit)
+	c.remember(id, commit)
+	return id, err
 }
 
 // OpenClone opens the clone that contains dir. Git writes its messages to stderr. The caller must close the clone.
@@ -108,15 +123,38 @@ func (c *Clone) Branch(ctx context.Context, argument string) (tip BranchTip, err
 	tip.Revision = tip.Commit.Short()
 	for _, prefix := range []string{"refs/remotes/", "refs/heads/", ""} {
 		ref, _ := c.Output(ctx, "rev-parse", "--verify", "--quiet", "--symbolic-full-name", prefix+candidates[at]) // empty unless it is a ref
-		if remote, found := strings.CutPrefix(ref, "refs/remotes/"); found {
-			_, name, _ := strings.Cut(remote, "/")
-			return BranchTip{tip.Commit, remote, name}, nil
-		}
-		if name, found := strings.CutPrefix(ref, "refs/heads/"); found {
-			return BranchTip{tip.Commit, name, name}, nil
+		if branch, found := branchOfRef(ref, tip.Commit); found {
+			return branch, nil
 		}
 	}
 	return tip, nil
+}
+
+// branchOfRef returns the branch for the full name of a ref, if that is a local or a remote branch.
+func branchOfRef(ref string, commit signing.Hash) (_ BranchTip, found bool) {
+	if remote, found := strings.CutPrefix(ref, "refs/remotes/"); found {
+		_, name, _ := strings.Cut(remote, "/")
+		return BranchTip{commit, remote, name}, true
+	}
+	name, found := strings.CutPrefix(ref, "refs/heads/")
+	return BranchTip{commit, name, name}, found
+}
+
+// BranchesWith returns the local and remote branches that contain a commit, or nil if git fails.
+func (c *Clone) BranchesWith(ctx context.Context, commit signing.Hash) (branches []BranchTip) {
+	out, _ := c.Output(ctx, "for-each-ref", "--format=%(objectname) %(refname)", "--contains", commit.String(), "refs/heads", "refs/remotes")
+	for line := range strings.Lines(out) {
+		hash, ref, _ := strings.Cut(strings.TrimSpace(line), " ")
+		id, _ := signing.ParseHash(hash) // git prints full hashes
+		branch, _ := branchOfRef(ref, id)
+		branches = append(branches, branch)
+	}
+	return branches
+}
+
+// MergeBase returns the newest common ancestor of two commits.
+func (c *Clone) MergeBase(ctx context.Context, a, b signing.Hash) (signing.Hash, error) {
+	return localgit.ReadID(ctx, c.Dir, "merge-base", a.String(), b.String())
 }
 
 // Fork resolves a revision, and returns it with its merge base with a branch.
@@ -124,7 +162,7 @@ func (c *Clone) Fork(ctx context.Context, tip BranchTip, revision string) (base,
 	if head, err = localgit.ResolveCommit(ctx, c.Dir, revision); err != nil {
 		return base, head, WithHint(fmt.Errorf("--head: the clone has no commit %s", revision), "Fetch the pull request's branch first.")
 	}
-	if base, err = localgit.ReadID(ctx, c.Dir, "merge-base", tip.Commit.String(), head.String()); err != nil {
+	if base, err = c.MergeBase(ctx, tip.Commit, head); err != nil {
 		return base, head, WithHint(fmt.Errorf("%s and %s have no common history in this clone", tip.Revision, revision), "Run `git fetch --unshallow`.")
 	}
 	return base, head, nil

@@ -7,7 +7,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -94,4 +96,10 @@ func openPGPFingerprint(ctx context.Context, program, id string) string {
 		}
 	}
 	return ""
+}
+
+// BranchAt returns the deployed branch with the given tip, as the clone shows it without a node.
+func (c *Clone) BranchAt(ctx context.Context, name string, tip signing.Hash) (*fleet.Branch, error) {
+	tags, _, err := c.ApprovalTags(ctx)
+	return &fleet.Branch{Source: c, Name: cmp.Or(name, "main"), Tip: tip, Tags: tags, Now: time.Now}, err
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -133,4 +134,13 @@ func FleetRoot(dir string) (string, error) {
 		current, child = parent, filepath.Base(current)
 	}
 	return cmp.Or(root, dir), nil
+}
+
+// OpenFiles returns the tree of the files that ReadTree has returned.
+func OpenFiles(files []preview.File) (*fleet.Tree, error) {
+	tree, err := preview.NewTree(files)
+	if err != nil {
+		return nil, err
+	}
+	return fleet.OpenTree(tree, tree.Root)
 }

@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -239,7 +240,7 @@ func (r *Restore) check(before *desired.Deployment, changes []Volume, files File
 
 // compile leaves the check of privileges to `jaco status plan`, which has the cluster's trust policy.
 func (r *Restore) compile(files Files) (*desired.Deployment, error) {
-	return desired.CompileWith(files.asFS(), r.Deployment, r.Prefix, desired.Options{Environment: r.Environment, Ungated: true})
+	return fleet.NewDraft(files.asFS(), r.Deployment, path.Base(r.Prefix), r.Environment).Compile()
 }
 
 func (f Files) asFS() fstest.MapFS {

@@ -28,7 +28,7 @@ type Result struct {
 
 // addApprovals predicts the result of merging HEAD, as `jaco audit review --head` does. It leaves the plan unchanged
 // if the branch already contains HEAD.
-func (p *Result) addApprovals(ctx context.Context, global *cli.Flags, repo *cli.Clone, how Options) error {
+func (p *Result) addApprovals(ctx context.Context, repo *cli.Clone, node *rpc.Position, how Options) error {
 	base, err := p.baseOf(ctx, repo, how.base)
 	if err != nil {
 		return err
@@ -36,10 +36,6 @@ func (p *Result) addApprovals(ctx context.Context, global *cli.Flags, repo *cli.
 	fork, head, err := repo.Fork(ctx, base, "HEAD")
 	if err != nil || fork == head {
 		return nil //nolint:nilerr // verifyCommits reports a missing history
-	}
-	var node *rpc.Position
-	if !how.Offline {
-		node = approve.NodePosition(ctx, global)
 	}
 	if p.Approvals, p.merge, err = approve.PredictMerge(ctx, repo, base, fork, head, node, p.Environments); err != nil {
 		return err

@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -19,7 +20,7 @@ import (
 // verifyCommits verifies the commits between the cluster's accepted commit and HEAD, as the nodes
 // would. It adds errors and warnings to the plan. If strict is set, a commit that is unsigned or cannot
 // be verified is an error, unless a merge may replace it.
-func verifyCommits(ctx context.Context, repo *cli.Clone, plan *preview.Plan, strict bool) {
+func verifyCommits(ctx context.Context, repo *cli.Clone, node *rpc.Position, plan *preview.Plan, strict bool) {
 	unverified := func(format string, args ...any) {
 		message := "commit signatures were not verified: " + fmt.Sprintf(format, args...)
 		if strict {
@@ -36,7 +37,13 @@ func verifyCommits(ctx context.Context, repo *cli.Clone, plan *preview.Plan, str
 			"In a shallow clone, run `git fetch --unshallow`, or set `fetch-depth: 0` in CI.", plan.Against.Short(), cmp.Or(plan.ClusterID, plan.Cluster))
 		return
 	}
-	refusal, trust, err := verifyCommitRange(ctx, repo, base, time.Now())
+	branch, err := repo.BranchAt(ctx, plan.Branch, base)
+	if err != nil {
+		unverified("%v", err)
+		return
+	}
+	branch.Node = node
+	refusal, trust, err := verifyCommitRange(ctx, repo, branch)
 	if err != nil {
 		unverified("%v", err)
 		return
@@ -70,31 +77,22 @@ func verifyCommits(ctx context.Context, repo *cli.Clone, plan *preview.Plan, str
 		"\nIf the commit is already on the deployed branch, `jaco status sync` prints the repair."})
 }
 
-// verifyCommitRange verifies the commits between base and HEAD. It returns the reason why a commit
-// would be refused, or nil. It also returns the trust policy at base. Only defects of a commit
-// itself count, such as a bad signature, because the plan already checks the changed files.
-func verifyCommitRange(ctx context.Context, repo *cli.Clone, base signing.Hash, now time.Time) (*signing.Refusal, *signing.Trust, error) {
-	tree, err := localgit.ReadID(ctx, repo.Dir, "rev-parse", base.String()+"^{tree}")
+// verifyCommitRange verifies the commits between a branch's tip and HEAD. It returns the reason why a commit would be
+// refused or would wait as unsigned, or nil. It also returns the trust policy at the tip. Only defects of a commit itself
+// count, such as a bad signature, because the plan already checks the changed files.
+func verifyCommitRange(ctx context.Context, repo *cli.Clone, branch *fleet.Branch) (*signing.Refusal, *signing.Trust, error) {
+	verdict, trust, err := branch.VerifyAfter(repo.Commit)
 	if err != nil {
 		return nil, nil, err
 	}
-	var trust *signing.Trust
-	from, err := approve.UsablePolicy(ctx, repo, base)
-	if err == nil {
-		trust, err = from.Trust(repo)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("load the trust policy at commit %s: %w", base.Short(), err)
-	}
-	if from.Units, err = signing.UnitsOfTree(repo, tree); err != nil {
-		return nil, nil, fmt.Errorf("read commit %s: %w", base.Short(), err)
-	}
-	verdict, err := signing.Verify(repo, from, repo.Commit, signing.Options{Now: now})
-	if err != nil {
-		return nil, nil, fmt.Errorf("verify the commits since %s: %w", base.Short(), err)
-	}
+	base, now := branch.Tip, branch.Now()
 	if verdict.Refusal == nil {
-		return nil, trust, nil
+		isUnsigned := func(c signing.SignedCommit) bool { return c.Signer == "" }
+		if verdict.Unsigned == nil && !slices.ContainsFunc(verdict.Commits, isUnsigned) {
+			return nil, trust, nil
+		}
+		refusal, err := firstUnsigned(ctx, repo.Dir, repo.Head, base, trust, now)
+		return refusal, trust, err
 	}
 	switch verdict.Refusal.Reason {
 	case signing.ReasonTrust, signing.ReasonTrustPending, signing.ReasonNoTarget, signing.ReasonRewritten, signing.ReasonNoRule, signing.ReasonFoxtrot:

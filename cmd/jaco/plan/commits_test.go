@@ -40,7 +40,7 @@ func TestCommitsOfAnOlderPolicy(t *testing.T) {
 		warning string
 	}{1: {1, ""}, 2: {0, "older version 1 of trust.yaml"}} {
 		plan := &preview.Plan{Against: accepted, TrustVersion: version}
-		verifyCommits(t.Context(), repo, plan, false)
+		verifyCommits(t.Context(), repo, nil, plan, false)
 		if warnings := strings.Join(plan.Warnings, "\n"); len(plan.Refused) != want.refused || !strings.Contains(warnings, want.warning) || want.warning == "" && warnings != "" {
 			t.Errorf("under version %d: refused %+v, warnings %q", version, plan.Refused, warnings)
 		}

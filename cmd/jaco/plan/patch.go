@@ -9,9 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -54,6 +56,29 @@ type patchProblems struct {
 	// needs lists the commits that the clone must contain, and policy is the commit of the trust policy in force.
 	needs  []string
 	policy string
+	// approvedNeeds holds the privileges that the approved revision of each refused deployment needs. A patch for a status
+	// grants no others, because the clone may have later changes that wait for approval. It is nil for a plan.
+	approvedNeeds map[string][]string
+}
+
+// addApprovedNeeds sets p.approvedNeeds from the clone in dir. It omits the revisions that the clone lacks.
+func (p *patchProblems) addApprovedNeeds(ctx context.Context, dir string, st *status.Status) {
+	p.approvedNeeds = map[string][]string{}
+	head, err := localgit.OpenHead(ctx, dir)
+	if err != nil {
+		return
+	}
+	defer func() { _ = head.Close() }() // it is only read
+	revisions := fleet.Cluster{Source: head, Environments: st.Cluster.Environments}
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		if !slices.Contains(p.refused, d.Name) {
+			continue
+		}
+		if approved, err := revisions.Approved(d); err == nil {
+			p.approvedNeeds[d.Name] = approved.Privileges()
+		}
+	}
 }
 
 // problemsInStatus returns the problems of one deployment, or of all deployments if the name is "".
@@ -141,15 +166,19 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 	}
 	command := "jaco status --patch"
 	if t.Deployment == signing.TrustUnit {
-		command = "jaco status trust --patch"
+		command = statusPatchCommand(signing.TrustUnit)
 	} else if t.Deployment != "" {
 		d, err := cli.SelectTarget(st, t)
 		if err != nil {
 			return err
 		}
-		command = "jaco status " + shellName(d.DisplayName()) + " --patch"
+		command = statusPatchCommand(d.DisplayName())
 	}
 	job := patchJob{tree: tree, command: command, choices: flags.choices, clusters: []patchProblems{problemsInStatus(st, t.Deployment)}}
+	job.clusters[0].addApprovedNeeds(cmd.Context(), tree.dir, st)
+	if t.Deployment == "" {
+		job.scope = &patchScope{branch: st.Sync.Branch}
+	}
 	job.otherWaits = slices.DeleteFunc(problemsInStatus(st, "").waits, func(w preview.DataWait) bool { return t.Deployment == "" || w.Deployment == t.Deployment })
 	return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
@@ -186,23 +215,34 @@ func planPatchCommand(args []string, how Options) string {
 	return command + "--patch"
 }
 
-// PrintPatchHint prints the command for a patch, if the status has a problem that a patch fixes. For a refused
-// deployment, that check needs a clone.
+// PrintPatchHint prints the command for each patch that fixes a problem of the status. For a refused deployment, that
+// check needs a clone.
 func PrintPatchHint(ctx context.Context, out io.Writer, st *status.Status, t cli.Target, output string) {
-	problems := problemsInStatus(st, t.Deployment)
-	problems.refused = slices.DeleteFunc(problems.refused, func(unit string) bool { return advisesPatch(st, unit) })
-	if output != "table" && output != "wide" || len(problems.waits)+len(problems.refused) == 0 {
+	if output != "table" && output != "wide" {
 		return
 	}
-	job := patchJob{command: "jaco status --patch", clusters: []patchProblems{problems}}
-	if t.Deployment != "" {
-		job.command = "jaco status " + shellName(st.Cluster.DisplayName(t.Deployment)) + " --patch"
+	all := problemsInStatus(st, t.Deployment)
+	units := slices.DeleteFunc(all.refused, func(unit string) bool { return advisesPatch(st, unit) })
+	for _, wait := range all.waits {
+		units = append(units, wait.Deployment)
 	}
-	if tree, err := readPatchTree(ctx); err == nil {
-		job.tree = tree
+	if len(units) == 0 {
+		return
 	}
-	job.printHint(ctx, out)
+	clone, err := readPatchTree(ctx)
+	slices.Sort(units)
+	for _, unit := range slices.Compact(units) {
+		job := patchJob{command: statusPatchCommand(st.Cluster.DisplayName(unit)), clusters: []patchProblems{problemsInStatus(st, unit)}}
+		if err == nil {
+			job.tree = newPatchTree(clone.dir, clone.original)
+			job.clusters[0].addApprovedNeeds(ctx, clone.dir, st)
+		}
+		job.printHint(ctx, out)
+	}
 }
+
+// statusPatchCommand returns the command that prints the patch for a deployment, or for the trust policy.
+func statusPatchCommand(name string) string { return "jaco status " + shellName(name) + " --patch" }
 
 // advisesPatch reports whether the printed status already has the patch command for a deployment or the trust policy.
 func advisesPatch(st *status.Status, unit string) bool {
@@ -221,10 +261,15 @@ type patchJob struct {
 	choices  []int
 	// otherWaits lists the waits of deployments that the patch does not cover. They may compete for the same data.
 	otherWaits []preview.DataWait
+	// scope is nil if the problems are already limited to a deployment that the user has named.
+	scope *patchScope
 }
 
 // printHint prints the job's command if a patch exists.
 func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
+	if _, err := j.limit(ctx); err != nil {
+		return
+	}
 	hasEdit := func(w preview.DataWait) bool { return slices.ContainsFunc(w.Remedies, status.IsEdit) }
 	exists := slices.ContainsFunc(j.clusters, func(p patchProblems) bool { return slices.ContainsFunc(p.waits, hasEdit) })
 	if !exists && j.tree != nil {
@@ -242,6 +287,13 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		if err := j.tree.requireCommits(ctx, p.needs); err != nil {
 			return err
 		}
+	}
+	leftOut, err := j.limit(ctx)
+	if err != nil {
+		return err
+	}
+	for _, note := range leftOut {
+		fmt.Fprintln(notes, note)
 	}
 	menu, err := newRemedyMenu(j.tree, j.clusters, j.otherWaits)
 	if err != nil {

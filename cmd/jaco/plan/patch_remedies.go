@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -37,7 +38,7 @@ type remedyOption struct {
 	number       int
 	remedy       verified.Remedy
 	edit         composeedit.VolumeEdit
-	unit         treeUnit
+	unit         fleet.Draft
 	environments []string
 }
 
@@ -48,7 +49,7 @@ func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []previ
 		if len(p.waits) == 0 {
 			continue
 		}
-		units, err := tree.units(p.environments)
+		units, err := tree.drafts(p.environments)
 		if err != nil {
 			return nil, err
 		}
@@ -83,9 +84,9 @@ func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []previ
 }
 
 // volumeEditOf converts a remedy. It drops the tags for merging, because the clone's files determine whether they are needed.
-func volumeEditOf(r verified.Remedy, unit treeUnit) composeedit.VolumeEdit {
+func volumeEditOf(r verified.Remedy, unit fleet.Draft) composeedit.VolumeEdit {
 	e := composeedit.VolumeEdit{
-		Deployment: unit.name, Prefix: unit.prefix(), Environment: unit.environment, Volume: r.Volume,
+		Deployment: unit.Name, Prefix: unit.Path(), Environment: unit.Environment, Volume: r.Volume,
 		Set: map[string]string{}, Remove: slices.Clone(r.Remove),
 	}
 	for _, s := range r.Set {
@@ -193,11 +194,11 @@ func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
 		tree.write(o.edit.Prefix+"/"+name, data)
 	}
 	steps := []string{fmt.Sprintf("Edits volume %s of %s (remedy %d). %s", o.edit.Volume, o.unit, o.number, o.describe())}
-	units, err := tree.units(o.environments)
+	units, err := tree.drafts(o.environments)
 	if err != nil {
 		return nil, err
 	}
-	if missing := units[o.unit.name].missingPrivileges(); len(missing) > 0 {
+	if missing := units[o.unit.Name].MissingPrivileges(); len(missing) > 0 {
 		steps = append(steps, fmt.Sprintf("%s then needs the privilege %s. After you apply this patch, `jaco status plan --patch` prints the grant.",
 			o.unit, strings.Join(missing, ", ")))
 	}

@@ -7,16 +7,17 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/diff"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -70,59 +71,18 @@ func (t *patchTree) folder(prefix string) composeedit.Files {
 	return files
 }
 
-// treeUnit is a deployment as the edited files define it.
-type treeUnit struct {
-	name, folder string
-	environment  string   // "" for a deployment without environments
-	granted      []string // its privileges under the edited trust.yaml
-	source       signing.Source
-	tree         signing.Hash
+// open returns the edited files as a tree.
+func (t *patchTree) open() (*fleet.Tree, error) {
+	return cli.OpenFiles(slices.Collect(maps.Values(t.files)))
 }
 
-// units returns the deployments of a cluster with the given environments, by name.
-func (t *patchTree) units(environments []string) (map[string]treeUnit, error) {
-	tree, err := preview.NewTree(slices.Collect(maps.Values(t.files)))
+// drafts returns the deployments of a cluster with the given environments, as the edited files define them.
+func (t *patchTree) drafts(environments []string) (map[string]fleet.Draft, error) {
+	tree, err := t.open()
 	if err != nil {
 		return nil, err
 	}
-	trust, err := signing.LoadTreeTrust(tree, tree.Root)
-	if err != nil {
-		return nil, err
-	}
-	at, computed, err := trust.PositionOfTree(tree, tree.Root, environments)
-	if err != nil {
-		return nil, err
-	}
-	units := map[string]treeUnit{}
-	for name, u := range at.Units {
-		if name != signing.ClusterUnit {
-			units[name] = treeUnit{name, cmp.Or(u.Folder, name), u.Environment, trust.UnitPrivileges(at, name), computed.Over(tree), u.Tree}
-		}
-	}
-	return units, nil
-}
-
-func (u treeUnit) prefix() string { return "deployments/" + u.folder }
-
-func (u treeUnit) String() string { return signing.QualifiedName(u.folder, u.environment) }
-
-// missingPrivileges returns the privileges that the deployment needs and lacks. It omits the use of another deployment's
-// data, which that deployment's signers approve. The result is nil if the deployment does not compile.
-func (u treeUnit) missingPrivileges() (missing []string) {
-	d, err := desired.CompileWith(signing.NewTreeFS(u.source, u.tree), u.name, u.prefix(), desired.Options{Environment: u.environment, Ungated: true})
-	if err != nil {
-		return nil
-	}
-	for _, need := range d.Needs {
-		allows := func(privileges ...string) bool {
-			return (&desired.Deployment{Name: u.name, Needs: []desired.Need{need}}).Gate(desired.Options{Privileges: privileges}) == nil
-		}
-		if need.From == "" && !allows(u.granted...) && allows(need.Privilege) {
-			missing = append(missing, need.Privilege)
-		}
-	}
-	slices.Sort(missing)
-	return slices.Compact(missing)
+	return tree.Drafts(environments)
 }
 
 // changed returns the sorted paths of the edited files.
@@ -167,6 +127,14 @@ func (t *patchTree) isCurrentDirectory() bool {
 	here, err := os.Stat(".")
 	root, rootErr := os.Stat(t.dir)
 	return err == nil && rootErr == nil && os.SameFile(here, root)
+}
+
+// pathOf returns a path of the repository as the user would type it in the current directory.
+func (t *patchTree) pathOf(path string) string {
+	if t.isCurrentDirectory() {
+		return path
+	}
+	return filepath.Join(t.dir, path)
 }
 
 // trustPaths returns the existing paths of the trust policy, as arguments of git.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
@@ -35,7 +36,9 @@ func patchTrust(ctx context.Context, tree *patchTree, clusters []patchProblems) 
 		}
 		steps = append(steps, granted...)
 	}
-	if clusters[0].policy == "" { // the first commit may have any version
+	refusesPolicy := slices.ContainsFunc(clusters, func(p patchProblems) bool { return slices.Contains(p.refused, signing.TrustUnit) })
+	isFirstCommit := clusters[0].policy == "" // it may have any version
+	if isFirstCommit || len(steps) == 0 && !refusesPolicy {
 		return steps, nil
 	}
 	raised, err := raiseTrustVersion(ctx, tree, clusters[0].policy)
@@ -43,7 +46,7 @@ func patchTrust(ctx context.Context, tree *patchTree, clusters []patchProblems) 
 }
 
 func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, err error) {
-	units, err := tree.units(p.environments)
+	units, err := tree.drafts(p.environments)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +57,7 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 		if !found {
 			continue
 		}
-		missing := u.missingPrivileges()
+		missing := p.grantable(u)
 		for _, privilege := range missing {
 			step := fmt.Sprintf("Grants %s the privilege %s", u, privilege)
 			if effect := (stackimport.Grant{Privilege: privilege}).Effect(); effect != "" {
@@ -63,7 +66,7 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 			steps = append(steps, step+".")
 		}
 		if len(missing) > 0 {
-			grants, names = append(grants, composeedit.Grant{Deployment: u.folder, Environment: u.environment, Privileges: missing}), append(names, name)
+			grants, names = append(grants, composeedit.Grant{Deployment: u.Folder, Environment: u.Environment, Privileges: missing}), append(names, name)
 		}
 	}
 	if len(grants) == 0 {
@@ -72,17 +75,26 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 	text, err := composeedit.AddGrants(tree.files[trustFile].Data, grants)
 	if err == nil {
 		tree.write(trustFile, text)
-		units, err = tree.units(p.environments)
+		units, err = tree.drafts(p.environments)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("edit %s: %w", trustFile, err)
 	}
 	for _, name := range names {
-		if missing := units[name].missingPrivileges(); len(missing) > 0 {
+		if missing := p.grantable(units[name]); len(missing) > 0 {
 			return nil, fmt.Errorf("edit %s: an `allow` entry cannot grant %q to %s", trustFile, missing, units[name])
 		}
 	}
 	return steps, nil
+}
+
+// grantable returns the missing privileges that the patch may grant to a deployment.
+func (p *patchProblems) grantable(d fleet.Draft) []string {
+	missing := d.MissingPrivileges()
+	if p.approvedNeeds == nil {
+		return missing
+	}
+	return slices.DeleteFunc(missing, func(privilege string) bool { return !slices.Contains(p.approvedNeeds[d.Name], privilege) })
 }
 
 // raiseTrustVersion raises the version if the trust files differ from the policy in force, and their version is not higher.
@@ -97,10 +109,11 @@ func raiseTrustVersion(ctx context.Context, tree *patchTree, inForce string) (st
 	if err != nil {
 		return nil, err
 	}
-	old, err := signing.LoadTreeTrust(head, base)
+	approved, err := fleet.OpenTree(head, base)
 	if err != nil {
 		return nil, err
 	}
+	old := approved.Written
 	text := tree.files[trustFile].Data
 	version, err := composeedit.TrustVersion(text)
 	if err != nil || version > old.Version {
@@ -113,7 +126,7 @@ func raiseTrustVersion(ctx context.Context, tree *patchTree, inForce string) (st
 		return nil, fmt.Errorf("edit %s: %w", trustFile, err)
 	}
 	tree.write(trustFile, text)
-	_, err = tree.units(nil) // parses the result
+	_, err = tree.drafts(nil) // parses the result
 	return []string{
 		fmt.Sprintf("Raises the version of trust.yaml to %d.", old.Version+1),
 		fmt.Sprintf("To see all changes of that version, run: git diff %s -- %s", terminal.ShortID(inForce), tree.trustPaths()),

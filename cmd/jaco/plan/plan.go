@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -58,7 +58,8 @@ The plan covers the cluster's environments. With --offline, it covers all
 environments that trust.yaml declares, unless you pass --environment.
 
 With --patch, print only the edit that fixes a missing privilege, a forgotten
-policy version or a wait for data. If the remedy is a choice, list the options.`,
+policy version or a wait for data. If the remedy is a choice, list the options.
+The patch covers the deployments that you have changed, and the one that has DIR.`,
 		Example: "  jaco status plan\n  jaco status plan --patch | git apply",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
@@ -90,6 +91,7 @@ policy version or a wait for data. If the remedy is a choice, list the options.`
 				return err
 			}
 			job := patchJob{tree: newPatchTree(dir, files), command: planPatchCommand(args, how), choices: patch.choices}
+			job.scope = &patchScope{branch: plan.Branch, plan: &how, folder: namedFolder(dir, append(args, ".")[0])}
 			if patch.enabled {
 				if job.clusters, err = planProblems(cmd.Context(), global, job.tree, how, plan.Plan); err != nil {
 					return err
@@ -209,9 +211,11 @@ func planOffline(ctx context.Context, dir string, files []preview.File, environm
 	if base != "" {
 		return planSince(ctx, &cli.Clone{Head: head, Dir: dir}, in, base)
 	}
-	if in.Trust, err = signing.LoadTreeTrust(head, head.Tree); err != nil {
+	committed, err := fleet.OpenTree(head, head.Tree)
+	if err != nil {
 		return planFirstCommit(ctx, in, "the HEAD commit has no valid trust.yaml")
 	}
+	in.Trust = committed.Written
 	in.Accepted, in.Against, in.Base = head, head.Commit, head.Tree
 	return preview.ComputeOffline(ctx, in)
 }
@@ -226,27 +230,35 @@ func planSince(ctx context.Context, repo *cli.Clone, in preview.Input, base stri
 	if err != nil {
 		return nil, err
 	}
-	policy, err := approve.UsablePolicy(ctx, repo, tip.Commit)
-	if err == nil {
-		in.Trust, err = policy.Trust(repo)
-	}
+	branch, err := repo.BranchAt(ctx, tip.Name, tip.Commit)
 	if err != nil {
-		return nil, fmt.Errorf("--base: read trust.yaml in commit %s: %w", tip.Commit.Short(), err)
+		return nil, err
 	}
+	policy, err := branch.Policy()
+	if err != nil {
+		return nil, fmt.Errorf("--base: %w", err)
+	}
+	in.Trust = policy.Newest() // missing tags must not fail a pipeline
 	commit, err := signing.ReadCommit(repo, fork)
 	if err != nil {
 		return nil, err
 	}
 	in.Accepted, in.Against, in.Base = repo, fork, commit.Tree
-	return preview.ComputeOffline(ctx, in)
+	plan, err := preview.ComputeOffline(ctx, in)
+	if doubt := policy.Doubt(); err == nil && doubt != "" {
+		plan.Warnf(status.CodePlanIncomplete, "this plan uses version %d of trust.yaml, but %s", in.Trust.Version, doubt)
+	}
+	return plan, err
 }
 
 // planFirstCommit computes an offline plan in which all files are new, under the working tree's
 // trust policy. The parameter why explains the lack of a commit to compare with.
 func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *preview.Plan, err error) {
-	if in.Trust, err = signing.LoadTreeTrust(in.Tree, in.Tree.Root); err != nil {
+	tree, err := fleet.OpenTree(in.Tree, in.Tree.Root)
+	if err != nil {
 		return nil, &cli.ExitCodeError{Code: cli.ExitVerification, Err: err}
 	}
+	in.Trust = tree.Written
 	if plan, err = preview.ComputeOffline(ctx, in); err == nil {
 		plan.Warn(status.CodePlanIncomplete, why+", so all files count as new and the trust.yaml in this directory applies")
 	}

@@ -22,7 +22,7 @@ func TestUnsignedCommitsCanBeSquashed(t *testing.T) {
 	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
 	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), fleet.Dir, nil))
 	defer repo.Close()
-	verifyCommits(t.Context(), repo, plan, false)
+	verifyCommits(t.Context(), repo, nil, plan, false)
 	if len(plan.Refused) != 0 || len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], "squash merge by hub") {
 		t.Errorf("refused %+v, warnings %q", plan.Refused, plan.Warnings)
 	}

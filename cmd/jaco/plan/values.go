@@ -8,11 +8,12 @@ import (
 	"io"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -20,48 +21,45 @@ import (
 // addOldValues replaces the values that a node has withheld from a plan with those in the clone. A value stays
 // withheld if the clone does not have its commit.
 func addOldValues(head *localgit.Head, plan *preview.Plan) {
-	trust, err := signing.LoadTrust(head, plan.Against)
-	for i := 0; err == nil && i < len(plan.Deployments); i++ {
+	revisions := fleet.Cluster{Source: head, Environments: plan.Environments}
+	for i := range plan.Deployments {
 		d := &plan.Deployments[i]
 		if d.Base.IsZero() {
 			continue
 		}
-		request := signing.CompareRequest{Unit: d.Name, Environments: plan.Environments, Base: d.Base, BaseEnvironment: d.Environment, Head: d.Base}
-		if c, err := trust.Compare(head, request); err == nil {
-			if old := review.Before(c); old != nil {
-				d.RevealOldValues(old)
-			}
+		running, err := revisions.Running(d.Name, d.Base.String())
+		if err != nil {
+			continue
+		}
+		if old, err := running.Compile(); err == nil {
+			d.RevealOldValues(old)
 		}
 	}
 }
 
 // showConfig prints the merged configuration of a deployment in the working tree. The name may include an environment.
 func showConfig(out io.Writer, files []preview.File, name string) error {
-	tree, err := preview.NewTree(files)
-	if err != nil {
-		return err
-	}
-	trust, err := signing.LoadTreeTrust(tree, tree.Root)
+	tree, err := cli.OpenFiles(files)
 	if err != nil {
 		return err
 	}
 	folder, environment := signing.SplitQualifiedName(name)
-	if environment != "" && !trust.Declares(environment) {
+	if environment != "" && !tree.Written.Declares(environment) {
 		return cli.Usagef("--config: trust.yaml does not declare the environment %s", environment)
 	}
 	var pinned []string
 	if environment != "" {
 		pinned = []string{environment}
 	}
-	at, computed, err := trust.PositionOfTree(tree, tree.Root, pinned)
+	drafts, err := tree.Drafts(pinned)
 	if err != nil {
 		return err
 	}
-	unit, found := at.Units[folder]
-	if !found || folder == signing.ClusterUnit {
+	draft, found := drafts[folder]
+	if !found {
 		return cli.WithHint(fmt.Errorf("--config: the working tree has no deployment %s", name), "For a folder with environments, write DEPLOYMENT@ENVIRONMENT.")
 	}
-	config, err := desired.MergedConfig(signing.NewTreeFS(computed.Over(tree), unit.Tree), folder, "deployments/"+folder, unit.Environment)
+	config, err := draft.Config()
 	if err != nil {
 		return &cli.ExitCodeError{Code: cli.ExitVerification, Err: err}
 	}
@@ -88,8 +86,12 @@ func (p *Result) addCloneDetails(ctx context.Context, global *cli.Flags, dir str
 			return err
 		}
 		if isRepositoryRoot := top == head.Tree; isRepositoryRoot && !p.Against.IsZero() {
-			verifyCommits(ctx, repo, p.Plan, strict)
-			if err := p.addApprovals(ctx, global, repo, how); err != nil {
+			var node *rpc.Position
+			if !how.Offline {
+				node = approve.NodePosition(ctx, global)
+			}
+			verifyCommits(ctx, repo, node, p.Plan, strict)
+			if err := p.addApprovals(ctx, repo, node, how); err != nil {
 				p.Warn(status.CodePlanIncomplete, "the approvals after a merge are unknown: "+err.Error())
 			}
 		}

@@ -23,9 +23,12 @@ func TestLostHostPaths(t *testing.T) {
 		HostPaths: []status.HostPath{{Node: "n2", Path: "/srv/files", State: status.HostPathLive}, {Node: "n1", Path: "/srv/logs", State: status.HostPathLive}},
 	}
 	lost := findLostVolumes(st)
-	changes := editLostVolumes([]preview.File{{Path: "deployments/shop/compose.yaml", Data: []byte(
+	files := []preview.File{{Path: "deployments/shop/compose.yaml", Mode: preview.Plain, Data: []byte(
 		"services:\n  db:\n    image: db:1\n    volumes:\n      - {type: bind, source: /srv/db, target: /d, x-jaco-backup: {schedule: '0 3 * * *'}}\n",
-	)}}, lost)
+	)}}
+	drafts, err := readDrafts(files, nil)
+	check(t, err)
+	changes := editLostVolumes(files, drafts, lost)
 	var out strings.Builder
 	if err := printLostVolumes(&out, lost, changes); err == nil || len(lost) != 2 || !strings.Contains(out.String(), "shop:/srv/files") {
 		t.Errorf("the command returns %v and prints:\n%s", err, &out)

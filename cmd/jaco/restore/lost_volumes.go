@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -121,7 +121,7 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 
 // editLostVolumes returns the changes that restore the volumes, sorted by path. If a deployment's files
 // cannot be edited, it sets the problem of that deployment's volumes.
-func editLostVolumes(tree []preview.File, volumes []lostVolume) []cli.FileChange {
+func editLostVolumes(tree []preview.File, drafts map[string]fleet.Draft, volumes []lostVolume) []cli.FileChange {
 	before := filesByPath(tree)
 	after := maps.Clone(before)
 	byDeployment := map[string][]*lostVolume{}
@@ -131,7 +131,7 @@ func editLostVolumes(tree []preview.File, volumes []lostVolume) []cli.FileChange
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byDeployment)) {
-		if err := editDeployment(after, byDeployment[name]); err != nil {
+		if err := editDeployment(after, drafts, byDeployment[name]); err != nil {
 			for _, v := range byDeployment[name] {
 				v.problem = fmt.Sprintf("%v\nFix this and run the command again, or set `x-jaco-restore: %s` manually.", err, v.edit.Value)
 				if v.steps != "" {
@@ -163,8 +163,11 @@ func changedFiles(before, after map[string][]byte) []cli.FileChange {
 }
 
 // editDeployment restores volumes of one deployment in the files of a repository, which are keyed by path.
-func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
-	r, folder := openFolder(files, volumes[0].deployment)
+func editDeployment(files map[string][]byte, drafts map[string]fleet.Draft, volumes []*lostVolume) error {
+	r, folder, err := openFolder(files, drafts, volumes[0].deployment)
+	if err != nil {
+		return err
+	}
 	for _, v := range volumes {
 		r.Volumes = append(r.Volumes, v.edit)
 	}
@@ -176,17 +179,27 @@ func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
 }
 
 // openFolder returns an empty edit of a deployment, and the deployment's part of a repository's files.
-func openFolder(files map[string][]byte, d *status.Deployment) (*composeedit.Restore, composeedit.Files) {
-	r := &composeedit.Restore{Deployment: d.Name, Prefix: "deployments/" + cmp.Or(d.Folder, d.Name)}
+func openFolder(files map[string][]byte, drafts map[string]fleet.Draft, d *status.Deployment) (*composeedit.Restore, composeedit.Files, error) {
+	draft, found := drafts[d.Name]
+	if !found {
+		return nil, nil, fmt.Errorf("this clone has no deployment %s", d.DisplayName())
+	}
+	r := &composeedit.Restore{Deployment: draft.Name, Prefix: draft.Path(), Environment: draft.Environment}
 	folder := composeedit.Files{}
 	for path, data := range files {
 		if name, inside := strings.CutPrefix(path, r.Prefix+"/"); inside {
 			folder[name] = data
-			// Status shows the cluster's first environment for a folder without environments too.
-			if d.Environment != "" && strings.HasPrefix(name, desired.EnvironmentPath(d.Environment, "")+"/") {
-				r.Environment = d.Environment
-			}
 		}
 	}
-	return r, folder
+	return r, folder, nil
+}
+
+// readDrafts returns the deployments that a cluster has among the files of a working tree. It ignores the tree's
+// trust.yaml, so that an unapproved or invalid policy cannot delay a restore.
+func readDrafts(files []preview.File, environments []string) (map[string]fleet.Draft, error) {
+	tree, err := preview.NewTree(files)
+	if err != nil {
+		return nil, err
+	}
+	return fleet.Cluster{Source: tree, Environments: environments}.Drafts(tree.Root)
 }

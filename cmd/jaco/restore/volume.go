@@ -120,7 +120,14 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 		return err
 	}
 	before := filesByPath(tree)
-	edit, folder := openFolder(before, r.deployment)
+	drafts, err := readDrafts(tree, r.status.Cluster.Environments)
+	if err != nil {
+		return err
+	}
+	edit, folder, err := openFolder(before, drafts, r.deployment)
+	if err != nil {
+		return fmt.Errorf("cannot restore %s: %w", r.label(), err)
+	}
 	folder, notes, err := r.edit(edit, folder)
 	if err != nil {
 		return fmt.Errorf("cannot restore %s, so nothing was changed: %w", r.label(), err)

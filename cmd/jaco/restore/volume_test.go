@@ -35,6 +35,9 @@ func newRestoreFixture(t *testing.T, environment string, files map[string]string
 			{At: noon.Add(-2 * time.Hour), Cluster: "0123456789abcdef"},
 		}}},
 	}}
+	if environment != "" {
+		f.status.Cluster.Environments = []string{environment}
+	}
 	for name, text := range files {
 		name = filepath.Join(f.dir, "deployments/shop", name)
 		check(t, os.MkdirAll(filepath.Dir(name), 0o755))

@@ -134,7 +134,11 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 	if err != nil {
 		return err
 	}
-	changes := editLostVolumes(files, volumes)
+	drafts, err := readDrafts(files, st.Cluster.Environments)
+	if err != nil {
+		return err
+	}
+	changes := editLostVolumes(files, drafts, volumes)
 	if err := cli.WriteChanges(dir, changes); err != nil {
 		return err
 	}

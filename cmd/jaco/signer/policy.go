@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
@@ -24,7 +25,7 @@ type policyEdit struct {
 	text     []byte // trust.yaml in the working tree
 	keyFiles map[string][]byte
 
-	committed     *signing.Trust // the policy in HEAD; the same as before if that is invalid
+	inForce       fleet.Policy // as far as the clone shows; the same as before if HEAD has no policy
 	before, after *signing.Trust
 	changes       []cli.FileChange
 }
@@ -50,8 +51,13 @@ func openPolicyEdit(ctx context.Context, dir string) (*policyEdit, error) {
 	if p.before, p.keyFiles, err = p.parse(p.text); err != nil {
 		return nil, refuseEdit(err.Error(), "Fix trust.yaml, and run the command again.")
 	}
-	if p.committed, err = signing.LoadTrust(repo, repo.Commit); err != nil {
-		p.committed = p.before
+	name, _ := repo.Output(ctx, "branch", "--show-current") // empty for a detached HEAD
+	branch, err := repo.BranchAt(ctx, name, repo.Commit)
+	if err != nil {
+		return nil, err
+	}
+	if p.inForce, err = branch.Policy(); err != nil {
+		p.inForce = fleet.Policy{Trust: p.before}
 	}
 	p.after = p.before
 	return p, nil
@@ -74,7 +80,7 @@ func (p *policyEdit) parse(text []byte) (*signing.Trust, map[string][]byte, erro
 
 // finish raises the version of an edited trust.yaml, validates it, and removes the key files that it no longer uses.
 func (p *policyEdit) finish(text []byte) error {
-	text, err := composeedit.SetTrustVersion(text, max(p.before.Version, p.committed.Version+1))
+	text, err := composeedit.SetTrustVersion(text, max(p.before.Version, p.inForce.Newest().Version+1))
 	if err != nil {
 		return fmt.Errorf("edit trust.yaml: %w", err)
 	}

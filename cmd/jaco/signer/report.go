@@ -91,7 +91,7 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 	r.list("Not shared, because they have other keys than age. Use `sops rotate -i --add-age KEY FILE`:",
 		slices.Concat(r.secrets.skipped[skipOtherKeys], r.secrets.unparsed))
 
-	isNew := findSigner(r.policy.committed, name) == nil
+	isNew := findSigner(r.policy.inForce.Trust, name) == nil
 	if isNew {
 		var fingerprints []string
 		for _, key := range findSigner(trust, name).Keys {
@@ -133,10 +133,14 @@ func (r *signerReport) printPolicySteps(subject string) {
 	if len(p.keyFiles) > 0 || len(p.changes) > 1 {
 		commit = fmt.Sprintf("git add keys && git commit -S -m %q trust.yaml keys && git push", subject)
 	}
+	if p.inForce.Unverified != nil {
+		r.step("Check the earlier change of trust.yaml, which lacks approvals in this clone. Your edit builds on it.\n"+
+			"   If that change waits, approve or revert it first:", "jaco audit review trust")
+	}
 	r.step("Commit the trust policy on its own:", commit)
-	user := ownerOf(p.committed, p.userKey)
+	user := ownerOf(p.inForce.Trust, p.userKey)
 	var missing []string
-	for _, trust := range []*signing.Trust{p.committed, p.after} {
+	for _, trust := range []*signing.Trust{p.inForce.Trust, p.after} {
 		need := trust.RootThreshold
 		others := slices.DeleteFunc(slices.Clone(trust.Root), func(name string) bool { return name == user })
 		if len(others) < len(trust.Root) || p.userKey == "" { // assume that an unknown user is a root signer
@@ -146,7 +150,7 @@ func (r *signerReport) printPolicySteps(subject string) {
 			missing = append(missing, fmt.Sprintf("%d of %s", need, strings.Join(others, ", ")))
 		}
 	}
-	if len(missing) == 2 && p.after.RootThreshold == p.committed.RootThreshold && len(p.after.Root) != len(p.committed.Root) {
+	if len(missing) == 2 && p.after.RootThreshold == p.inForce.RootThreshold && len(p.after.Root) != len(p.inForce.Root) {
 		missing = r.smallerRoot(missing)
 	}
 	if len(missing) > 0 {
@@ -158,7 +162,7 @@ func (r *signerReport) printPolicySteps(subject string) {
 // smallerRoot returns the requirement of the policy whose root signers are a subset of the other policy's. It returns both
 // requirements if neither is a subset.
 func (r *signerReport) smallerRoot(requirements []string) []string {
-	roots := [][]string{r.policy.committed.Root, r.policy.after.Root}
+	roots := [][]string{r.policy.inForce.Root, r.policy.after.Root}
 	for i, root := range roots {
 		if !slices.ContainsFunc(root, func(name string) bool { return !slices.Contains(roots[1-i], name) }) {
 			return requirements[i : i+1]

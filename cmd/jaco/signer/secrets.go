@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
@@ -109,18 +110,26 @@ func deploymentFolder(file string) string {
 	return ""
 }
 
-// environmentsOf returns the environments for which a deployment's folder has env/NAME/.
-func (s *secretsEdit) environmentsOf(trust *signing.Trust, folder string) []string {
-	return slices.DeleteFunc(slices.Clone(trust.Environments), func(name string) bool {
-		_, err := os.Stat(filepath.Join(s.dir, "deployments", folder, "env", name))
-		return err != nil
-	})
+// readDrafts returns the deployments of the working tree in dir, in every environment.
+func readDrafts(ctx context.Context, dir string) (map[string]fleet.Draft, error) {
+	files, err := cli.ReadTree(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	tree, err := cli.OpenFiles(files)
+	if err != nil {
+		return nil, err
+	}
+	return tree.AllDrafts()
 }
 
 // mayApprove reports whether a signer may approve a file of a deployment in every environment that can use the file.
-func (s *secretsEdit) mayApprove(trust *signing.Trust, signer, file string) bool {
+func mayApprove(trust *signing.Trust, drafts map[string]fleet.Draft, signer, file string) bool {
 	folder := deploymentFolder(file)
-	environments := s.environmentsOf(trust, folder)
+	environments := slices.DeleteFunc(slices.Clone(trust.Environments), func(name string) bool {
+		_, exists := drafts[signing.QualifiedName(folder, name)]
+		return !exists
+	})
 	inFolder := func(name string) bool { return strings.HasPrefix(file, "deployments/"+folder+"/env/"+name+"/") }
 	switch at := slices.IndexFunc(environments, inFolder); {
 	case at >= 0:
@@ -241,22 +250,24 @@ func (s *secretsEdit) editConfig(edit func([]byte) ([]byte, error)) error {
 	return nil
 }
 
-// compileAffected compiles the working tree's deployments that have an edited file, by their display names. An invalid
-// deployment is nil.
-func (s *secretsEdit) compileAffected(trust *signing.Trust) map[string]*desired.Deployment {
+// compileAffected compiles the working tree's deployments that have an edited file, by their display names. A deployment
+// that is invalid or cannot be read is nil; the plan reports why.
+func (s *secretsEdit) compileAffected(ctx context.Context) map[string]*desired.Deployment {
 	compiled := map[string]*desired.Deployment{}
+	if len(s.edited) == 0 {
+		return compiled
+	}
+	folders := map[string]bool{}
 	for _, f := range s.edited {
-		folder := deploymentFolder(f.path)
-		environments := s.environmentsOf(trust, folder)
-		if len(environments) == 0 {
-			environments = []string{""}
-		}
-		for _, environment := range environments {
-			name, prefix := signing.QualifiedName(folder, environment), "deployments/"+folder
-			if _, done := compiled[name]; !done && folder != "" {
-				options := desired.Options{Ungated: true, Environment: environment}
-				compiled[name], _ = desired.CompileWith(os.DirFS(filepath.Join(s.dir, prefix)), folder, prefix, options) // the plan reports errors
-			}
+		folders[deploymentFolder(f.path)] = true
+	}
+	drafts, err := readDrafts(ctx, s.dir)
+	if err != nil {
+		return map[string]*desired.Deployment{"each deployment with an edited file": nil}
+	}
+	for name, draft := range drafts {
+		if folders[draft.Folder] {
+			compiled[name], _ = draft.Compile()
 		}
 	}
 	return compiled

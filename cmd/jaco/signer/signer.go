@@ -87,11 +87,15 @@ func addSigner(ctx context.Context, out io.Writer, name, keyFile string, flags s
 	}
 	recipients := policy.recipientsOf(name, key)
 	if !flags.noSecrets && len(recipients) > 0 {
-		if err := secrets.share(ctx, recipients, func(file string) bool { return secrets.mayApprove(policy.after, name, file) }); err != nil {
+		drafts, err := readDrafts(ctx, policy.dir)
+		if err != nil {
+			return refuseEdit(err.Error(), "Fix that, or add --no-secrets to change only the trust policy.")
+		}
+		if err := secrets.share(ctx, recipients, func(file string) bool { return mayApprove(policy.after, drafts, name, file) }); err != nil {
 			return err
 		}
 	}
-	report, err := applySignerEdits(out, name, policy, secrets)
+	report, err := applySignerEdits(ctx, out, name, policy, secrets)
 	if err != nil {
 		return err
 	}
@@ -127,7 +131,7 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 			return err
 		}
 	}
-	report, err := applySignerEdits(out, name, policy, secrets)
+	report, err := applySignerEdits(ctx, out, name, policy, secrets)
 	if err != nil {
 		return err
 	}
@@ -136,12 +140,12 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 }
 
 // applySignerEdits writes all files or none, and returns the report about them.
-func applySignerEdits(out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
-	before := secrets.compileAffected(policy.after)
+func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
+	before := secrets.compileAffected(ctx)
 	if err := cli.WriteChanges(policy.dir, slices.Concat(policy.changes, secrets.changes)); err != nil {
 		return nil, err
 	}
-	restarts := replacedServices(before, secrets.compileAffected(policy.after))
+	restarts := replacedServices(before, secrets.compileAffected(ctx))
 	return &signerReport{out: out, name: name, policy: policy, secrets: secrets, restarts: restarts}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -22,8 +23,8 @@ import (
 // Input holds the inputs of Export.
 type Input struct {
 	Status *status.Status
-	// Files returns the files of a commit.
-	Files func(revision string) (fs.FS, error)
+	// Revisions reads the revisions that Status names.
+	Revisions fleet.Cluster
 	// Decrypt decrypts a file with the user's key.
 	Decrypt func(desired.EncryptedFile) (*sops.Plaintext, error)
 	// SharedNetworks are the networks of cluster.yaml.

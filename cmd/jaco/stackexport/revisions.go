@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -51,34 +50,21 @@ func (c *compiler) compile(commit string) ([]*revision, error) {
 	if known := c.compiled[commit]; known != nil {
 		return known, nil
 	}
-	d := c.deployment
-	prefix := "deployments/" + cmp.Or(d.Folder, d.Name)
-	files, err := c.in.Files(commit)
-	if err == nil {
-		files, err = fs.Sub(files, prefix)
-	}
+	running, err := c.in.Revisions.Running(c.deployment.Name, commit)
 	if err != nil {
 		return nil, err
 	}
-	var problems error
-	for _, legacy := range []bool{false, true} {
-		options := desired.Options{Environment: d.Environment, Ungated: true, Legacy: legacy}
-		onCluster, err := desired.CompileWith(files, d.Name, prefix, options)
-		r := &revision{commit: commit, hashes: map[string]string{}}
-		if options.KeepProxyLabels = true; err == nil {
-			r.Deployment, err = desired.CompileWith(files, d.Name, prefix, options)
-		}
-		if err != nil {
-			problems = cmp.Or(problems, err)
-			continue
-		}
-		for i := range onCluster.Services {
-			r.hashes[onCluster.Services[i].Name] = onCluster.Services[i].SpecHash
+	results, err := running.Standalone()
+	if err != nil {
+		return nil, fmt.Errorf("compile revision %.12s: %w", commit, err)
+	}
+	for _, result := range results {
+		r := &revision{Deployment: result.Deployment, commit: commit, hashes: map[string]string{}}
+		for i := range result.OnCluster.Services {
+			s := &result.OnCluster.Services[i]
+			r.hashes[s.Name] = s.SpecHash
 		}
 		c.compiled[commit] = append(c.compiled[commit], r)
-	}
-	if c.compiled[commit] == nil {
-		return nil, fmt.Errorf("compile revision %.12s: %w", commit, problems)
 	}
 	return c.compiled[commit], nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // cutoverPlan describes how the node switches from the old containers to the deployments.
-func (f *fleet) cutoverPlan() cutover.Plan {
+func (f *importedFleet) cutoverPlan() cutover.Plan {
 	var plan cutover.Plan
 	var containers []Container
 	for _, d := range f.deployments {

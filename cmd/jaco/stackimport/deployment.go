@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"testing/fstest"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -103,7 +103,7 @@ func (d *deployment) compile() {
 	for name, file := range d.out {
 		folder[name] = &fstest.MapFile{Data: file.Data, Mode: 0o644}
 	}
-	compiled, err := desired.CompileWith(folder, d.name, path.Join("deployments", d.name), desired.Options{Ungated: true, Strict: true})
+	compiled, err := fleet.NewDraft(folder, d.name, d.name, "").Compile()
 	if err == nil {
 		d.compiled = compiled
 		needed, _ := compiled.AssumedGrants(nil)

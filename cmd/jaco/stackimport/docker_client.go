@@ -87,7 +87,7 @@ func readLogins(getenv func(string) (string, bool)) map[string]string {
 }
 
 // reportLogins reports each registry of the imported images for which only the Docker client has credentials.
-func (f *fleet) reportLogins() {
+func (f *importedFleet) reportLogins() {
 	logins := readLogins(f.Getenv)
 	data, _ := fs.ReadFile(f.Fleet, desired.ClusterFile) // without a valid file, the cluster has no credentials
 	parsed, _ := desired.ParseCluster(data)

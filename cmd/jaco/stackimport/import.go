@@ -164,8 +164,8 @@ func cached(encrypt func(context.Context, string, string, []byte) ([]byte, error
 	}
 }
 
-// fleet is one attempt to convert a set of stacks.
-type fleet struct {
+// importedFleet is one attempt to convert a set of stacks.
+type importedFleet struct {
 	*Options
 	deployments []*deployment
 	leftOut     []*stack // the stacks that stay under Compose; model is nil if a stack could not be loaded
@@ -176,15 +176,15 @@ type fleet struct {
 	todo        []string
 }
 
-func newFleet(o *Options, stacks []*stack) *fleet {
-	f := &fleet{Options: o}
+func newFleet(o *Options, stacks []*stack) *importedFleet {
+	f := &importedFleet{Options: o}
 	for _, s := range stacks {
 		f.deployments = append(f.deployments, newDeployment(s, o))
 	}
 	return f
 }
 
-func (f *fleet) convert(ctx context.Context) error {
+func (f *importedFleet) convert(ctx context.Context) error {
 	f.keepNeededStacks()
 	f.translateRoutes()
 	f.keepNetworking()
@@ -199,11 +199,11 @@ func (f *fleet) convert(ctx context.Context) error {
 }
 
 // staying returns the running containers that the cutover does not remove.
-func (f *fleet) staying() []Container {
+func (f *importedFleet) staying() []Container {
 	return slices.DeleteFunc(f.remainingContainers(), func(c Container) bool { return !c.Running })
 }
 
-func (f *fleet) result(all []*stack) (*Result, error) {
+func (f *importedFleet) result(all []*stack) (*Result, error) {
 	r := &Result{Files: map[string]File{}, Addresses: f.addresses, Losses: f.losses, Todo: f.todo, Cutover: f.cutoverPlan()}
 	replaced, withoutBackup := map[*stack]bool{}, map[*stack][]string{}
 	for _, d := range f.deployments {

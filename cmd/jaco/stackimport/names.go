@@ -120,7 +120,7 @@ func (d *deployment) missingAliases(service *types.ServiceConfig, key string, na
 }
 
 // reportContainerNames reports the names that were chosen for containers, which scripts often pass to Docker.
-func (f *fleet) reportContainerNames() {
+func (f *importedFleet) reportContainerNames() {
 	var names []string
 	for _, d := range f.deployments {
 		for _, service := range d.services() {

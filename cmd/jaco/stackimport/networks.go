@@ -22,7 +22,7 @@ type networkUse struct {
 }
 
 // keepNetworking keeps the networks, the shared network namespaces and the published DNS ports of all services.
-func (f *fleet) keepNetworking() {
+func (f *importedFleet) keepNetworking() {
 	f.shareNetworks()
 	keepsBridge := f.hasProxyOnDefaultBridge()
 	for _, d := range f.deployments {
@@ -42,7 +42,7 @@ func (f *fleet) keepNetworking() {
 const defaultBridge = "bridge"
 
 // hasProxyOnDefaultBridge reports whether a proxy that keeps running reaches its targets on the default bridge.
-func (f *fleet) hasProxyOnDefaultBridge() bool {
+func (f *importedFleet) hasProxyOnDefaultBridge() bool {
 	var images []string
 	for _, c := range f.staying() {
 		if slices.Contains(c.Networks, defaultBridge) {
@@ -60,7 +60,7 @@ func (f *fleet) hasProxyOnDefaultBridge() bool {
 }
 
 // isNodeNetworkOfReplicas reports whether the deployments of an earlier import use a Docker network of the node.
-func (f *fleet) isNodeNetworkOfReplicas(name string) bool {
+func (f *importedFleet) isNodeNetworkOfReplicas(name string) bool {
 	return f.Host != nil && f.Host.Networks[name].HasReplicas && f.Host.Networks[name].ID != ""
 }
 
@@ -68,7 +68,7 @@ func (f *fleet) isNodeNetworkOfReplicas(name string) bool {
 //   - A network that other containers or left-out stacks use too, or that JACO cannot create, stays on the node.
 //   - A network of several stacks, or an external network, becomes a shared network in cluster.yaml.
 //   - Any other network is replaced by a network of its deployment.
-func (f *fleet) shareNetworks() {
+func (f *importedFleet) shareNetworks() {
 	users := map[string][]networkUse{} // by name on the engine
 	for _, d := range f.deployments {
 		for _, key := range slices.Sorted(maps.Keys(d.model.Networks)) {

@@ -18,7 +18,7 @@ func (s *stack) isImportedAlready(fleet fs.FS) bool {
 }
 
 // keepNeededStacks leaves a stack out if something that stays on Docker cannot work without one of its containers.
-func (f *fleet) keepNeededStacks() {
+func (f *importedFleet) keepNeededStacks() {
 	referrers := f.remainingReferrers()
 	for _, d := range f.deployments {
 		for _, r := range referrers {
@@ -44,7 +44,7 @@ type hostName struct{ network, name string }
 
 // reportLostNames records a loss for each name of a removed container that is still in use, and that JACO does not keep.
 // It runs after the deployments are compiled.
-func (f *fleet) reportLostNames() {
+func (f *importedFleet) reportLostNames() {
 	referrers := slices.DeleteFunc(f.remainingReferrers(), func(r referrer) bool { return r.stopped })
 	kept := map[hostName]bool{}
 	for _, c := range f.remainingContainers() {

@@ -37,7 +37,7 @@ func parseNeed(field, value string) []containerNeed {
 }
 
 // remainingContainers returns the containers that the cutover does not remove, including those that are stopped.
-func (f *fleet) remainingContainers() []Container {
+func (f *importedFleet) remainingContainers() []Container {
 	if f.Host == nil {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (f *fleet) remainingContainers() []Container {
 }
 
 // remainingReferrers returns the containers that the cutover does not remove, and the services of the stacks that are left out.
-func (f *fleet) remainingReferrers() (all []referrer) {
+func (f *importedFleet) remainingReferrers() (all []referrer) {
 	var leftOut projectList
 	for _, s := range f.leftOut {
 		leftOut = append(leftOut, s.projects()...)

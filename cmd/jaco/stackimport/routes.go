@@ -12,6 +12,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
@@ -43,7 +44,7 @@ type hostProxy struct {
 
 // translateRoutes replaces the host's proxy by routes. Only one program can listen on ports 80 and 443, so the
 // proxy is either replaced for all stacks, or kept for all.
-func (f *fleet) translateRoutes() {
+func (f *importedFleet) translateRoutes() {
 	in := &proxyimport.Deployment{DropMiddlewares: f.DropMiddlewares}
 	var proxies []hostProxy
 	for _, d := range f.deployments {
@@ -100,7 +101,7 @@ func (f *fleet) translateRoutes() {
 
 // reasonToKeepProxy returns why routes must not replace the proxy, or "". The parameter user names a container
 // or stack that is not imported and needs the proxy, or is "".
-func (f *fleet) reasonToKeepProxy(proxies []hostProxy, user string, failed error) string {
+func (f *importedFleet) reasonToKeepProxy(proxies []hostProxy, user string, failed error) string {
 	switch {
 	case f.KeepProxy:
 		return "of --keep-proxy"
@@ -131,7 +132,7 @@ var proxySetting = regexp.MustCompile(`(?im)^[^#\n]*(traefik\.(enable|http|tcp|u
 
 // stayingProxied returns the containers and services that are not imported, but have settings for a proxy. It also
 // names the first of them. If the proxy does not run on this machine, the files of the left-out stacks show what runs.
-func (f *fleet) stayingProxied(reader *proxyReader, proxies []hostProxy) (services []proxyimport.Service, first string) {
+func (f *importedFleet) stayingProxied(reader *proxyReader, proxies []hostProxy) (services []proxyimport.Service, first string) {
 	add := func(s proxyimport.Service, name string) {
 		hasLabels := s.Labels[proxyimport.TraefikEnable] != "false" && slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), proxyimport.IsLabel)
 		if hasLabels || s.Environment["VIRTUAL_HOST"] != "" || s.DefaultRule != "" {
@@ -163,15 +164,15 @@ func (f *fleet) stayingProxied(reader *proxyReader, proxies []hostProxy) (servic
 
 // deployedServices returns the services of the fleet's existing deployments that have no route. An earlier
 // import may have left them behind the proxy.
-func deployedServices(fleet fs.FS) (services []proxyimport.Service) {
-	entries, _ := fs.ReadDir(fleet, "deployments") // a new fleet has no such folder
+func deployedServices(files fs.FS) (services []proxyimport.Service) {
+	entries, _ := fs.ReadDir(files, "deployments") // a new fleet has no such folder
 	for _, entry := range entries {
 		dir := path.Join("deployments", entry.Name())
-		folder, err := fs.Sub(fleet, dir)
+		folder, err := fs.Sub(files, dir)
 		if err != nil {
 			continue
 		}
-		compiled, err := desired.CompileWith(folder, entry.Name(), dir, desired.Options{Ungated: true})
+		compiled, err := fleet.NewDraft(folder, entry.Name(), entry.Name(), "").Compile()
 		if err != nil { // the plan reports it
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // checkHost runs the checks that need all converted deployments.
-func (f *fleet) checkHost() {
+func (f *importedFleet) checkHost() {
 	staying := f.staying()
 	for _, d := range f.deployments {
 		if d.compiled != nil {

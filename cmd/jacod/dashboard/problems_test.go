@@ -24,5 +24,5 @@ func TestProblemCardsOfferPatchesAndShowCode(t *testing.T) {
 	for _, path := range []string{"/", shopPage} {
 		wantInPage(t, pageAt(handler, path), "jaco status shop --patch | git apply", "Add <code>x-jaco-from: &lt;b&gt;</code> to", "one ` stays &lt;i&gt;")
 	}
-	wantInPage(t, pageAt(handler, "/"), "jaco status --patch | git apply", "!git restore")
+	wantInPage(t, pageAt(handler, "/"), "jaco status trust --patch | git apply", "!git restore")
 }

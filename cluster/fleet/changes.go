@@ -1,0 +1,105 @@
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Change is the part of the difference between two commits that one tag approves.
+type Change struct {
+	*signing.Comparison
+	Scope   string   // the unit's name in the tag
+	Aliases []string // the names of a shared unit in each environment
+}
+
+// Compare is like Trust.Compare, but request.BaseEnvironment may also be set for a folder without environments, as it is in
+// a status. Such a folder keeps the ordinary files in its env/.
+func Compare(src signing.Source, trust *signing.Trust, request signing.CompareRequest) (*signing.Comparison, error) {
+	c, err := trust.Compare(src, request)
+	if err != nil || c.From.Environment == request.BaseEnvironment {
+		return c, err
+	}
+	request.BaseEnvironment = ""
+	return trust.Compare(src, request)
+}
+
+// Changes returns the changes between two commits, in every declared environment.
+func Changes(src signing.Source, trust *signing.Trust, base, head signing.Hash) (changes []Change, err error) {
+	requests, err := changedUnits(src, trust, base, head)
+	if err != nil {
+		return nil, err
+	}
+	for _, request := range requests {
+		c, err := trust.Compare(src, request)
+		if err != nil {
+			return nil, err
+		}
+		scope := c.Scope
+		if c.Shared && c.From.Environment == "" { // one tag serves all environments
+			scope = request.Unit
+		}
+		if at := slices.IndexFunc(changes, func(other Change) bool { return other.Scope == scope }); at >= 0 {
+			changes[at].Aliases = append(changes[at].Aliases, c.Scope)
+		} else if len(c.Files) > 0 {
+			changes = append(changes, Change{c, scope, []string{c.Scope}})
+		}
+	}
+	return changes, nil
+}
+
+// changedUnits lists the trust policy, and the units that differ between two commits in any environment.
+func changedUnits(src signing.Source, trust *signing.Trust, base, head signing.Hash) ([]signing.CompareRequest, error) {
+	requests := []signing.CompareRequest{{Unit: signing.TrustUnit, Base: base, Head: head}}
+	for _, environments := range singleEnvironments(trust) {
+		before, errBefore := unitsAt(src, trust, base, environments)
+		after, errAfter := unitsAt(src, trust, head, environments)
+		if err := errors.Join(errBefore, errAfter); err != nil {
+			return nil, err
+		}
+		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+		slices.Sort(names)
+		for _, unit := range slices.Compact(names) {
+			if was, is := before[unit], after[unit]; was.Tree != is.Tree || was.Environment != is.Environment {
+				request := signing.CompareRequest{Unit: unit, Environments: environments, Base: base, BaseEnvironment: was.Environment, Head: head}
+				if was.Tree.IsZero() { // the folder may exist, but only for other environments
+					request.Base = signing.Hash{}
+				}
+				requests = append(requests, request)
+			}
+		}
+	}
+	return requests, nil
+}
+
+func unitsAt(src signing.Source, trust *signing.Trust, id signing.Hash, environments []string) (map[string]signing.Unit, error) {
+	commit, err := signing.ReadCommit(src, id)
+	if err != nil {
+		return nil, fmt.Errorf("read commit %s: %w", id.Short(), err)
+	}
+	at, _, err := trust.PositionOfTree(src, commit.Tree, environments)
+	return at.Units, err
+}
+
+// LastSigningKey returns the fingerprint of the key that signed the newest change of a unit between two commits. It
+// returns "" if that commit has no valid signature under the policy, or if the history does not show the change.
+func LastSigningKey(src signing.Source, trust *signing.Trust, request signing.CompareRequest, now time.Time) string {
+	c, err := trust.Compare(src, request)
+	if err != nil {
+		return ""
+	}
+	ids, _ := c.Commits()
+	if len(ids) == 0 {
+		return ""
+	}
+	commit, err := signing.ReadCommit(src, ids[0])
+	if err != nil {
+		return ""
+	}
+	approval, _ := trust.SignerOf(commit, now) // zero without a valid signature
+	return approval.Key
+}

@@ -1,0 +1,126 @@
+package fleet
+
+import (
+	"io/fs"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// content holds the files of one deployment.
+type content struct {
+	Name   string // on the cluster
+	Folder string // in deployments/
+	// Environment is "" for a folder without environments, also on a cluster that has environments.
+	Environment string
+	// Tree identifies the files; see signing.Unit. It is zero for the result of NewDraft.
+	Tree  signing.Hash
+	files fs.FS
+}
+
+// Path returns the path of the deployment's folder in the repository.
+func (c content) Path() string { return "deployments/" + c.Folder }
+
+// String returns the name that users write, such as shop or shop@prod.
+func (c content) String() string { return signing.QualifiedName(c.Folder, c.Environment) }
+
+func (c content) compile(options desired.Options) (*desired.Deployment, error) {
+	return claimcheck.Compile(c.files, c.Name, signing.Unit{Folder: c.Folder, Environment: c.Environment}, options)
+}
+
+// compileAccepted compiles content that this release or an earlier release has accepted.
+func (c content) compileAccepted() (*desired.Deployment, error) {
+	d, err := c.compile(desired.Options{Ungated: true})
+	if err == nil {
+		return d, nil
+	}
+	if d, errLegacy := c.compile(desired.Options{Ungated: true, Legacy: true}); errLegacy == nil {
+		return d, nil
+	}
+	return nil, err
+}
+
+// Draft is a deployment whose files may be unapproved.
+type Draft struct {
+	content
+	// Granted lists the deployment's privileges under the trust.yaml of its Tree.
+	Granted []string
+}
+
+// NewDraft returns the draft for the files of a folder that is in no Tree yet.
+func NewDraft(files fs.FS, name, folder, environment string) Draft {
+	return Draft{content: content{Name: name, Folder: folder, Environment: environment, files: files}}
+}
+
+// Compile compiles the draft as a node compiles a new revision, but checks no privileges.
+func (d Draft) Compile() (*desired.Deployment, error) {
+	return d.compile(desired.Options{Ungated: true, Strict: true})
+}
+
+// Config returns the draft's merged compose files; see desired.MergedConfig.
+func (d Draft) Config() ([]byte, error) {
+	return desired.MergedConfig(d.files, d.Name, d.Path(), d.Environment)
+}
+
+// MissingPrivileges returns the sorted privileges that the draft needs and is not granted. The result is nil if the
+// draft does not compile.
+func (d Draft) MissingPrivileges() []string { return d.missingPrivileges(d.Granted) }
+
+// missingPrivileges omits the use of another deployment's data, which that deployment's signers approve.
+func (c content) missingPrivileges(granted []string) (missing []string) {
+	d, err := c.compileAccepted()
+	if err != nil {
+		return nil
+	}
+	for _, need := range d.Needs {
+		allows := func(privileges ...string) bool {
+			one := &desired.Deployment{Name: c.Name, Needs: []desired.Need{need}}
+			return one.Gate(desired.Options{Privileges: privileges}) == nil
+		}
+		if need.From == "" && !allows(granted...) && allows(need.Privilege) {
+			missing = append(missing, need.Privilege)
+		}
+	}
+	slices.Sort(missing)
+	return slices.Compact(missing)
+}
+
+// Approved is the newest approved revision of a deployment.
+type Approved struct{ content }
+
+// Privileges returns the sorted privileges that the revision needs. The result is nil if it does not compile.
+func (a Approved) Privileges() []string { return a.missingPrivileges(nil) }
+
+// Running is a revision of a deployment that has containers.
+type Running struct{ content }
+
+// Compile compiles the revision. It checks no privileges, because a revision keeps running if it loses them.
+func (r Running) Compile() (*desired.Deployment, error) { return r.compileAccepted() }
+
+// Standalone is a running revision, compiled for use without JACO.
+type Standalone struct {
+	// Deployment keeps the labels of other proxies, which changes the spec hashes.
+	*desired.Deployment
+	// OnCluster has the spec hashes of the cluster's replicas.
+	OnCluster *desired.Deployment
+}
+
+// Standalone compiles the revision under the current and the legacy rules, as far as they accept it. The spec hash of
+// a replica shows which of the results the cluster runs.
+func (r Running) Standalone() (results []Standalone, err error) {
+	for _, legacy := range []bool{true, false} {
+		var s Standalone
+		if s.OnCluster, err = r.compile(desired.Options{Ungated: true, Legacy: legacy}); err != nil {
+			continue
+		}
+		if s.Deployment, err = r.compile(desired.Options{Ungated: true, Legacy: legacy, KeepProxyLabels: true}); err == nil {
+			results = slices.Insert(results, 0, s)
+		}
+	}
+	if len(results) == 0 {
+		return nil, err
+	}
+	return results, nil
+}

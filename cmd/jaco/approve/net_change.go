@@ -1,0 +1,74 @@
+package approve
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// netChange returns what a change from the commit base to the commit head does to a deployment that does not run base. It
+// also reports whether a requested rollback holds the change back.
+func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, base, head string, change *review.Review) (_ reviewSection, held bool, err error) {
+	c, net, errNet := r.compare(ctx, d.Name, d.Revision, d.Environment, head)
+	_, undone, errUndone := r.compare(ctx, d.Name, d.Revision, d.Environment, base)
+	if err := cmp.Or(errNet, errUndone); err != nil {
+		return reviewSection{}, false, err
+	}
+	section := reviewSection{Review: net, title: "Net change of " + c.Scope + commitRange(c)}
+	switch held, err = r.staysRolledBack(ctx, d, c); {
+	case err != nil:
+		return reviewSection{}, false, err
+	case held:
+		net.Changes, net.Dangers, net.Files = []review.Change{}, []string{}, []review.File{}
+		section.notes = []string{fmt.Sprintf("The deployment stays rolled back to %s. This change is deployed once another change ends the rollback.",
+			terminal.ShortID(d.Revision))}
+		return section, true, nil
+	}
+	omitServices(net, d.KeptServices)
+	for _, c := range net.Changes {
+		if d.RolledBackOnRequest && slices.Contains(undone.Changes, c) {
+			net.Dangers = append(net.Dangers, "this ends the rollback, and brings back "+c.Service+" "+c.String())
+		}
+	}
+	for _, c := range change.Changes {
+		if slices.Contains(d.KeptServices, c.Service) {
+			net.Changes = append(net.Changes, c)
+		}
+	}
+	section.notes = []string{fmt.Sprintf("The deployment runs %s, because a later change waits, was refused or rolled back, or is still rolling out. "+
+		"This is what changes on the cluster.", terminal.ShortID(d.Revision))}
+	if d.RolledBackOnRequest {
+		section.notes = append(section.notes, "This change ends the requested rollback.")
+	}
+	return section, false, nil
+}
+
+// staysRolledBack reports whether a requested rollback will hold a waiting change back. The comparison leads from
+// the revision that runs to that change.
+func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool, error) {
+	if d.Withdrawn == "" {
+		return false, nil
+	}
+	undone, _, err := r.compare(ctx, d.Name, d.Revision, d.Environment, d.Withdrawn)
+	if err != nil {
+		return false, err
+	}
+	running, withdrawn, next := review.Before(net), review.After(undone), review.After(net)
+	return running != nil && withdrawn != nil && next != nil && !verified.EndsRollback(running, withdrawn, next, d.KeptServices), nil
+}
+
+// omitServices removes the effects and dangers of the services that a rollback leaves on the newer revision.
+func omitServices(r *review.Review, names []string) {
+	for _, name := range names {
+		r.Changes = slices.DeleteFunc(r.Changes, func(c review.Change) bool { return c.Service == name })
+		r.Dangers = slices.DeleteFunc(r.Dangers, func(danger string) bool { return strings.HasPrefix(danger, "service "+name+" ") })
+	}
+}

@@ -1,0 +1,118 @@
+package tests
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// decision is code that decides what a fleet contains or what is approved. Commands get these answers from cluster/fleet.
+type decision struct {
+	// names lists qualified functions, methods with a leading dot, and composite literals with a trailing "{}".
+	names []string
+	// within is the path prefixes to which the rule applies, and except those that may use the names.
+	within, except []string
+	instead        string
+}
+
+// commandCode is the code that runs outside of a node.
+var commandCode = []string{"cmd/jaco/", "gitsync/images/"}
+
+var decisions = []decision{
+	{
+		names:   []string{"signing.Options{}"},
+		within:  []string{""},
+		except:  []string{"cluster/claim.go", "cluster/clustertest/"},
+		instead: "cluster.VerifyOptions",
+	},
+	{
+		names:   []string{"desired.Compile", "desired.CompileWith"},
+		within:  []string{""},
+		except:  []string{"cluster/claimcheck/compile.go", "cmd/scaffold/prepare.go"}, // init checks its own example
+		instead: "fleet.Draft, fleet.Running or claimcheck.Compile",
+	},
+	{
+		names:   []string{"desired.Terms{}"},
+		within:  []string{""},
+		except:  []string{"cluster/claimcheck/"},
+		instead: "claimcheck.ConflictTerms",
+	},
+	{
+		names: []string{
+			"signing.LoadTrust", "signing.LoadTreeTrust", "signing.NewReplay", "signing.Verify", "signing.UnitsOfTree",
+			".PositionOfTree", "cluster.VerifyOptions", "claimcheck.Compile",
+		},
+		within: commandCode,
+		// A promotion must stop at a refused commit, which fleet.Branch takes as approved.
+		except:  []string{"gitsync/images/promotion_check.go"},
+		instead: "package cluster/fleet",
+	},
+}
+
+// find returns the nodes of a file that break the rule.
+func (d decision) find(path string, file *ast.File) (found []use) {
+	isBelow := func(prefix string) bool { return strings.HasPrefix(path, prefix) }
+	if !slices.ContainsFunc(d.within, isBelow) || slices.ContainsFunc(d.except, isBelow) {
+		return nil
+	}
+	ast.Inspect(file, func(node ast.Node) bool {
+		var names []string
+		switch node := node.(type) {
+		case *ast.SelectorExpr:
+			names = []string{types.ExprString(node), "." + node.Sel.Name}
+		case *ast.CompositeLit:
+			if node.Type != nil {
+				names = []string{types.ExprString(node.Type) + "{}"}
+			}
+		}
+		for _, name := range names {
+			if slices.Contains(d.names, name) {
+				found = append(found, use{node.Pos(), name})
+			}
+		}
+		return true
+	})
+	return found
+}
+
+func TestDecisionsHaveOneHome(t *testing.T) {
+	fset, files := parseModule(t)
+	for _, f := range files {
+		if f.test || !f.ours() {
+			continue
+		}
+		for _, d := range decisions {
+			for _, use := range d.find(f.path, f.file) {
+				t.Errorf("%s: %s repeats a decision of the nodes: use %s", fset.Position(use.pos), use.name, d.instead)
+			}
+		}
+	}
+}
+
+func TestDecisionRulesCatch(t *testing.T) {
+	const text = `package p
+func f() {
+	trust, _ := signing.LoadTrust(src, id)
+	trust.PositionOfTree(src, tree, nil)
+	desired.CompileWith(files, name, prefix, options)
+	_ = signing.Options{}
+}
+`
+	file, err := parser.ParseFile(token.NewFileSet(), "p.go", text, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]int{"cmd/jaco/plan/p.go": 4, "cluster/fleet/p.go": 2} {
+		var found []use
+		for _, d := range decisions {
+			found = append(found, d.find(path, file)...)
+		}
+		if len(found) != want {
+			t.Errorf("%s: found %v, want %d uses", path, found, want)
+		}
+	}
+}
