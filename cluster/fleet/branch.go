@@ -37,7 +37,7 @@ func (b *Branch) Options() signing.Options {
 // Policy is the trust policy in force.
 type Policy struct {
 	*signing.Trust
-	// Unverified is set if no node was asked, and the tip has a valid trust.yaml whose approvals the clone lacks. That
+	// Unverified is set if the Branch has no node, and its tip has a valid trust.yaml whose approvals the clone lacks. That
 	// policy may be in force instead, because a clone shows neither deleted tags nor a reanchor.
 	Unverified *signing.Trust
 	// Unknown is set if the history cannot be verified. Trust is then the tip's trust.yaml, which may be unapproved.
@@ -86,7 +86,7 @@ func (b *Branch) loadReplay() error {
 	return err
 }
 
-// Estimate is the probable state of a cluster that was not asked.
+// Estimate is the probable state of a cluster, computed without a node.
 type Estimate struct {
 	signing.Estimate
 	// Shallow is set if the clone lacks the start of the history.

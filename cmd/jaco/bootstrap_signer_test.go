@@ -147,6 +147,17 @@ func TestSignerUnderRootThreshold(t *testing.T) {
 	}
 }
 
+func TestSignerUsesThePolicyInForce(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	m.as("erin").edit("trust.yaml", `s/^version: 1/version: 2/; s/signers: \[root\]/signers: [erin]/`).push()
+	m.wantWaiting(signing.TrustUnit)
+	out := m.run("", "bootstrap signer remove carol --no-secrets")
+	wantParts(t, out, "earlier change of trust.yaml", "1 of root (besides you)")
+	wantParts(t, m.sh("cat trust.yaml"), "version: 3")
+	m.serve()
+	wantParts(t, m.run("", "audit review trust"), "the root signers or their threshold change")
+}
+
 func TestSignerRefusals(t *testing.T) {
 	m := newSecretsTeam(t, "{signers: [alice, root]}")
 	dave := m.publicKeyFile("dave")

@@ -143,7 +143,7 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 	if st := nodeStatus(ctx, global, s.branch.Node); st != nil {
 		r.cluster = &clusterReviewer{repo: s.repo, status: st, trust: s.branch.trust}
 	} else {
-		s.closingNote = "No cluster was asked, so this review assumes that the branch runs. It cannot tell whether the merge ends a rollback."
+		s.closingNote = "Without a cluster, this review cannot tell whether the merge ends a rollback."
 	}
 	groups, err := r.reviews(ctx, name)
 	if err == nil {
