@@ -18,9 +18,14 @@ type Cluster struct {
 	Node *rpc.Position
 }
 
-// Approved returns the newest approved revision of a deployment.
-func (c Cluster) Approved(d *status.Deployment) (Approved, error) {
-	found, err := c.read(d.Name, d.Target)
+// Approved returns the newest approved revision of a deployment. It does not use the deployment's Target, which
+// stays at the previous revision if the approved revision is invalid.
+func (c Cluster) Approved(sync *status.Sync, name string) (Approved, error) {
+	revision := sync.Accepted
+	if pending := sync.PendingOf(name); pending != nil {
+		revision = pending.Base
+	}
+	found, err := c.read(name, revision)
 	return Approved{found}, err
 }
 

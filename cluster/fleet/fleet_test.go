@@ -111,7 +111,8 @@ func TestDraftApprovedAndRunningDiffer(t *testing.T) {
 	if _, err := c.Running("shop--staging", beforeEnvironments.String()); err == nil {
 		t.Error("staging runs at a commit that lacks it")
 	}
-	needs := rig.Must[Approved](t)(c.Approved(&status.Deployment{Name: "shop", Target: approved.String()})).Privileges()
+	sync := &status.Sync{Accepted: unapproved.String(), Pending: []status.Pending{{Deployment: "shop", Base: approved.String()}}}
+	needs := rig.Must[Approved](t)(c.Approved(sync, "shop")).Privileges()
 	if !slices.Equal(needs, []string{"pid:host"}) {
 		t.Errorf("the approved revision needs %q", needs)
 	}

@@ -33,6 +33,9 @@ func (n *reportingNode) report(name string, sync status.SyncAxis, waits ...verif
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reported = status.Deployment{Name: name, Sync: sync, Target: n.at.Commit.String(), DataWaits: waits}
+	if sync == status.AxisInvalid && len(waits) == 0 {
+		n.reported.Target = "" // an invalid revision never becomes the target
+	}
 }
 
 func (n *reportingNode) StatusOf([]string) *status.Status { return n.Status() }

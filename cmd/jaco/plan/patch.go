@@ -70,13 +70,9 @@ func (p *patchProblems) addApprovedNeeds(ctx context.Context, dir string, st *st
 	}
 	defer func() { _ = head.Close() }() // it is only read
 	revisions := fleet.Cluster{Source: head, Environments: st.Cluster.Environments}
-	for i := range st.Deployments {
-		d := &st.Deployments[i]
-		if !slices.Contains(p.refused, d.Name) {
-			continue
-		}
-		if approved, err := revisions.Approved(d); err == nil {
-			p.approvedNeeds[d.Name] = approved.Privileges()
+	for _, name := range p.refused {
+		if approved, err := revisions.Approved(&st.Sync, name); err == nil {
+			p.approvedNeeds[name] = approved.Privileges()
 		}
 	}
 }
