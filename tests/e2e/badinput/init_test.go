@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 // hosts holds an HTTP and an SSH git server that serve the same repositories. fleet.git is valid,
@@ -35,7 +36,7 @@ func newHosts(t *testing.T, n *node) *hosts {
 	h.tip = h.make(t, "fleet.git", map[string]string{"trust.yaml": stage.TrustFile, "keys/alice.pub": alice.Public})
 	h.make(t, "plain.git", map[string]string{"README": "no trust here\n"})
 	h.make(t, "badtrust.git", map[string]string{
-		"trust.yaml": strings.Replace(stage.TrustFile, "rules:", "rulez:", 1), "keys/alice.pub": alice.Public,
+		"trust.yaml": strings.Replace(trustfile.Legacy, "rules:", "rulez:", 1), "keys/alice.pub": alice.Public,
 	})
 	check(t, h.git.InitBare(t.Context(), filepath.Join(r, "empty.git")))
 	return h

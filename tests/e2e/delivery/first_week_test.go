@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 // office is a cluster with the environments prod and staging. Each change of production needs two of its three signers.
@@ -68,11 +69,13 @@ func newOffice(t *testing.T) *office {
 }
 
 func officeTrust(version int, colleagues ...string) string {
-	text := fmt.Sprintf("version: %d\nroot: {threshold: 1, signers: [alice]}\nenvironments: [prod, staging]\nrollback_approvals: 1\nsigners:\n", version)
-	for _, name := range append(colleagues, "alice") {
-		text += fmt.Sprintf("  %s: {keys: [keys/%[1]s.pub]}\n", name)
+	signers := ""
+	for _, name := range colleagues {
+		signers += fmt.Sprintf("  %s: {keys: [keys/%[1]s.pub]}\n", name)
 	}
-	return text + "rules:\n  - {paths: [\"deployments/**\"], approvals: 1}\n  - {paths: [\"deployments/**\"], environments: [prod], approvals: 2}\n"
+	return trustfile.Extend(stage.TrustFile, version, signers, `  - {paths: ["deployments/**"], environments: [prod], approvals: 2}
+environments: [prod, staging]
+`)
 }
 
 func release(tag string, env map[string]string) string {

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 // deployTime is the timeout for one deployment step on a busy machine.
@@ -59,20 +60,15 @@ func newTeam(t *testing.T) *team {
 // fields for production's rules.
 func (w *team) changeTrust(clusters, prodRule string) {
 	w.trustVersion++
-	text := fmt.Sprintf(`version: %d
-root: {threshold: 1, signers: [alice]}
-signers:
-  alice: {keys: [keys/alice.pub]}
-  dev: {keys: [keys/dev.pub]}
+	const signers = `  dev: {keys: [keys/dev.pub]}
   ci: {class: bot, keys: [keys/ci.pub]}
   hub: {class: forge, keys: [keys/hub.pub], commits: propose}
-environments: [staging, prod]
-rules:
-  - {paths: ["deployments/**"], approvals: 1}
-  - {paths: ["deployments/media/**"], approvals: 1, image_tags_by: [hub]}
+`
+	const rules = `  - {paths: ["deployments/media/**"], approvals: 1, image_tags_by: [hub]}
   - {paths: ["deployments/shop/env/staging/images.env"], signers: [ci, dev, alice]}
   - {paths: ["deployments/shop/**"], environments: [prod], signers: [alice]%s}
-`, w.trustVersion, prodRule)
+`
+	text := trustfile.Extend(stage.TrustFile, w.trustVersion, signers, fmt.Sprintf(rules, prodRule)) + "environments: [staging, prod]\n"
 	if clusters != "" {
 		text += "clusters:\n" + clusters
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 const (
@@ -91,7 +92,7 @@ func TestForgedData(t *testing.T) {
 
 func newDataTrial(t *testing.T) *dataTrial {
 	t.Helper()
-	s := &dataTrial{Cluster: stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Settings: slowElections()})}
+	s := &dataTrial{Cluster: stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, TrustFile: trustfile.Legacy, Settings: slowElections()})}
 	s.liar = s.Leader()
 	honest := slices.DeleteFunc(s.Members(), func(m stage.Member) bool { return m.Name() == s.liar.Name() })
 	s.commit = s.Deploy(map[string]string{

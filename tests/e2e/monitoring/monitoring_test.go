@@ -8,7 +8,6 @@ import (
 	"net"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 // shop has a service with metrics on an internal network, and a service that does not opt in.
@@ -124,8 +124,9 @@ func meshAddress(t *testing.T, node *rig.Node) string {
 	return address
 }
 
+// trustFile returns a policy that refuses unsigned commits, which one alert needs.
 func trustFile(version int, allow string) string {
-	return strings.Replace(stage.TrustFile, "version: 1", "version: "+strconv.Itoa(version), 1) + allow
+	return trustfile.Extend(trustfile.Legacy, version, "", allow)
 }
 
 // running returns the running containers of a service.

@@ -26,6 +26,8 @@ type ClusterConfig struct {
 	// Nodes is the number of members; 0 means 3.
 	Nodes     int
 	Transport Transport
+	// TrustFile replaces the default policy of the first commit, unless the transport is Embedded.
+	TrustFile string
 	// Registry starts an image registry and pushes all tags of Image to it.
 	Registry bool
 	// Images are additional images to load into every engine.

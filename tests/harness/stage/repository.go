@@ -1,12 +1,14 @@
 package stage
 
 import (
+	"cmp"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 // Transport selects how jacod accesses the fleet repository.
@@ -22,14 +24,8 @@ const (
 // WebhookSecret is the webhook secret that the daemons are configured with.
 const WebhookSecret = "a secret of the stage"
 
-// TrustFile is a trust.yaml with alice as the only signer.
-const TrustFile = `version: 1
-root: {threshold: 1, signers: [alice]}
-signers:
-  alice: {keys: [keys/alice.pub]}
-rules:
-  - {paths: ["deployments/**"], approvals: 1}
-`
+// TrustFile is the trust.yaml that "jaco bootstrap init" writes for alice.
+var TrustFile = trustfile.Default()
 
 // NewKey generates an ed25519 SSH key.
 func (c *Cluster) NewKey(name string) *rig.Key {
@@ -56,7 +52,7 @@ func (c *Cluster) serveRepository() {
 		c.ssh = rig.StartGitSSH(c.T, &c.Rig.LAN.Space, c.Git, root)
 		c.clone(c.ssh.URL("fleet.git"))
 	}
-	c.Commit(map[string]string{"trust.yaml": TrustFile, "keys/alice.pub": c.Alice.Public})
+	c.Commit(map[string]string{"trust.yaml": cmp.Or(c.config.TrustFile, TrustFile), "keys/alice.pub": c.Alice.Public})
 }
 
 func (c *Cluster) clone(url string) {
