@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 const (
@@ -160,9 +161,9 @@ func (f *fleet) runAsAlice(command string) {
 }
 
 func TestPromoteAfterUnsignedChange(t *testing.T) {
-	for _, setting := range []string{"", "unsigned_commits: wait\n"} {
-		f := newFleet(t)
-		f.withBob(environmentRules + setting)
+	for _, trust := range []string{fleetTrust, withBot(trustfile.Legacy)} {
+		f := newFleetWith(t, trust)
+		f.withBob(environmentRules)
 		f.push(f.alice, map[string]string{shopCompose: twoServices, stagingImages: "WEB=a\n", prodImages: "WEB=old\n"})
 		rig.Must[string](t)(f.clone.CommitFiles(t.Context(), map[string]string{stagingImages: "WEB=b\n"}, rig.CommitOptions{Message: "Unsigned"}))
 		f.must(f.clone.Push(t.Context()))
@@ -190,7 +191,13 @@ func TestPromoteInLongHistory(t *testing.T) {
 }
 
 func TestPromoteAfterSignerExpired(t *testing.T) {
-	f := newFleet(t)
+	t.Run("the signer's commits wait", func(t *testing.T) { promoteAfterSignerExpired(t, fleetTrust) })
+	t.Run("the signer's commits are refused", func(t *testing.T) { promoteAfterSignerExpired(t, withBot(trustfile.Legacy)) })
+}
+
+func promoteAfterSignerExpired(t *testing.T, trust string) {
+	t.Helper()
+	f := newFleetWith(t, trust)
 	bob := rig.Must[*rig.Key](t)(f.git.NewSSHKey(t.Context(), "bob", "ed25519"))
 	signer := fmt.Sprintf("  bob: {keys: [%q], valid_until: 2090-01-01}\nrules:", bob.Public)
 	f.push(f.alice, map[string]string{"trust.yaml": strings.NewReplacer("version: 1", "version: 2", "rules:", signer).Replace(f.run("show", "HEAD:trust.yaml")) + "\n" + environmentRules})

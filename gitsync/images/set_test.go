@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 const (
@@ -83,9 +84,14 @@ func (f *fleet) wantRefused(want string, run func() (*Report, error)) {
 func (f *fleet) withBob(more string) *rig.Key {
 	f.t.Helper()
 	bob := rig.Must[*rig.Key](f.t)(f.git.NewSSHKey(f.t.Context(), "bob", "ed25519"))
-	text := strings.NewReplacer("version: 1", "version: 2", "rules:", fmt.Sprintf("  bob: {keys: [%q]}\nrules:", bob.Public)).Replace(fmt.Sprintf(fleetTrust, f.alice.Public, f.bot.Public))
-	f.push(f.alice, map[string]string{"trust.yaml": text + more})
+	f.extendTrust(fmt.Sprintf("  bob: {keys: [%q]}\n", bob.Public), more)
 	return bob
+}
+
+// extendTrust pushes the second version of the policy, with further signers and an appended text.
+func (f *fleet) extendTrust(signers, appended string) {
+	f.t.Helper()
+	f.push(f.alice, map[string]string{"trust.yaml": trustfile.Extend(f.run("show", "HEAD:trust.yaml")+"\n", 2, signers, appended)})
 }
 
 // approve pushes an approval tag by alice.
@@ -266,6 +272,29 @@ environments: [staging, prod]
 	u.AllowDowngrade = true
 	rig.Must[*Report](t)(u.Promote(t.Context(), promotion, signing.Hash{}))
 	f.wantFile(prod, "WEB=1.5.0-rc9", "API=2.1")
+}
+
+// TestPromoteKeepsHotfixInRange covers a polled image, in a fleet that declared its environments after init.
+func TestPromoteKeepsHotfixInRange(t *testing.T) {
+	f := newFleet(t)
+	f.extendTrust("", environmentRules)
+	head := f.push(f.alice, map[string]string{shopCompose: service("web:${TAG}", "semver:^1"), stagingImages: "TAG=1.0.0\n", prodImages: "TAG=1.1.0\n"})
+	report := rig.Must[*Report](t)(f.promote())
+	want := Superseded{Deployment: "shop@prod", Variable: "TAG", Tag: "1.1.0", LowerVersion: "1.0.0"}
+	if len(report.Superseded) != 1 || report.Superseded[0] != want || f.run("rev-parse", "HEAD") != head.String() {
+		t.Errorf("report %+v, want only %+v and no commit", report, want)
+	}
+}
+
+// TestPromoteAfterBotWasAuthorized covers a fleet that has had environments since init. The bot's tag is approved
+// only under the second policy, which has the settings that init writes.
+func TestPromoteAfterBotWasAuthorized(t *testing.T) {
+	f := newFleetWith(t, "environments: [staging, prod]\n"+fleetTrust)
+	f.push(f.alice, map[string]string{shopCompose: service("web:${WEB}", "set"), stagingImages: "WEB=1.0.0\n", prodImages: "WEB=1.0.0\n"})
+	f.extendTrust("", `  - {paths: ["deployments/*/env/*/images.env"], signers: [alice, bot], approvals: 1}`+"\n")
+	tested := f.mustSet(1, "shop@staging/WEB=1.1.0")
+	rig.Must[*Report](t)(f.updater(nil).Promote(t.Context(), []Promotion{{"shop", "staging", "prod"}}, tested.Revision))
+	f.wantFile(prodImages, "# order WEB 1", "WEB="+pinned("web", "1.1.0"))
 }
 
 // TestPromoteAfterForge checks that a person's edit does not make a forge's tag promotable.

@@ -18,10 +18,11 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
-	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 // fleet is a repository on a real git server, with a person and a bot in trust.yaml.
@@ -34,17 +35,23 @@ type fleet struct {
 	anchor     signing.Hash
 }
 
-const fleetTrust = `version: 1
-root: {signers: [alice]}
-signers:
-  alice: {keys: ["%s"]}
-  bot: {class: bot, keys: ["%s"]}
-rules:
-  - {paths: ["deployments/**"], signers: [alice]}
-  - {paths: ["deployments/*/images.env"], signers: [alice, bot], approvals: 1}
-`
+// fleetTrust is the policy that init writes, with the bot. Its format arguments are the keys of alice and the bot.
+var fleetTrust = withBot(trustfile.Default())
+
+// withBot adds the bot to a policy, as the manual describes, and limits the first rule to alice. It returns a format like fleetTrust.
+func withBot(policy string) string {
+	policy = strings.NewReplacer("keys/alice.pub", `"%s"`, "approvals: 1}", "signers: [alice]}").Replace(policy)
+	return trustfile.Extend(policy, 1, `  bot: {class: bot, keys: ["%s"]}`+"\n",
+		`  - {paths: ["deployments/*/images.env"], signers: [alice, bot], approvals: 1}`+"\n")
+}
 
 func newFleet(t *testing.T) *fleet {
+	t.Helper()
+	return newFleetWith(t, fleetTrust)
+}
+
+// newFleetWith creates a fleet with another first policy, which is a format like fleetTrust.
+func newFleetWith(t *testing.T, trust string) *fleet {
 	t.Helper()
 	f := &fleet{t: t, git: rig.StartGit(t)}
 	root := t.TempDir()
@@ -53,7 +60,7 @@ func newFleet(t *testing.T) *fleet {
 	f.alice = rig.Must[*rig.Key](t)(f.git.NewSSHKey(t.Context(), "alice", "ed25519"))
 	f.bot = rig.Must[*rig.Key](t)(f.git.NewSSHKey(t.Context(), "bot", "ed25519"))
 	f.clone = rig.Must[*rig.Repo](t)(f.git.Clone(t.Context(), bare, ""))
-	f.anchor = f.push(f.alice, map[string]string{"trust.yaml": fmt.Sprintf(fleetTrust, f.alice.Public, f.bot.Public)})
+	f.anchor = f.push(f.alice, map[string]string{"trust.yaml": fmt.Sprintf(trust, f.alice.Public, f.bot.Public)})
 	f.server = rig.StartGitHTTP(t, &rig.Space{Name: "test", Address: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, root)
 	return f
 }
@@ -100,7 +107,8 @@ func (f *fleet) verdict() *signing.Verdict {
 	head := rig.Must[signing.Hash](f.t)(m.Fetch(f.t.Context()))
 	position, _, err := signing.Anchor(m, f.anchor)
 	f.must(err)
-	v := rig.Must[*signing.Verdict](f.t)(signing.Verify(m, position, head, signing.Options{Now: time.Now(), Tags: m.Tags(), Rules: signing.RulesChanges, Sections: desired.ClusterSections}))
+	options := cluster.VerifyOptions(cluster.RulesOf(cluster.FormatNewest), time.Now(), "main", m.Tags())
+	v := rig.Must[*signing.Verdict](f.t)(signing.Verify(m, position, head, options))
 	if v.Refusal != nil {
 		f.t.Fatalf("refused: %+v", v.Refusal)
 	}
