@@ -12,7 +12,7 @@ import (
 // request gets a second attempt.
 func checkHealthyIsServed(m *month) {
 	m.t.Helper()
-	for _, s := range []*site{m.shop, m.blog} {
+	for _, s := range m.sites() {
 		s.waitForStatus("to be Synced and Healthy", stage.Whole)
 		s.checkServed()
 	}

@@ -33,8 +33,8 @@ func startComposeHost(t *testing.T) *month {
 
 	m.Cluster, m.alice = c, c.NewShell(t, host, c.Alice, c.Repo)
 	first := release{build: m.buildImage(), message: "hello"}
-	m.shop = &site{deployment: deployment{m, "shop"}, committed: first, expected: first}
-	m.blog = &site{deployment: deployment{m, "blog"}, committed: first, expected: first}
+	m.shop = &site{deployment: deployment{m: m, name: "shop"}, committed: first, expected: first}
+	m.blog = &site{deployment: deployment{m: m, name: "blog"}, committed: first, expected: first}
 	m.database = &m.shop.deployment
 	c.Check(os.CopyFS(filepath.Join(m.alice.Home, "srv"), os.DirFS("testdata")))
 	variables := "REGISTRY=" + c.Registry.Addr + "\nWEB_TAG=" + first.build + "\n"

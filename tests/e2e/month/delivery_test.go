@@ -47,8 +47,23 @@ func (m *month) pushAllApproved(message string) {
 	m.Deliver(m.Any())
 }
 
-// file returns the path of one of the deployment's files in the repository.
-func (d *deployment) file(name string) string { return "deployments/" + d.name + "/" + name }
+// pushTrust pushes alice's changes of trust.yaml as the next version, and waits until they are in force.
+func (m *month) pushTrust(message string) {
+	m.t.Helper()
+	m.alice.Run(`v=$(sed -n 's/^version: //p' trust.yaml) && sed -i "s/^version: .*/version: $((v+1))/" trust.yaml`)
+	m.alice.Run("git commit -qS -m '" + message + "' trust.yaml && git push -q && jaco status --wait")
+}
+
+// file returns the repository path of a file that the deployment's environments share.
+func (d *deployment) file(name string) string { return "deployments/" + d.folder() + "/" + name }
+
+// ownFile returns the repository path of a file that only the deployment's environment uses.
+func (d *deployment) ownFile(name string) string {
+	if d.environment == "" {
+		return d.file(name)
+	}
+	return d.file("env/" + d.environment + "/" + name)
+}
 
 // configure edits the application's settings in alice's clone.
 func (s *site) configure(message, fault string) {
@@ -61,7 +76,7 @@ func (s *site) configure(message, fault string) {
 func (d *deployment) pushApproved(message string) {
 	d.m.t.Helper()
 	d.m.push(message)
-	d.m.bob.Run("yes | jaco audit review " + d.name + " --sign")
+	d.m.bob.Run("yes | jaco audit review " + d.qualifiedName() + " --sign")
 }
 
 // pushBuild builds an image, and the image bot commits its tag.
@@ -69,8 +84,13 @@ func (s *site) pushBuild() {
 	m := s.m
 	m.t.Helper()
 	s.committed.build = m.buildImage()
-	m.ci.Run(fmt.Sprintf("jaco bootstrap images --repo %s --token-file ~/token --signing-key ~/.ssh/id_ed25519 --set %s/WEB_TAG=%s --order %d",
-		m.RepositoryURL(), s.name, s.committed.build, m.builds))
+	m.runBot(fmt.Sprintf("--set %s/WEB_TAG=%s --order %d", s.qualifiedName(), s.committed.build, m.builds))
+}
+
+// runBot runs the image bot as CI does, and updates alice's clone.
+func (m *month) runBot(arguments string) {
+	m.t.Helper()
+	m.ci.Run("jaco bootstrap images --repo " + m.RepositoryURL() + " --token-file ~/token --signing-key ~/.ssh/id_ed25519 " + arguments)
 	m.alice.Run("git pull -q --ff-only")
 }
 
@@ -92,7 +112,7 @@ func (s *site) deploy(message string) {
 // waitForRollout waits as a pipeline does. The committed release must be served as soon as the wait ends.
 func (s *site) waitForRollout() {
 	s.m.t.Helper()
-	s.m.alice.Run("jaco status " + s.name + " --wait")
+	s.m.alice.Run("jaco status " + s.qualifiedName() + " --wait")
 	s.expected = s.committed
 	s.checkServed()
 }

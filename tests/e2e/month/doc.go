@@ -1,7 +1,8 @@
 // Package month takes one cluster through a team's month, and never resets it. The cluster starts as a
 // Docker Compose host with Traefik, a shop on PostgreSQL and a blog. The team follows the quick start and
-// the import guide, undoes a broken cutover, grows the cluster
-// to three nodes, and lives through releases, rollbacks and faults. It backs up the database's folder,
+// the import guide, and undoes a broken cutover. It adds staging to the shop, while the blog keeps its folder
+// without env/, and CI promotes images from staging. The team grows the cluster to three nodes, and lives
+// through releases, rollbacks and faults. It backs up the database's folder,
 // converts it into a volume, moves and restores it, gives it its own deployment, and replaces its server.
 // Finally it exports the deployments, and runs them under Docker Compose again.
 // The team uses only git, the CLI, and the commands that JACO or the manual prints.
@@ -24,4 +25,5 @@
 //
 // To add a step, write a function and list it in month_test.go with its prerequisites. A step must work
 // after any other step except "leave", so it ends with all of the cluster's nodes running and no deployment held.
+// A step that edits the repository needs the step "staging", which moves the shop's files.
 package month

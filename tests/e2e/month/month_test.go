@@ -24,29 +24,30 @@ const waitTimeout = 5 * time.Minute
 var steps = []step{
 	{"import", importHost, nil},
 	{"team", addTeam, after{"import"}},
-	{"colleague", addAndRemoveColleague, after{"team"}},
+	{"staging", addStaging, after{"team"}},
+	{"colleague", addAndRemoveColleague, after{"staging"}},
 	{"second-node", addNode, after{"import"}},
 	{"third-node", addNode, after{"second-node"}},
-	{"move-blog", moveBlog, after{"team", "second-node"}},
-	{"stop-first", updateStopFirst, after{"team", "second-node"}},
-	{"pull-request", mergeAfterOthers, after{"team"}},
-	{"forgotten-push", forgetToPush, after{"team"}},
-	{"bad-releases", pushBadReleases, after{"team"}},
-	{"floor", failAfterUnrelatedFloor, after{"team"}},
+	{"move-blog", moveBlog, after{"staging", "second-node"}},
+	{"stop-first", updateStopFirst, after{"staging", "second-node"}},
+	{"pull-request", mergeAfterOthers, after{"staging"}},
+	{"forgotten-push", forgetToPush, after{"staging"}},
+	{"bad-releases", pushBadReleases, after{"staging"}},
+	{"floor", failAfterUnrelatedFloor, after{"staging"}},
 	{"rollback-setting", rollBackSetting, after{"bad-releases"}},
-	{"rollback-image", rollBackImage, after{"team"}},
-	{"rollback-to", rollBackThreeReleases, after{"team"}},
+	{"rollback-image", rollBackImage, after{"staging"}},
+	{"rollback-to", rollBackThreeReleases, after{"staging"}},
 	{"host-name", keepHostName, after{"import"}},
 	{"rename-host", renameHost, after{"import"}},
 	{"no-leader", crashWithoutLeader, after{"third-node"}},
 	{"hung-blog", hangWithoutData, after{"import"}},
-	{"hung-shop", hangWithData, after{"team"}},
-	{"back-up", backUpFolder, after{"team"}},
+	{"hung-shop", hangWithData, after{"staging"}},
+	{"back-up", backUpFolder, after{"staging"}},
 	{"convert", convertFolder, after{"back-up", "third-node"}},
 	{"restore", restoreDatabase, after{"convert"}},
 	{"split", splitStack, after{"convert"}},
 	{"replace-server", replaceServer, after{"convert"}},
-	{leaveStep, leave, after{"team"}},
+	{leaveStep, leave, after{"staging"}},
 }
 
 // month is the state that the steps share.
@@ -61,10 +62,19 @@ type month struct {
 
 	alice, bob, ci *stage.Shell // bob and ci are set by the step "team"
 	shop, blog     *site
+	staging        *site       // set by the step "staging"
 	database       *deployment // the shop, until the step "split"
 	customer       *customer
 	builds         int    // the number of the last build
 	nextNodeName   string // if set, the next new machine gets this name
+}
+
+// sites returns the sites that exist so far.
+func (m *month) sites() []*site {
+	if m.staging == nil {
+		return []*site{m.shop, m.blog}
+	}
+	return []*site{m.shop, m.blog, m.staging}
 }
 
 func TestMonth(t *testing.T) {

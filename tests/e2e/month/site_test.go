@@ -8,15 +8,25 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// deployment is a folder in the repository's deployments.
+// deployment is a folder in the repository's deployments, or one of the folder's environments.
 type deployment struct {
-	m    *month
-	name string
+	m           *month
+	name        string // the name in JSON and labels, such as shop or shop--staging
+	environment string // "" if the folder has no env/
 }
+
+func (d *deployment) folder() string {
+	folder, _, _ := strings.Cut(d.name, "--")
+	return folder
+}
+
+// qualifiedName returns the name for commands and tags, such as shop@prod.
+func (d *deployment) qualifiedName() string { return signing.QualifiedName(d.folder(), d.environment) }
 
 // site is a deployment whose service web runs one replica of the application, at the domain NAME.test.
 type site struct {

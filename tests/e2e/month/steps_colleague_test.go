@@ -13,7 +13,7 @@ import (
 func addAndRemoveColleague(m *month) {
 	key := m.NewKey("carol")
 	carol := m.NewShell(m.t, m.Any(), key, m.Clone(key))
-	const decrypt = "git pull -q --ff-only && for f in deployments/shop/*.sops.env; do sops decrypt $f >/dev/null || exit 1; done"
+	decrypt := "git pull -q --ff-only && sops decrypt " + m.shop.ownFile("secrets.sops.env") + " >/dev/null"
 	before := m.shop.checkServed()
 
 	m.alice.Write(map[string]string{"carol.pub": key.Public})
@@ -33,7 +33,7 @@ func addAndRemoveColleague(m *month) {
 
 	removed := m.alice.Run("jaco bootstrap signer remove carol")
 	m.t.Logf("$ jaco bootstrap signer remove carol\n%s", removed)
-	m.wantText(removed, "PolicyOutdated until then:\n     - blog\n", "# carol, owner: carol", "# carol-laptop, owner: alice", ": DB_PASSWORD")
+	m.wantText(removed, "PolicyOutdated until then:\n     - blog@prod\n", "# carol, owner: carol", "# carol-laptop, owner: alice", ": DB_PASSWORD")
 	own, _, _ := strings.Cut(removed, "These stay valid too")
 	m.runPrinted(m.alice, own, "jaco bootstrap token --revoke ")
 	m.runPrinted(m.alice, removed, "git ")

@@ -32,7 +32,7 @@ func (m *month) databaseNode() string { return m.Member(2).Name() }
 
 // backUpFolder adds a backup to the database's host path, without a restart.
 func backUpFolder(m *month) {
-	row := `shop:` + regexp.QuoteMeta(m.databaseFolder()) + ` +` + m.Member(0).Name()
+	row := `shop@prod:` + regexp.QuoteMeta(m.databaseFolder()) + ` +` + m.Member(0).Name()
 	m.mustPrint("jaco status backups", row+` +- +no backup`)
 	before := m.Started("shop")
 
@@ -60,18 +60,18 @@ func convertFolder(m *month) {
 	compose := m.openYAML(m.shop.file("compose.yaml"))
 	compose.set("services.db.volumes", `["data:/data"]`)
 	compose.set("volumes.data", "x-jaco-backup:"+strings.ReplaceAll(databaseBackup, "\n", "\n  "))
-	winner := m.mustPrint("jaco status plan", `services\.db\.volumes\[/data\]: this change has no effect, because ([^:]+):`)[1]
-	m.openYAML(winner).cut("services.db")
-	compose.set("volumes.data.x-jaco-from", m.databaseFolder())
+	winner := m.mustPrint("jaco status plan", `services\.db\.volumes\[/data\]: this change has no effect, because (\S+/env/prod/[^:]+):`)[1]
+	production := m.openYAML(winner)
+	production.cut("services.db")
+	production.set("volumes.data", "x-jaco-from: "+m.databaseFolder())
 	m.shop.pushApproved("Keep the database in a volume")
 	m.shop.waitForRollout()
 	before := readFolder()
 	m.alice.Run("test -s " + m.databaseFolder() + "/pgdata/global/pg_control")
 	checkOrders(m)
 
-	compose.cut("volumes.data.x-jaco-from")
-	compose.set("volumes.data.x-jaco-node", m.databaseNode())
-	m.edit(m.shop.file("jaco.yaml"), `  - name: db\n(    .*\n)*`, "")
+	production.set("volumes.data", "x-jaco-node: "+m.databaseNode())
+	m.edit(m.shop.ownFile("jaco.yaml"), `  - name: db\n(    .*\n)*`, "")
 	m.shop.pushApproved("Move the database")
 	m.shop.waitForRollout()
 	if node, _ := m.RunningContainer("shop", "db"); node.Name != m.databaseNode() {
@@ -89,7 +89,7 @@ func backUpNow(m *month) (saved int) {
 	m.t.Helper()
 	m.customer.pauseDuring(func(acknowledged int) {
 		saved = acknowledged
-		tag := fmt.Sprintf("backup/%s/order-%d", m.database.name, saved)
+		tag := fmt.Sprintf("backup/%s/order-%d", m.database.qualifiedName(), saved)
 		m.bob.Run("git pull -q --ff-only && git tag -s -m 'Back up now' " + tag + " && git push -q origin " + tag)
 		m.Deliver(m.Any())
 		m.Eventually(waitTimeout, "the requested backup", func(st *status.Status) (bool, string) {
@@ -109,7 +109,7 @@ func restoreDatabase(m *month) {
 	saved := backUpNow(m)
 	restoreTable(m)
 
-	m.mustPrint(m.mustPrint("jaco status backups "+m.database.name, `jaco bootstrap restore volume .*`)[0], `(?m)^Wrote deployments/`)
+	m.mustPrint(m.mustPrint("jaco status backups "+m.database.qualifiedName(), `jaco bootstrap restore volume .*`)[0], `(?m)^Wrote deployments/`)
 	if plan := readJSON[preview.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
 		m.t.Errorf("the plan does not warn that the restore hides writes:\n%s", m.alice.Run("jaco status plan"))
 	}
@@ -124,13 +124,13 @@ func restoreDatabase(m *month) {
 func restoreTable(m *month) {
 	m.SQL(m.database.name, "UPDATE products SET price = 0; DELETE FROM products WHERE id = 2")
 	node, id := m.RunningContainer(m.database.name, "db")
-	placeholders := strings.NewReplacer("shop/data", m.database.name+"/data", "-U app -d app", "-h 127.0.0.1 -U postgres -d postgres")
+	placeholders := strings.NewReplacer("shop/data", m.database.qualifiedName()+"/data", "-U app -d app", "-h 127.0.0.1 -U postgres -d postgres")
 	for _, heading := range []string{"Extract one file", "Restore one table"} {
 		for _, line := range stage.SectionCommands(m.t, "docs/data/restore.md", heading) {
 			m.mustPrint(fmt.Sprintf("export DOCKER_HOST=%s db=%s; %s", node.Engine.Host(), id, placeholders.Replace(line)), "")
 		}
 	}
-	m.mustPrint("jaco bootstrap restore files "+m.database.name+" --target ~/nas.yaml", `(?m)^data .* dump `)
+	m.mustPrint("jaco bootstrap restore files "+m.database.qualifiedName()+" --target ~/nas.yaml", `(?m)^data .* dump `)
 	if got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products"); got != "1=10 2=20" {
 		m.t.Errorf("the restored table has the rows %q", got)
 	}
@@ -142,7 +142,7 @@ func restoreTable(m *month) {
 func splitStack(m *month) {
 	shopdb := &deployment{m: m, name: "shopdb"}
 	moveDatabaseFiles(m, shopdb)
-	m.mustPrint("jaco status plan", `shopdb would wait: `)
+	m.mustPrint("jaco status plan", `shopdb@prod would wait: `)
 	planned := readJSON[preview.Plan](m, "jaco status plan").DataWaits
 	if len(planned) != 1 || planned[0].Deployment != shopdb.name {
 		m.t.Fatalf("the plan has the waits %+v, want one for shopdb", planned)
@@ -177,18 +177,19 @@ func moveDatabaseFiles(m *month, to *deployment) {
 		to.file("jaco.yaml"):    "environment: [secrets.sops.env]\n",
 		to.file("compose.yaml"): "services:\n  db: {}\nvolumes:\n  data: {}\nnetworks:\n  proxy: {external: true}\n",
 	}))
-	m.alice.Run("cp " + m.shop.file("secrets.sops.env") + " " + to.file(""))
+	m.alice.Run("cp " + m.shop.ownFile("secrets.sops.env") + " " + to.file(""))
 	old, compose := m.openYAML(m.shop.file("compose.yaml")), m.openYAML(to.file("compose.yaml"))
 	old.cut("services.web.depends_on")
 	compose.set("services.db", old.cut("services.db"))
 	compose.set("services.db.networks", "[proxy]")
-	compose.set("volumes.data", old.cut("volumes.data"))
+	compose.set("volumes.data", m.openYAML(m.shop.ownFile("compose.jaco.yaml")).cut("volumes.data"))
+	compose.set("volumes.data.x-jaco-backup", old.cut("volumes.data.x-jaco-backup"))
+	old.cut("volumes.data")
 
 	const refusedPlan = "jaco status plan; test $? = 4"
 	entry := m.mustPrint(refusedPlan, `\{deployment: shopdb, .*\]\}`)[0]
 	m.edit("trust.yaml", `(?m)^allow:`, "$0\n  - "+entry)
-	m.alice.Run(`v=$(sed -n 's/^version: //p' trust.yaml) && sed -i "s/^version: .*/version: $((v+1))/" trust.yaml`)
-	m.alice.Run("git commit -qS -m 'Grant privileges to the database' trust.yaml && git push -q && jaco status --wait")
+	m.pushTrust("Grant privileges to the database")
 	m.alice.Run(m.mustPrint(refusedPlan, `sops rotate .*`)[0])
 }
 

@@ -50,8 +50,8 @@ func hangWithData(m *month) {
 	m.shop.waitForStatus("to be Degraded", func(d *status.Deployment) bool { return d.Health == status.HealthDegraded })
 	var command string
 	rig.Eventually(m.t, waitTimeout, "status to print a restart command", func(context.Context) (bool, string) {
-		out := m.bob.Run("jaco status shop")
-		command = regexp.MustCompile("git [^`\n]*restart/shop/web/[^`\n]*").FindString(out)
+		out := m.bob.Run("jaco status shop@prod")
+		command = regexp.MustCompile("git [^`\n]*restart/shop@prod/web/[^`\n]*").FindString(out)
 		return command != "", out
 	})
 	m.bob.Run(command)
@@ -75,14 +75,15 @@ func crash(s *site) page {
 	return s.waitForRestart(before)
 }
 
-// reboot cuts a node's power, boots the node, and waits until both sites work again.
+// reboot cuts a node's power, boots the node, and waits until all sites work again.
 func reboot(m *month, node stage.Member) {
 	m.t.Helper()
 	m.Check(node.Node.PowerOff(m.t.Context()))
 	m.Check(node.Node.PowerOn(m.t.Context()))
 	m.Start(node)
 	m.MeshReady(waitTimeout)
-	m.shop.waitUntilServed()
-	m.blog.waitUntilServed()
+	for _, s := range m.sites() {
+		s.waitUntilServed()
+	}
 	checkOrders(m)
 }

@@ -51,13 +51,13 @@ func leave(m *month) {
 	d.follow("Start Compose", []stage.Member{kept})
 	m.alice.Run("cd ~/srv/proxy && docker compose up -d")
 	d.checkServedByCompose(kept.Node)
+	d.checkStagingUnderCompose()
 }
 
 // checkOutdatedExport checks that an export from before a release stops nothing.
 func (d *departure) checkOutdatedExport() {
 	d.alice.Run("git fetch -q && jaco bootstrap export ~/outdated")
-	d.shop.pushBuild()
-	d.shop.waitForRollout()
+	promoteBuild(d.month)
 	node := d.shop.node().Name()
 	out, code := d.shells[node].Try(fmt.Sprintf("sh %s/outdated/leave.sh stop %s", d.alice.Home, d.names[node]))
 	if code == 0 || !strings.Contains(out, "the export is outdated") {
@@ -98,7 +98,7 @@ func (d *departure) follow(section string, nodes []stage.Member) {
 			case strings.Contains(line, "@"):
 				d.t.Fatalf("%s names an example host", line)
 			case strings.Contains(line, "/shop"):
-				for _, folder := range slices.Compact([]string{d.database.name, "shop", "blog"}) {
+				for _, folder := range slices.Compact([]string{d.database.name, "shop", "blog", d.staging.name}) {
 					run(strings.ReplaceAll(line, "/shop", "/"+folder))
 				}
 			default:
@@ -106,6 +106,13 @@ func (d *departure) follow(section string, nodes []stage.Member) {
 			}
 		}
 	}
+}
+
+// checkStagingUnderCompose checks that staging runs its own release on its own volume. The proxy has no route to it.
+func (d *departure) checkStagingUnderCompose() {
+	container := d.alice.Run("cd ~/stacks/" + d.staging.name + " && docker compose up -d --wait && " +
+		"docker inspect --format '{{.Config.Env}} {{range .Mounts}}{{.Name}} {{end}}' $(docker compose ps -q)")
+	d.wantText(container, "BUILD="+d.staging.expected.build, "MESSAGE=staging", "jaco_shop--staging_receipts")
 }
 
 // checkServedByCompose checks the releases, a new order, and every order that was acknowledged before.

@@ -20,17 +20,20 @@ func updateStopFirst(m *month) {
 }
 
 // mergeAfterOthers squashes a reviewed pull request after the bot and bob have changed the blog. Bob's change is in the
-// same file. The pull request must run without another signature from him.
+// same file, and starts to use a variable that the pull request sets. A second review must show that effect of the merge,
+// and the pull request must run without another signature from him.
 func mergeAfterOthers(m *month) {
 	m.alice.Run("git switch -qc new-greeting")
 	m.blog.configure("greeting", "none")
+	m.edit(m.blog.file(".env"), `(?m)^REGISTRY=`, "STOP_GRACE=8s\n$0")
 	m.alice.Run("git commit -qaS -m 'Greet readers' && git push -q origin new-greeting && git switch -q main")
 	m.bob.Run("git fetch -q && yes | jaco audit review --head origin/new-greeting --sign")
 
 	m.blog.pushBuild()
-	m.bob.Run(`git pull -q --ff-only && sed -i 's/^    restart: always/&\n    stop_grace_period: 9s/' ` + m.blog.file("compose.yaml") +
+	m.bob.Run(`git pull -q --ff-only && sed -i 's/^    restart: always/&\n    stop_grace_period: ${STOP_GRACE:-9s}/' ` + m.blog.file("compose.yaml") +
 		" && git commit -qaS -m 'Stop sooner' && git push -q")
 	m.alice.Run("git pull -q --ff-only && yes | jaco audit review blog --sign")
+	m.wantText(m.bob.Run("jaco audit review --head origin/new-greeting"), "→ greeting", "stop_grace_period: 9s → 8s")
 
 	m.alice.Run("git merge -q --squash new-greeting")
 	m.push("Greet readers")
@@ -90,7 +93,7 @@ func failAfterUnrelatedFloor(m *month) {
 // waitForAutomaticRollback waits until the last commit has failed, and the expected release is served again.
 func waitForAutomaticRollback(s *site) {
 	s.m.t.Helper()
-	s.m.alice.Run("jaco status " + s.name + " --wait; test $? = 3")
+	s.m.alice.Run("jaco status " + s.qualifiedName() + " --wait; test $? = 3")
 	head := s.m.Head()
 	s.waitForStatus("to be rolled back", func(d *status.Deployment) bool {
 		return d.Target == head && d.Sync == status.AxisHeld && !d.RolledBackOnRequest

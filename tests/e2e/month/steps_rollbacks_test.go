@@ -53,8 +53,8 @@ func rollBackThreeReleases(m *month) {
 // rollBack requests a rollback with only bob's signature, and checks that it leads to the given release.
 func rollBack(s *site, flags string, to release) page {
 	s.m.t.Helper()
-	s.m.bob.Run("yes | jaco audit review " + s.name + " --rollback --sign " + flags)
-	s.m.bob.Run("jaco status " + s.name + " --wait")
+	s.m.bob.Run("yes | jaco audit review " + s.qualifiedName() + " --rollback --sign " + flags)
+	s.m.bob.Run("jaco status " + s.qualifiedName() + " --wait")
 	s.expected = to
 	return s.checkServed()
 }

@@ -1,0 +1,93 @@
+package month
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/jaco-sh/jaco/scheduler/preview"
+)
+
+// stagingOverride reduces the shop to its web service, with its own volume and network. Without the proxy's
+// labels, an exported staging cannot serve production's domain. The fixed settings keep staging's replica
+// running while the steps change the shared compose file.
+const stagingOverride = `services:
+  db: !reset null
+  web:
+    depends_on: !reset null
+    environment: !override {MESSAGE: staging, FAULT: none}
+    labels: !reset null
+    networks: !override [default]
+networks:
+  proxy: !reset null
+`
+
+// stagingSettings is staging's jaco.yaml. Its format argument is a node that no step destroys.
+const stagingSettings = `files: [compose.yaml, override.yaml]
+services:
+  - {name: web, placement: hosts, hosts: [%s]}
+routes:
+  - {domain: shop--staging.test, service: web, port: 8080, tls: off}
+`
+
+// addStaging follows the page "Environments" for the shop, and promotes a build. The blog keeps its folder
+// without env/. From then on, a change of staging needs only one person.
+func addStaging(m *month) {
+	declareEnvironments(m)
+	moveProductionFiles(m)
+
+	first := release{build: m.shop.committed.build, message: "staging"}
+	m.staging = &site{deployment: deployment{m: m, name: "shop--staging", environment: "staging"}, committed: first, expected: first}
+	m.Check(m.Repo.Write(map[string]string{
+		m.staging.ownFile("override.yaml"): stagingOverride,
+		m.staging.ownFile("jaco.yaml"):     fmt.Sprintf(stagingSettings, m.Member(0).Name()),
+		m.staging.ownFile(".env"):          "REGISTRY=" + m.Registry.Addr + "\nWEB_TAG=" + first.build + "\n",
+	}))
+	m.push("Add staging")
+	m.Deliver(m.Any())
+	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status", `jaco audit review shop@staging --sign`)[0])
+	m.staging.waitForRollout()
+
+	promoteBuild(m)
+}
+
+// declareEnvironments assigns both environments to the cluster, and lets the bot approve tags in both.
+func declareEnvironments(m *month) {
+	clusters := fmt.Sprintf("clusters:\n  main: {id: %q, environments: [prod, staging]}\n", m.Any().Status().Cluster.ID)
+	m.edit("trust.yaml", `(?m)^rules:`, "environments: [staging, prod]\n"+clusters+"$0")
+	m.edit("trust.yaml", `approvals: 2}`, "approvals: 1}\n  - {paths: [\"deployments/**\"], environments: [prod], approvals: 2}")
+	m.edit("trust.yaml", `"deployments/\*/images.env"`, `$0, "deployments/*/env/*/images.env"`)
+	m.pushTrust("Declare the environments")
+	m.mustPrint("jaco status", `shop@prod`)
+}
+
+// moveProductionFiles leaves only the compose file shared. Production's host path, volume and secrets are in the
+// files of the import, so staging gets none of them. No container may restart.
+func moveProductionFiles(m *month) {
+	running := m.Started(m.shop.name)
+	m.alice.Run("cd deployments/shop && mkdir -p env/prod && git mv .env images.env jaco.yaml compose.jaco.yaml secrets.sops.env env/prod/")
+	m.shop.environment = "prod"
+	if plan := readJSON[preview.Plan](m, "jaco status plan"); len(plan.Replicas) > 0 {
+		m.t.Errorf("the plan replaces replicas:\n%s", m.alice.Run("jaco status plan"))
+	}
+	m.shop.pushApproved("Move the files of production")
+	m.shop.waitForRollout()
+	if now := m.Started(m.shop.name); !maps.Equal(now, running) {
+		m.t.Errorf("moving the files restarted the shop: %v became %v", running, now)
+	}
+}
+
+// promoteBuild runs the pipeline of the page "Update images": it sets a new tag in staging, waits, and promotes that commit.
+func promoteBuild(m *month) {
+	m.t.Helper()
+	build := m.buildImage()
+	m.runBot(fmt.Sprintf("--set shop@staging/WEB_TAG=%s --order %d --print-revision >~/revision", build, m.builds))
+	m.ci.Run("jaco status shop@staging --wait --revision $(cat ~/revision)")
+	m.staging.committed.build = build
+	m.staging.expected = m.staging.committed
+	m.staging.checkServed()
+	m.shop.checkServed()
+
+	m.runBot("--promote shop/staging:prod --revision $(cat ~/revision)")
+	m.shop.committed.build = build
+	m.shop.waitForRollout()
+}
