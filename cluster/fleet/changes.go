@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -29,8 +28,14 @@ func Compare(src signing.Source, trust *signing.Trust, request signing.CompareRe
 }
 
 // Changes returns the changes between two commits, in every declared environment.
-func Changes(src signing.Source, trust *signing.Trust, base, head signing.Hash) (changes []Change, err error) {
+//
+// A deployment keeps running on its shared files when its folder gains only other environments, which no tree shows. The
+// function runsShared reports whether a folder does so in an environment. It may be nil.
+func Changes(src signing.Source, trust *signing.Trust, base, head signing.Hash, runsShared func(folder, environment string) bool) (changes []Change, err error) {
 	requests, err := changedUnits(src, trust, base, head)
+	if err == nil && runsShared != nil {
+		requests, err = addSharedUnits(requests, src, trust, runsShared)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +81,33 @@ func changedUnits(src signing.Source, trust *signing.Trust, base, head signing.H
 	return requests, nil
 }
 
+// addSharedUnits adds the changed folders that run on their shared files, but have other environments at the base. The
+// parameter requests is a result of changedUnits.
+func addSharedUnits(requests []signing.CompareRequest, src signing.Source, trust *signing.Trust, runsShared func(folder, environment string) bool) ([]signing.CompareRequest, error) {
+	base, head := requests[0].Base, requests[0].Head
+	folders, err := changedUnits(src, &signing.Trust{}, base, head)
+	if err != nil {
+		return nil, err
+	}
+	for _, environment := range trust.Environments {
+		for _, request := range folders {
+			request.Environments = []string{environment}
+			at := slices.IndexFunc(requests, func(r signing.CompareRequest) bool {
+				return r.Unit == request.Unit && slices.Equal(r.Environments, request.Environments)
+			})
+			isKnown := request.Unit == signing.TrustUnit || request.Unit == signing.ClusterUnit || at >= 0 && !requests[at].Base.IsZero()
+			switch {
+			case isKnown, request.Base.IsZero(), !runsShared(request.Unit, environment):
+			case at >= 0: // the head adds the environment's folder
+				requests[at] = request
+			default:
+				requests = append(requests, request)
+			}
+		}
+	}
+	return requests, nil
+}
+
 func unitsAt(src signing.Source, trust *signing.Trust, id signing.Hash, environments []string) (map[string]signing.Unit, error) {
 	commit, err := signing.ReadCommit(src, id)
 	if err != nil {
@@ -83,23 +115,4 @@ func unitsAt(src signing.Source, trust *signing.Trust, id signing.Hash, environm
 	}
 	at, _, err := trust.PositionOfTree(src, commit.Tree, environments)
 	return at.Units, err
-}
-
-// LastSigningKey returns the fingerprint of the key that signed the newest change of a unit between two commits. It
-// returns "" if that commit has no valid signature under the policy, or if the history does not show the change.
-func LastSigningKey(src signing.Source, trust *signing.Trust, request signing.CompareRequest, now time.Time) string {
-	c, err := trust.Compare(src, request)
-	if err != nil {
-		return ""
-	}
-	ids, _ := c.Commits()
-	if len(ids) == 0 {
-		return ""
-	}
-	commit, err := signing.ReadCommit(src, ids[0])
-	if err != nil {
-		return ""
-	}
-	approval, _ := trust.SignerOf(commit, now) // zero without a valid signature
-	return approval.Key
 }

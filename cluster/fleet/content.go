@@ -42,11 +42,17 @@ func (c content) compileAccepted() (*desired.Deployment, error) {
 	return nil, err
 }
 
+// Privileges returns the sorted privileges that the files need. The result is nil if they do not compile.
+func (c content) Privileges() []string { return c.missingPrivileges(nil) }
+
 // Draft is a deployment whose files may be unapproved.
 type Draft struct {
 	content
 	// Granted lists the deployment's privileges under the trust.yaml of its Tree.
 	Granted []string
+	// OnlyIfRunning is set if the folder has environments, but not the cluster's first. The cluster then keeps running the
+	// shared files if it ran them before, and otherwise does not have the deployment.
+	OnlyIfRunning bool
 }
 
 // NewDraft returns the draft for the files of a folder that is in no Tree yet.
@@ -89,9 +95,6 @@ func (c content) missingPrivileges(granted []string) (missing []string) {
 
 // Approved is the newest approved revision of a deployment.
 type Approved struct{ content }
-
-// Privileges returns the sorted privileges that the revision needs. The result is nil if it does not compile.
-func (a Approved) Privileges() []string { return a.missingPrivileges(nil) }
 
 // Running is a revision of a deployment that has containers.
 type Running struct{ content }

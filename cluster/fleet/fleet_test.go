@@ -120,6 +120,11 @@ func TestDraftApprovedAndRunningDiffer(t *testing.T) {
 	if names := slices.Sorted(maps.Keys(drafts)); !slices.Equal(names, []string{"shop@prod", "shop@staging", "wiki"}) {
 		t.Errorf("the drafts are %q", names)
 	}
+	onlyStaging := r.commit(nil, map[string]string{"deployments/wiki/env/staging/.env": "A=1\n"})
+	root := rig.Must[*signing.Commit](t)(signing.ReadCommit(r.source, onlyStaging)).Tree
+	if wiki := rig.Must[map[string]Draft](t)(c.Drafts(root))["wiki"]; !wiki.OnlyIfRunning || wiki.String() != "wiki" {
+		t.Errorf("after the folder has gained env/staging, the draft for production is %+v", wiki)
+	}
 	if missing := drafts["shop@prod"].MissingPrivileges(); !slices.Equal(missing, []string{"privileged"}) {
 		t.Errorf("the draft lacks %q", missing)
 	}

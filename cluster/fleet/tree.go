@@ -56,7 +56,20 @@ func (t *Tree) Drafts(environments []string) (map[string]Draft, error) {
 		draft.Granted = t.Written.UnitPrivileges(at, name)
 		drafts[name] = draft
 	}
-	return drafts, nil
+	if len(environments) == 0 {
+		return drafts, nil
+	}
+	folders, err := signing.UnitsOfTree(t.source, t.root)
+	for name, folder := range folders {
+		if _, found := drafts[name]; !found && name != signing.ClusterUnit {
+			draft := NewDraft(signing.NewTreeFS(t.source, folder.Tree), name, name, "")
+			draft.Tree = folder.Tree
+			draft.Granted = t.Written.UnitPrivileges(at, name)
+			draft.OnlyIfRunning = true
+			drafts[name] = draft
+		}
+	}
+	return drafts, err
 }
 
 // AllDrafts returns the deployments of every declared environment, by the names that users write.
@@ -68,7 +81,11 @@ func (t *Tree) AllDrafts() (map[string]Draft, error) {
 			return nil, err
 		}
 		for _, draft := range drafts {
-			all[draft.String()] = draft
+			name := draft.String()
+			if draft.OnlyIfRunning {
+				name = signing.QualifiedName(draft.Folder, environments[0])
+			}
+			all[name] = draft
 		}
 	}
 	return all, nil

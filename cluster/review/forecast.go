@@ -122,6 +122,11 @@ func (f *Forecast) Outcome(unit, name string) Outcome {
 	return f.summarize(unit, name, f.before)
 }
 
+// HasWaitingChange reports whether a change of a unit waits on the branch, or the branch cannot be verified.
+func (f *Forecast) HasWaitingChange(unit string) bool {
+	return f.prepare() != nil || f.branch.Verdict.Refusal != nil || f.branch.Pending(unit) != nil
+}
+
 // UnknownOutcome returns the outcome of a prediction that has failed.
 func UnknownOutcome(name string, err error) Outcome {
 	return Outcome{Name: name, State: Unknown, Have: []string{}, Doubt: "the history cannot be verified in this clone: " + err.Error()}

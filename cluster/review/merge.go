@@ -45,14 +45,15 @@ type PullRequest struct {
 	Stack *Stack
 }
 
-// Stack describes the pull request below a stacked pull request. A tag approves a change from one content to another. Once
-// the lower pull request is merged, the branch no longer has the content from which the upper pull request's tags start.
+// Stack describes another pull request that has some of a pull request's commits. A tag approves a change from one content
+// to another. Once the other pull request is merged, the branch no longer has the content from which the tags start.
 type Stack struct {
-	Below string // the lower branch
-	// Scopes lists the units that both pull requests change, by their names in tags.
+	Other string // the other branch
+	// Scopes lists the units that both the shared and the later commits change, by their names in tags.
 	Scopes []string
-	// MayBeDeployed is set if the lower branch may be a cluster's branch instead of a pull request.
-	MayBeDeployed bool
+	// IsBelow is set if the other branch is known to be the lower pull request. Otherwise it may also be the upper one, or a
+	// branch that a cluster follows.
+	IsBelow bool
 }
 
 // adjust corrects the outcome of a unit that tags would approve if the pull request were not stacked.
@@ -60,15 +61,14 @@ func (s *Stack) adjust(o *Outcome, folder, environment string) {
 	if !slices.Contains(s.Scopes, folder) && !slices.Contains(s.Scopes, signing.QualifiedName(folder, environment)) {
 		return
 	}
-	advice := "Merge " + s.Below + " first. Then rebase this pull request, and review it again."
-	if s.MayBeDeployed {
-		o.Effect = "is approved for a cluster that follows " + s.Below
-		o.Notes = append(o.Notes, "If "+s.Below+" is another pull request, this change will wait after both merges. "+advice)
+	if !s.IsBelow {
+		o.Effect = "is approved"
+		o.Notes = append(o.Notes, "If the pull request is stacked on "+s.Other+", it will wait after that merge. Then rebase it, and review it again.")
 		return
 	}
 	o.State = Waits
-	o.Reason = "the pull request is stacked on " + s.Below + ", and its approvals may stop counting once that branch is merged"
-	o.Notes = append(o.Notes, advice)
+	o.Reason = "the pull request is stacked on " + s.Other + ", and its approvals may stop counting once that branch is merged"
+	o.Notes = append(o.Notes, "Merge "+s.Other+" first. Then rebase this pull request, and review it again.")
 }
 
 // merge is one way to merge a pull request. The field planned is nil for a fast-forward.

@@ -58,13 +58,17 @@ type Change struct {
 
 // Of returns the review of a comparison. The policy identifies the signers of the commits.
 func Of(c *signing.Comparison, trust *signing.Trust, now time.Time) (*Review, error) {
-	return OfMerge(c, c, trust, now)
+	return OfMerge(c, c, false, trust, now)
 }
 
 // OfMerge returns the review of a pull request. The comparison proposed leads from the pull request's fork to its head, and
 // supplies the commits. The comparison merged leads from the branch to the merge, and supplies the diff, the effects and the
 // dangers. It is nil if the merge does not change the unit.
-func OfMerge(proposed, merged *signing.Comparison, trust *signing.Trust, now time.Time) (*Review, error) {
+//
+// A tag approves the proposed change, also after the branch has changed again. The review therefore adds the dangers of that
+// change if the branch may hide them: if the merge is invalid or changes other lines, or if branchWaits is set because the
+// branch has an unapproved change of the unit.
+func OfMerge(proposed, merged *signing.Comparison, branchWaits bool, trust *signing.Trust, now time.Time) (*Review, error) {
 	r := &Review{
 		Name: proposed.Scope, Base: proposed.Base, Head: proposed.Head,
 		Dangers: []string{}, Commits: []Commit{}, Changes: []Change{}, Files: []File{},
@@ -77,10 +81,22 @@ func OfMerge(proposed, merged *signing.Comparison, trust *signing.Trust, now tim
 			return nil, err
 		}
 	}
-	if merged == proposed {
+	if merged != nil && merged.From == proposed.From && merged.To == proposed.To {
 		return r, nil
 	}
-	return r, r.addAbsorbedLines(proposed)
+	var own Review
+	if err := own.addContent(proposed, trust); err != nil {
+		return nil, err
+	}
+	if differs := r.addAbsorbedLines(own.Files[:len(proposed.Files)]); !differs && !branchWaits && r.Invalid == "" {
+		return r, nil
+	}
+	for _, danger := range own.Dangers {
+		if !slices.Contains(r.Dangers, danger) {
+			r.Dangers = append(r.Dangers, "without the later changes of the branch, "+danger)
+		}
+	}
+	return r, nil
 }
 
 func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
@@ -104,24 +120,21 @@ func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
 
 // addAbsorbedLines adds the pull request's own diff of each file in which the merge changes other lines. For example, the
 // branch may already have one of the pull request's edits. A tag approves that edit too, so the reviewer must see it.
-func (r *Review) addAbsorbedLines(proposed *signing.Comparison) error {
+// The function reports whether it has added a file.
+func (r *Review) addAbsorbedLines(proposed []File) (added bool) {
 	shown := map[string]File{}
 	for _, file := range r.Files {
 		shown[file.Path] = file
 	}
-	for _, change := range proposed.Files {
-		file, err := diffFile(proposed.Source, change)
-		if err != nil {
-			return err
-		}
+	for _, file := range proposed {
 		other, found := shown[file.Path]
 		if found && other.Note == file.Note && slices.Equal(other.changedLines(), file.changedLines()) {
 			continue
 		}
 		file.Note = strings.TrimPrefix(file.Note+"; the pull request's own diff, which your tag approves, differs from the merge", "; ")
-		r.Files = append(r.Files, file)
+		r.Files, added = append(r.Files, file), true
 	}
-	return nil
+	return added
 }
 
 func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now time.Time) error {

@@ -235,3 +235,11 @@ func TestClaimNamesSignersAndQuotesSubjects(t *testing.T) {
 
 // sshRecipient returns a public SSH key without its comment.
 func sshRecipient(public string) string { return strings.Join(strings.Fields(public)[:2], " ") }
+
+func TestSignerSharesNoSecretUnderAnUnapprovedPolicy(t *testing.T) {
+	m := newSecretsTeam(t, "{signers: [alice]}")
+	m.as("bob").edit("trust.yaml", `s/^version: .*/version: 3/`).push()
+	m.wantWaiting(signing.TrustUnit)
+	wantParts(t, m.as("alice").run("", "bootstrap signer add dave "+m.publicKeyFile("dave")), "cannot share secrets", "nothing was changed")
+	m.wantClean()
+}

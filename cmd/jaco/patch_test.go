@@ -217,10 +217,11 @@ func TestPatchCoversOnlyTheUsersWork(t *testing.T) {
 	m.commit(t, m.keys["bob"], folder("pushed", "ipc: host"))
 	m.push()
 	m.commit(t, nil, folder("local", "uts: host"))
+	m.commit(t, nil, folder("guest", "pid: host, cap_add: [NET_ADMIN]"))
 	m.as("bob")
 	patch, notes := m.applyPatch("status plan --offline --patch")
-	wantParts(t, patch, "ipc:host", "uts:host", "!privileged", "!pid:host")
-	wantParts(t, notes, "leaves out guest", "leaves out theirs")
+	wantParts(t, patch, "ipc:host", "uts:host", "cap:NET_ADMIN", "!privileged", "!pid:host")
+	wantParts(t, notes, "leaves out the privilege pid:host for guest", "leaves out the privilege privileged for theirs")
 
 	command := regexp.MustCompile(`jaco (status plan deployments/theirs .*)`).FindStringSubmatch(notes)
 	if command == nil {

@@ -99,7 +99,7 @@ func TestReviewOfAStackedPullRequest(t *testing.T) {
 				wantParts(t, m.as("bob").run("y\n", signHead), "shop starts")
 				m.sh("git branch -m pr lower && git checkout -qb pr lower")
 				m.as("alice").edit(shopFile, "s/b0/b1/").sh("git checkout -q main")
-				wantParts(t, m.as("bob").run("y\n", signHead+" --base "+base), "Merge lower first", "!shop starts", "Pushed")
+				wantParts(t, m.as("bob").run("y\n", signHead+" --base "+base), "stacked on lower", "!shop starts", "Pushed")
 
 				m.as("bot").edit(shopImages, "s/1/2/").push()
 				m.as("hub").sh("git merge -q --squash lower && git commit -qm Lower")
@@ -115,6 +115,54 @@ func TestReviewOfAStackedPullRequest(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReviewOfBranchesThatShareCommits(t *testing.T) {
+	m := newTeam(t, combiningTeam)
+	m.propose(shopFile, "s/a0/a1/")
+	m.sh("git branch -m pr lower && git checkout -qb pr lower && sed -i s/b0/b1/ " + shopFile + " && git commit -qam Upper")
+	m.sh("git checkout -q lower && sed -i s/a1/a2/ " + shopFile + " && git commit -qam Fixup && git checkout -q main")
+	for head, other := range map[string]string{"pr": "lower", "lower": "pr"} { // the history does not show which is below
+		wantParts(t, m.as("bob").run("", "audit review --head "+head), "If the pull request is stacked on "+other, "!shop starts", "!shop waits")
+	}
+	m.sh("git checkout -q lower && git reset -q --soft HEAD~ && git commit -q --amend --no-edit && git checkout -q main")
+	wantParts(t, m.run("", "audit review --head pr"), "If the pull request is stacked on lower", "!shop starts")
+
+	m.sh("git branch -qD lower && git branch outdated pr~ && git push -q origin pr")
+	wantParts(t, m.run("", "audit review --head origin/pr"), "shop starts", "!stacked")
+}
+
+func TestUnapprovedBranchHidesNoDanger(t *testing.T) {
+	const publish = `s/^    image: .*/&\n    ports: ["5432:5432"]/`
+	for name, edit := range map[string]string{
+		"an invalid file": "echo 'routes: [' > jaco.yaml",
+		"another file":    "echo 'files: [other.yaml]' > jaco.yaml && cp compose.yaml other.yaml",
+		"the same line":   "sed -i '" + publish + "' compose.yaml",
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newTeam(t, combiningTeam)
+			m.propose(shopFile, publish+"; s/b0/b1/")
+			m.sh("cd deployments/shop && " + edit + " && git add . && git commit -q --no-gpg-sign -m Guest")
+			m.push()
+			wantParts(t, m.as("bob").run("", "audit review --head pr"), "service web publishes its port")
+		})
+	}
+}
+
+// A deployment keeps running on its shared files when its folder gains only another environment.
+func TestReviewOfADeploymentOnSharedFiles(t *testing.T) {
+	withAndWithoutNode(t, teamRules(1), func(t *testing.T, m *team) {
+		m.commit(t, m.keys["alice"], map[string]string{"deployments/wiki/compose.yaml": teamShop, "deployments/wiki/images.env": "TAG=1\n"})
+		m.commit(t, m.keys["alice"], map[string]string{"deployments/wiki/env/staging/images.env": "TAG=2\n"})
+		m.commit(t, m.keys["alice"], map[string]string{"deployments/lab/compose.yaml": teamShop, "deployments/lab/env/staging/images.env": "TAG=2\n"})
+		m.as("bob").sh("git tag -s -m Approve approve/all@staging/2 && git push -q --tags")
+		m.push()
+		m.wantWaiting()
+		m.propose("deployments/wiki/compose.yaml deployments/lab/compose.yaml", "s/a0/a1/")
+		wantParts(t, m.as("bob").run("y\n", signHead), "wiki@prod starts", "wiki@staging starts", "lab@staging starts", "!lab@prod", "!which is new")
+		m.squash()
+		m.wantWaiting()
+	}, "prod", "staging")
 }
 
 // approvedShop compiles the revision of shop that the node has approved.

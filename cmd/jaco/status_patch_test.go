@@ -150,7 +150,7 @@ func TestStatusPatchGrantsOnlyWhatIsApproved(t *testing.T) {
 	node.report("shop", status.AxisInvalid)
 	m.as("erin").edit(shopFile, `s/^    image: .*/&\n    privileged: true/`).push()
 	m.wantWaiting("shop")
-	m.as("root").wantNoPatch("status --patch", "leaves out shop", "jaco status shop")
+	m.as("root").wantNoPatch("status --patch", "leaves out the privilege pid:host for shop", "jaco status shop")
 	patch, _ := m.applyPatch("status shop --patch")
 	wantParts(t, patch, "pid:host", "!privileged")
 }

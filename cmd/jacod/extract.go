@@ -29,6 +29,7 @@ func newExtractCommand() *cobra.Command {
 	flags := command.Flags()
 	flags.StringVar(&r.Folder, "folder", "", "the deployment's folder")
 	flags.StringVar(&r.Environment, "environment", "", "the deployment's environment")
+	flags.StringVar(&r.FirstIn, "first-in", "", "the cluster whose first environment is --environment")
 	flags.StringVar(&r.Volume, "volume", "", "the volume's name")
 	flags.StringVar(&r.Cluster, "cluster", "", "the ID of the cluster that made the backup")
 	flags.TimeVar(&r.Time, "time", time.Time{}, []string{time.RFC3339Nano}, "use the newest backup up to this minute")

@@ -106,12 +106,17 @@ func (s *snapshot) checkTarget(t Target) error {
 		return err
 	case len(targets) == 0:
 		return fmt.Errorf("commit %s has no folder %s/%s", s.commit.ID.Short(), deployments, t.Folder)
+	case targets[0].Environment == "" && s.trust != nil && s.trust.Declares(t.Environment):
+		return fmt.Errorf("%s has no environments; name it without @%s, or create %s", t.Folder, t.Environment, path.Dir(t.file()))
 	case targets[0].Environment == "":
 		return fmt.Errorf("%s has no environments; declare %s under environments in trust.yaml, and create %s", t.Folder, t.Environment, path.Dir(t.file()))
 	}
 	names := make([]string, len(targets))
 	for i, valid := range targets {
 		names[i] = valid.String()
+	}
+	if t.Environment != "" && s.trust.Declares(t.Environment) {
+		return fmt.Errorf("%s has environments; name one of %s, or create %s", t.Folder, strings.Join(names, ", "), path.Dir(t.file()))
 	}
 	return fmt.Errorf("%s has environments; name one of %s", t.Folder, strings.Join(names, ", "))
 }

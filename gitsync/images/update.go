@@ -160,6 +160,10 @@ func (u *Updater) fetchAndAttempt(ctx context.Context, attempt func(head *snapsh
 	if err == nil || isRetried(err) || policy.Unverified == nil {
 		return report, err
 	}
+	// Without an environment, the bot would write a shared file, which counts under the policy in force too.
+	if slices.ContainsFunc(policy.Environments, func(name string) bool { return !policy.Unverified.Declares(name) }) {
+		return nil, err
+	}
 	head.trust = policy.Unverified
 	report, errUnverified := attempt(head)
 	switch {

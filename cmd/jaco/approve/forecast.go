@@ -2,7 +2,6 @@ package approve
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/review"
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -54,17 +52,6 @@ type forecastKey struct {
 type unitForecast struct {
 	*review.Forecast
 	unit string
-}
-
-// NodePosition returns the state of the selected cluster, or nil if no node provides it in time.
-func NodePosition(ctx context.Context, global *cli.Flags) (node *rpc.Position) {
-	ctx, cancel := context.WithTimeout(ctx, cli.NodeTimeout)
-	defer cancel()
-	_ = cli.WithClient(global, func(client *rpc.Client) (err error) { // the forecast states that it comes from the clone
-		node, err = client.Position(ctx)
-		return err
-	})
-	return node
 }
 
 // loadPolicy sets b.trust to the policy in force.
@@ -120,6 +107,23 @@ func (b *branchForecaster) forecastsOf(scope string) (all []unitForecast, err er
 		all = append(all, unitForecast{f, folder})
 	}
 	return all, nil
+}
+
+// changes returns the changes between two commits; see fleet.Changes.
+func (b *branchForecaster) changes(base, head signing.Hash) ([]fleet.Change, error) {
+	return fleet.Changes(b.repo, b.trust, base, head, func(folder, environment string) bool {
+		forecasts, _ := b.forecastsOf(signing.QualifiedName(folder, environment)) // the outcomes report errors
+		return slices.ContainsFunc(forecasts, func(f unitForecast) bool {
+			unit := f.From.Units[f.unit]
+			return !unit.Tree.IsZero() && unit.Environment == ""
+		})
+	})
+}
+
+// hasWaitingChange reports whether the branch may have an unapproved change of a unit.
+func (b *branchForecaster) hasWaitingChange(scope string) bool {
+	forecasts, err := b.forecastsOf(scope)
+	return err != nil || slices.ContainsFunc(forecasts, func(f unitForecast) bool { return f.HasWaitingChange(f.unit) })
 }
 
 // unitOnNode returns the unit's name in the node's cluster, and whether the node's state covers the unit.

@@ -47,7 +47,7 @@ func newPullRequestForecaster(ctx context.Context, repo *cli.Clone, base cli.Bra
 	if err := b.loadPolicy(); err != nil {
 		return nil, err
 	}
-	b.pullRequest.Stack = findStack(ctx, repo, b.trust, base, b.pullRequest, node)
+	b.pullRequest.Stack = stackFinder{repo: repo, trust: b.trust, pr: b.pullRequest, tip: b.Tip}.find(ctx, base, node)
 	return b, nil
 }
 
@@ -62,7 +62,7 @@ func PredictMerge(ctx context.Context, repo *cli.Clone, base cli.BranchTip, fork
 	}
 	current, _ := repo.Output(ctx, "branch", "--show-current") // empty for a detached HEAD
 	b.pullRequest.Direct, b.environments, b.selected = current == b.Name, environments, true
-	changes, err := fleet.Changes(repo, b.trust, fork, head)
+	changes, err := b.changes(fork, head)
 	if err != nil {
 		return nil, "", err
 	}
@@ -96,7 +96,7 @@ type pullRequestReviewer struct {
 // policy. An empty name selects all changes.
 func (r *pullRequestReviewer) reviews(ctx context.Context, name string) ([]reviewGroup, error) {
 	b := r.branch
-	proposed, err := fleet.Changes(b.repo, b.trust, r.fork, b.pullRequest.Head)
+	proposed, err := b.changes(r.fork, b.pullRequest.Head)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (r *pullRequestReviewer) mergedChanges(ctx context.Context, proposed []flee
 	if r.merge, err = b.repo.AddMerge(b.Tip, pr.Head, pr.Tree); err != nil {
 		return nil, err
 	}
-	return fleet.Changes(b.repo, b.trust, r.base, r.merge)
+	return b.changes(r.base, r.merge)
 }
 
 // addChange adds the tag for a proposed change, and a review for each merged change that the tag covers.
@@ -203,7 +203,7 @@ func (r *pullRequestReviewer) groupOf(c fleet.Change) *reviewGroup {
 // section returns the review of a proposed change under the given name. See review.OfMerge for the parameter merged.
 func (r *pullRequestReviewer) section(c fleet.Change, merged *signing.Comparison, name string) (reviewSection, error) {
 	b, pr := r.branch, r.branch.pullRequest
-	change, err := review.OfMerge(c.Comparison, merged, b.trust, time.Now())
+	change, err := review.OfMerge(c.Comparison, merged, b.hasWaitingChange(name), b.trust, time.Now())
 	if err != nil {
 		return reviewSection{}, err
 	}
@@ -216,6 +216,11 @@ func (r *pullRequestReviewer) section(c fleet.Change, merged *signing.Comparison
 		section.notes = []string{"The pull request conflicts with " + pr.Branch + ", so the merged files may have conflict markers."}
 	case !r.merge.IsZero() && !pr.UpToDate:
 		section.notes = []string{"The effect and the diff are those of the merge into " + pr.Branch + " at " + b.Tip.Short() + "."}
+	}
+	_, isCovered := b.unitOnNode(signing.SplitQualifiedName(name))
+	isDeployment := c.Unit != signing.TrustUnit && c.Unit != signing.ClusterUnit
+	if isDeployment && !c.From.Tree.IsZero() && (r.cluster == nil || !isCovered) {
+		section.notes = append(section.notes, "Without the deployment's status, this review cannot tell whether the merge ends a rollback.")
 	}
 	return section, nil
 }

@@ -110,8 +110,6 @@ type reviewSession struct {
 	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
 	// requests has a line for each request tag that waits for approval.
 	requests []string
-	// closingNote is printed after the reviews of each question.
-	closingNote string
 
 	// answers holds the input so far. If repeatAnswer is set, a single answer applies to every question.
 	answers      []string
@@ -136,14 +134,12 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 	if err != nil {
 		return err
 	}
-	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, NodePosition(ctx, global)); err != nil {
+	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, cli.NodePosition(ctx, global)); err != nil {
 		return err
 	}
 	r := pullRequestReviewer{branch: s.branch, fork: fork}
 	if st := nodeStatus(ctx, global, s.branch.Node); st != nil {
 		r.cluster = &clusterReviewer{repo: s.repo, status: st, trust: s.branch.trust}
-	} else {
-		s.closingNote = "Without a cluster, this review cannot tell whether the merge ends a rollback."
 	}
 	groups, err := r.reviews(ctx, name)
 	if err == nil {
@@ -240,9 +236,6 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 	for _, g := range groups {
 		for _, section := range g.sections {
 			renderReview(s.out, section)
-		}
-		if s.closingNote != "" {
-			fmt.Fprintf(s.out, "%s\n\n", s.closingNote)
 		}
 		if len(g.tags) > 0 && g.tags[0].scope != "" {
 			if g.tags = s.showOutcomes(g.tags); len(g.tags) == 0 {

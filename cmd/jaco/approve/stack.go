@@ -2,7 +2,9 @@ package approve
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -11,45 +13,96 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// maxStackCandidates limits the branches that findStack examines.
-const maxStackCandidates = 20
+// Limits of the search for other pull requests.
+const (
+	maxStackCandidates = 20
+	maxStackCommits    = 2000
+)
 
-// findStack returns the pull request on which another pull request builds, or nil if the clone shows none. That is either
-// the base itself, or another branch that has some of the pull request's commits. The parameter node may be nil.
-func findStack(ctx context.Context, repo *cli.Clone, trust *signing.Trust, base cli.BranchTip, pr *review.PullRequest, node *rpc.Position) *review.Stack {
-	// stackOn returns a stack if both pull requests change the same unit.
-	stackOn := func(lower string, lowerTip, deployed signing.Hash) *review.Stack {
-		joint, errJoint := repo.MergeBase(ctx, lowerTip, pr.Head)
-		fork, errFork := repo.MergeBase(ctx, deployed, joint)
-		if errJoint != nil || errFork != nil {
-			return nil
-		}
-		below := changedScopes(repo, trust, fork, joint)
-		scopes := slices.DeleteFunc(changedScopes(repo, trust, joint, pr.Head), func(scope string) bool { return !slices.Contains(below, scope) })
-		if len(scopes) == 0 {
-			return nil
-		}
-		return &review.Stack{Below: lower, Scopes: scopes}
-	}
-	if deployed, found := deployedBranch(ctx, repo, node); found && base.Name != "" && base.Name != deployed.Name {
-		if stack := stackOn(base.Revision, base.Commit, deployed.Commit); stack != nil {
-			stack.MayBeDeployed = node == nil || trust.RequireTarget
+// stackFinder finds the pull request on which another pull request builds.
+type stackFinder struct {
+	repo  *cli.Clone
+	trust *signing.Trust
+	pr    *review.PullRequest
+	tip   signing.Hash // of the branch that pr is for
+}
+
+// find returns nil if the clone shows no such pull request. The parameter node may be nil.
+func (f stackFinder) find(ctx context.Context, base cli.BranchTip, node *rpc.Position) *review.Stack {
+	if deployed, found := deployedBranch(ctx, f.repo, node); found && base.Name != "" && base.Name != deployed.Name {
+		joint, _ := f.repo.MergeBase(ctx, base.Commit, f.pr.Head) // the caller has found the fork
+		if stack := f.stackAt(ctx, base.Revision, deployed.Commit, joint); stack != nil {
+			stack.IsBelow = node != nil && !f.trust.RequireTarget // require_target implies several deployed branches
 			return stack
 		}
 	}
-	if len(pr.Earlier) == 0 {
+	if len(f.pr.Earlier) == 0 {
 		return nil
 	}
-	own := repo.BranchesWith(ctx, pr.Head)
-	others := slices.DeleteFunc(repo.BranchesWith(ctx, pr.Earlier[len(pr.Earlier)-1]), func(other cli.BranchTip) bool {
-		return slices.ContainsFunc(own, func(b cli.BranchTip) bool { return b.Name == other.Name }) // such as an outdated local copy
-	})
-	for _, other := range others[:min(len(others), maxStackCandidates)] {
-		if stack := stackOn(other.Revision, other.Commit, base.Commit); stack != nil {
+	own := f.repo.BranchesWith(ctx, f.pr.Head)
+	isPushed := slices.ContainsFunc(own, cli.BranchTip.IsRemote)
+	isOther := func(b cli.BranchTip) bool {
+		isCopy := slices.ContainsFunc(own, func(o cli.BranchTip) bool { return o.Name == b.Name })
+		return !isCopy && (b.IsRemote() || !isPushed) // a reviewer's local branches are often outdated copies
+	}
+	candidates := slices.DeleteFunc(f.repo.BranchesWith(ctx, f.pr.Earlier[len(f.pr.Earlier)-1]), func(b cli.BranchTip) bool { return !isOther(b) })
+	for _, other := range candidates[:min(len(candidates), maxStackCandidates)] {
+		joint, _ := f.repo.MergeBase(ctx, other.Commit, f.pr.Head) // both contain the first commit
+		if stack := f.stackAt(ctx, other.Revision, f.tip, joint); stack != nil {
+			stack.IsBelow = joint == other.Commit
 			return stack
+		}
+	}
+	return f.findRewritten(ctx, isOther)
+}
+
+// findRewritten finds another branch with an amended or rebased copy of one of the pull request's earlier commits.
+func (f stackFinder) findRewritten(ctx context.Context, isOther func(cli.BranchTip) bool) *review.Stack {
+	const identity = "%at %ae %s" // an amend or a rebase keeps these
+	originals := map[string]signing.Hash{}
+	out, _ := f.repo.Output(ctx, "log", "--no-show-signature", "--format=%H "+identity, f.tip.String()+".."+f.pr.Head.String()+"^")
+	for line := range strings.SplitSeq(out, "\n") {
+		hash, key, _ := strings.Cut(line, " ")
+		originals[key], _ = signing.ParseHash(hash)
+	}
+	out, _ = f.repo.Output(ctx, "log", "--no-show-signature", "--format=%H "+identity, fmt.Sprint("--max-count=", maxStackCommits),
+		"--branches", "--remotes", "--not", f.tip.String(), f.pr.Head.String(), "--")
+	for line := range strings.SplitSeq(out, "\n") {
+		hash, key, _ := strings.Cut(line, " ")
+		copied, err := signing.ParseHash(hash)
+		original, found := originals[key]
+		if err != nil || !found {
+			continue
+		}
+		branches := f.repo.BranchesWith(ctx, copied)
+		if at := slices.IndexFunc(branches, isOther); at >= 0 {
+			return f.stackAt(ctx, branches[at].Revision, f.tip, original)
 		}
 	}
 	return nil
+}
+
+// stackAt returns a stack if the pull request changes the same unit up to the commit joint and after it, and nil otherwise.
+func (f stackFinder) stackAt(ctx context.Context, other string, deployed, joint signing.Hash) *review.Stack {
+	fork, err := f.repo.MergeBase(ctx, deployed, joint)
+	if err != nil {
+		return nil
+	}
+	below := f.changedScopes(fork, joint)
+	scopes := slices.DeleteFunc(f.changedScopes(joint, f.pr.Head), func(scope string) bool { return !slices.Contains(below, scope) })
+	if len(scopes) == 0 {
+		return nil
+	}
+	return &review.Stack{Other: other, Scopes: scopes}
+}
+
+// changedScopes returns the names of the units that differ between two commits, or nil if the commits cannot be compared.
+func (f stackFinder) changedScopes(base, head signing.Hash) (scopes []string) {
+	changes, _ := fleet.Changes(f.repo, f.trust, base, head, nil) // the review reports unreadable commits
+	for _, c := range changes {
+		scopes = append(scopes, c.Scope)
+	}
+	return scopes
 }
 
 // deployedBranch returns the node's branch, or else origin's default branch.
@@ -59,13 +112,4 @@ func deployedBranch(ctx context.Context, repo *cli.Clone, node *rpc.Position) (_
 	}
 	tip, err := repo.Branch(ctx, "")
 	return tip, err == nil
-}
-
-// changedScopes returns the names of the units that differ between two commits, or nil if the commits cannot be compared.
-func changedScopes(src signing.Source, trust *signing.Trust, base, head signing.Hash) (scopes []string) {
-	changes, _ := fleet.Changes(src, trust, base, head) // the review reports unreadable commits
-	for _, c := range changes {
-		scopes = append(scopes, c.Scope)
-	}
-	return scopes
 }

@@ -109,6 +109,9 @@ type BranchTip struct {
 	Name     string // the name on the git host, such as "main"; "" if the user has named a commit
 }
 
+// IsRemote reports whether a named branch is a remote-tracking branch.
+func (b BranchTip) IsRemote() bool { return b.Revision != b.Name }
+
 // Branch resolves a branch or commit. An empty argument means origin's default branch.
 func (c *Clone) Branch(ctx context.Context, argument string) (tip BranchTip, err error) {
 	candidates := []string{argument}

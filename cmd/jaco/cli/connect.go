@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -180,3 +181,14 @@ func DecodeText(text []byte) []byte {
 
 // NodeTimeout limits how long a command that also works without a cluster waits for the node's state.
 const NodeTimeout = 5 * time.Second
+
+// NodePosition returns the state of the selected cluster, or nil if no node provides it in time.
+func NodePosition(ctx context.Context, global *Flags) (node *rpc.Position) {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	_ = WithClient(global, func(client *rpc.Client) (err error) { // callers state what they cannot know without it
+		node, err = client.Position(ctx)
+		return err
+	})
+	return node
+}

@@ -59,6 +59,8 @@ type patchProblems struct {
 	// approvedNeeds holds the privileges that the approved revision of each refused deployment needs. A patch for a status
 	// grants no others, because the clone may have later changes that wait for approval. It is nil for a plan.
 	approvedNeeds map[string][]string
+	// foreignNeeds holds the privileges of each refused deployment that other people have added; see patchScope.
+	foreignNeeds map[string][]string
 }
 
 // addApprovedNeeds sets p.approvedNeeds from the clone in dir. It omits the revisions that the clone lacks.

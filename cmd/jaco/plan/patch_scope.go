@@ -18,8 +18,8 @@ import (
 )
 
 // patchScope limits a patch to the user's own work, because anyone who can push can cause a problem whose fix grants a
-// privilege. The user's work is each unit that the clone has changed since the upstream branch, or whose last change on
-// that branch the user has signed.
+// privilege. The user's work is the clone's difference from the upstream branch, and the last change of a unit on that
+// branch if the user has signed it.
 type patchScope struct {
 	branch string // the deployed branch, or "" for origin's default branch
 	folder string // a folder of deployments/ that the user has named, or ""
@@ -58,35 +58,48 @@ func (j *patchJob) limit(ctx context.Context) (notes []string, err error) {
 		if len(p.refused)+len(p.waits) == 0 {
 			continue
 		}
-		work, err := j.scope.findWork(ctx, &cli.Clone{Head: head, Dir: j.tree.dir}, j.tree, p)
+		work, err := j.scope.findWork(ctx, &cli.Clone{Head: head, Dir: j.tree.dir}, j.tree, p.environments)
 		if err != nil {
 			return nil, err
 		}
-		isForeign := func(unit string, hasFix bool) bool {
-			if work.isOwn(unit) {
-				return false
-			}
-			if note := j.scope.describeOmission(j.tree, unit, work.drafts[unit]); hasFix && !slices.Contains(notes, note) {
+		leaveOut := func(unit, part string) {
+			if note := j.scope.describeOmission(j.tree, unit, part, work.drafts[unit]); !slices.Contains(notes, note) {
 				notes = append(notes, note)
 			}
-			return true
 		}
-		p.refused = slices.DeleteFunc(p.refused, func(unit string) bool {
-			draft, isDeployment := work.drafts[unit]
-			return isForeign(unit, unit == signing.TrustUnit || isDeployment && len(p.grantable(draft)) > 0)
-		})
+		p.foreignNeeds = map[string][]string{}
+		for _, unit := range slices.Compact(slices.Sorted(slices.Values(p.refused))) {
+			if draft, isDeployment := work.drafts[unit]; isDeployment {
+				_, added := work.changeOf(ctx, draft)
+				foreign := slices.DeleteFunc(p.grantable(draft), func(privilege string) bool { return slices.Contains(added, privilege) })
+				if p.foreignNeeds[unit] = foreign; len(foreign) > 0 {
+					leaveOut(unit, "the privilege "+strings.Join(foreign, ", ")+" for ")
+				}
+			}
+		}
+		if slices.Contains(p.refused, signing.TrustUnit) && !work.editsPolicy && work.ownCommit(ctx, trustFile, "keys").IsZero() {
+			p.refused = slices.DeleteFunc(p.refused, func(unit string) bool { return unit == signing.TrustUnit })
+			leaveOut(signing.TrustUnit, "")
+		}
 		all := slices.Clone(p.waits)
 		p.waits = slices.DeleteFunc(p.waits, func(w preview.DataWait) bool {
-			_, isDeployment := work.drafts[w.Deployment] // otherwise the menu reports the error
-			return isDeployment && isForeign(w.Deployment, true)
+			draft, isDeployment := work.drafts[w.Deployment] // otherwise the menu reports the error
+			if !isDeployment {
+				return false
+			}
+			if changed, _ := work.changeOf(ctx, draft); changed {
+				return false
+			}
+			leaveOut(w.Deployment, "")
+			return true
 		})
 		j.otherWaits = append(j.otherWaits, all...)
 	}
 	return notes, nil
 }
 
-// describeOmission returns the note for a unit that is left out. The draft is zero for the trust policy.
-func (s *patchScope) describeOmission(tree *patchTree, unit string, draft fleet.Draft) string {
+// describeOmission returns the note for a unit, or a part of it, that is left out. The draft is zero for the trust policy.
+func (s *patchScope) describeOmission(tree *patchTree, unit, part string, draft fleet.Draft) string {
 	name, command := unit, statusPatchCommand(unit)
 	if unit != signing.TrustUnit {
 		name, command = draft.String(), statusPatchCommand(draft.String())
@@ -94,38 +107,36 @@ func (s *patchScope) describeOmission(tree *patchTree, unit string, draft fleet.
 			command = planPatchCommand([]string{tree.pathOf(draft.Path())}, *s.plan)
 		}
 	}
-	return terminal.Sanitize("The patch leaves out "+name+", which you have not changed. If you have checked it, run:") + "\n  " + terminal.Sanitize(command)
+	return terminal.Sanitize("The patch leaves out "+part+name+", because that change is not yours. If you have checked it, run:") + "\n  " + terminal.Sanitize(command)
 }
 
-// userWork finds the units that the user has changed.
+// userWork finds the changes that the user has made.
 type userWork struct {
-	repo    *cli.Clone
-	request signing.CompareRequest // its head is the last commit that the clone shares with the upstream branch
-	policy  signing.Hash           // the commit of the policy in force, or zero
-	key     string                 // the fingerprint of the user's signing key, or ""
-	folder  string                 // see patchScope
+	repo         *cli.Clone
+	environments []string
+	fork         signing.Hash // the last commit that the clone shares with the upstream branch
+	key          string       // the fingerprint of the user's signing key, or ""
+	folder       string       // see patchScope
 
 	tree             *fleet.Tree
-	drafts, upstream map[string]fleet.Draft
-	editsPolicy      bool
+	drafts, upstream map[string]fleet.Draft // in the working tree, and at the fork
+	editsPolicy      bool                   // the trust files differ from those at the fork
 }
 
-func (s *patchScope) findWork(ctx context.Context, repo *cli.Clone, tree *patchTree, p *patchProblems) (w *userWork, err error) {
-	w = &userWork{repo: repo, key: repo.ConfiguredKey(ctx), folder: s.folder}
-	w.request = signing.CompareRequest{Environments: p.environments, Head: s.fork(ctx, repo)}
-	w.policy, _ = signing.ParseHash(p.policy) // zero before the first commit
+func (s *patchScope) findWork(ctx context.Context, repo *cli.Clone, tree *patchTree, environments []string) (w *userWork, err error) {
+	w = &userWork{repo: repo, environments: environments, fork: s.fork(ctx, repo), key: repo.ConfiguredKey(ctx), folder: s.folder}
 	if w.tree, err = tree.open(); err != nil {
 		return nil, err
 	}
-	if w.drafts, err = w.tree.Drafts(p.environments); err != nil {
+	if w.drafts, err = w.tree.Drafts(environments); err != nil {
 		return nil, err
 	}
-	root, err := localgit.ReadID(ctx, repo.Dir, "rev-parse", "--verify", "--quiet", w.request.Head.String()+":./")
+	root, err := w.rootOf(ctx, w.fork.String())
 	if err != nil { // the upstream branch lacks the fleet's directory
 		w.editsPolicy = true
 		return w, nil //nolint:nilerr // every file is new
 	}
-	if w.upstream, err = w.tree.With(repo, root).Drafts(p.environments); err != nil {
+	if w.upstream, err = w.tree.With(repo, root).Drafts(environments); err != nil {
 		return nil, err
 	}
 	w.editsPolicy, err = trustFilesDiffer(ctx, tree, root)
@@ -148,19 +159,51 @@ func (s *patchScope) fork(ctx context.Context, repo *cli.Clone) signing.Hash {
 	return cmp.Or(fork, repo.Commit)
 }
 
-func (w *userWork) isOwn(unit string) bool {
-	request := w.request
-	request.Unit = unit
-	draft, isDeployment := w.drafts[unit]
-	switch {
-	case unit == signing.TrustUnit && w.editsPolicy:
-		return true
-	case unit == signing.TrustUnit:
-		request.Base = w.policy
-	case !isDeployment:
-		return false
-	case draft.Folder == w.folder, draft.Tree != w.upstream[unit].Tree:
-		return true
+// rootOf returns the tree of the fleet's directory in a revision.
+func (w *userWork) rootOf(ctx context.Context, revision string) (signing.Hash, error) {
+	return localgit.ReadID(ctx, w.repo.Dir, "rev-parse", "--verify", "--quiet", revision+":./")
+}
+
+// changeOf reports whether the user has changed or named a deployment, and returns the privileges that the user has added.
+func (w *userWork) changeOf(ctx context.Context, draft fleet.Draft) (changed bool, added []string) {
+	if draft.Folder == w.folder {
+		return true, draft.Privileges()
 	}
-	return w.key != "" && w.key == fleet.LastSigningKey(w.repo, w.tree.Written, request, time.Now())
+	compare := func(before, after fleet.Draft) {
+		if before.Tree == after.Tree {
+			return
+		}
+		var old []string
+		if !before.Tree.IsZero() {
+			old = before.Privileges()
+		}
+		changed = true
+		added = append(added, slices.DeleteFunc(after.Privileges(), func(privilege string) bool { return slices.Contains(old, privilege) })...)
+	}
+	upstream := w.upstream[draft.Name]
+	compare(upstream, draft)
+	if commit := w.ownCommit(ctx, draft.Path()); !commit.IsZero() && !upstream.Tree.IsZero() {
+		root, _ := w.rootOf(ctx, commit.String()+"^") // zero for the first commit
+		if earlier, err := w.tree.With(w.repo, root).Drafts(w.environments); err == nil {
+			compare(earlier[draft.Name], upstream)
+		}
+	}
+	return changed, added
+}
+
+// ownCommit returns the last commit of the upstream branch that changes one of the paths, if the user has signed it and it is
+// not a merge. Otherwise it returns zero.
+func (w *userWork) ownCommit(ctx context.Context, paths ...string) signing.Hash {
+	id, err := localgit.ReadID(ctx, w.repo.Dir, append([]string{"rev-list", "--max-count=1", "--first-parent", w.fork.String(), "--"}, paths...)...)
+	if err != nil {
+		return signing.Hash{}
+	}
+	commit, err := signing.ReadCommit(w.repo, id)
+	if err != nil || len(commit.Parents) > 1 {
+		return signing.Hash{}
+	}
+	if approval, err := w.tree.Written.SignerOf(commit, time.Now()); err != nil || approval.Key != w.key {
+		return signing.Hash{}
+	}
+	return id
 }

@@ -90,11 +90,10 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 
 // grantable returns the missing privileges that the patch may grant to a deployment.
 func (p *patchProblems) grantable(d fleet.Draft) []string {
-	missing := d.MissingPrivileges()
-	if p.approvedNeeds == nil {
-		return missing
-	}
-	return slices.DeleteFunc(missing, func(privilege string) bool { return !slices.Contains(p.approvedNeeds[d.Name], privilege) })
+	return slices.DeleteFunc(d.MissingPrivileges(), func(privilege string) bool {
+		isUnapproved := p.approvedNeeds != nil && !slices.Contains(p.approvedNeeds[d.Name], privilege)
+		return isUnapproved || slices.Contains(p.foreignNeeds[d.Name], privilege)
+	})
 }
 
 // raiseTrustVersion raises the version if the trust files differ from the policy in force, and their version is not higher.

@@ -59,7 +59,7 @@ environments that trust.yaml declares, unless you pass --environment.
 
 With --patch, print only the edit that fixes a missing privilege, a forgotten
 policy version or a wait for data. If the remedy is a choice, list the options.
-The patch covers the deployments that you have changed, and the one that has DIR.`,
+The patch covers your own changes, and a deployment whose folder is DIR.`,
 		Example: "  jaco status plan\n  jaco status plan --patch | git apply",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
@@ -91,7 +91,10 @@ The patch covers the deployments that you have changed, and the one that has DIR
 				return err
 			}
 			job := patchJob{tree: newPatchTree(dir, files), command: planPatchCommand(args, how), choices: patch.choices}
-			job.scope = &patchScope{branch: plan.Branch, plan: &how, folder: namedFolder(dir, append(args, ".")[0])}
+			job.scope = &patchScope{branch: plan.Branch, plan: &how}
+			if len(args) > 0 {
+				job.scope.folder = namedFolder(dir, args[0])
+			}
 			if patch.enabled {
 				if job.clusters, err = planProblems(cmd.Context(), global, job.tree, how, plan.Plan); err != nil {
 					return err

@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -88,7 +87,7 @@ func (p *Result) addCloneDetails(ctx context.Context, global *cli.Flags, dir str
 		if isRepositoryRoot := top == head.Tree; isRepositoryRoot && !p.Against.IsZero() {
 			var node *rpc.Position
 			if !how.Offline {
-				node = approve.NodePosition(ctx, global)
+				node = cli.NodePosition(ctx, global)
 			}
 			verifyCommits(ctx, repo, node, p.Plan, strict)
 			if err := p.addApprovals(ctx, repo, node, how); err != nil {

@@ -3,6 +3,8 @@ package restore
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-func newRestoreFiles() *cobra.Command {
+func newRestoreFiles(global *cli.Flags) *cobra.Command {
 	var backup backupFlags
 	var target, directory string
 	var list bool
@@ -57,11 +59,15 @@ voter, for the target nas.`,
 				return err
 			}
 			folder, environment := signing.SplitQualifiedName(data.deployment)
-			return cli.RunJacod(cmd, bytes.NewReader(file), append([]string{
+			arguments := []string{
 				"extract", "--folder=" + folder, "--environment=" + environment, "--volume=" + data.volume, "--cluster=" + backup.cluster,
 				"--time=" + cmp.Or(wanted.Started, wanted.At).Format(time.RFC3339Nano), "--exact=" + strconv.FormatBool(wanted.Exact),
-				"--list=" + strconv.FormatBool(list), "--to=" + directory, "--",
-			}, args[1:]...))
+				"--list=" + strconv.FormatBool(list), "--to=" + directory,
+			}
+			if id := clusterWithFirst(cmd.Context(), global, environment); id != "" {
+				arguments = append(arguments, "--first-in="+id)
+			}
+			return cli.RunJacod(cmd, bytes.NewReader(file), slices.Concat(arguments, []string{"--"}, args[1:]))
 		},
 	}
 	backup.register(cmd)
@@ -69,4 +75,17 @@ voter, for the target nas.`,
 	cmd.Flags().StringVar(&directory, "to", "", "extract into this new or empty `directory`")
 	cmd.Flags().BoolVar(&list, "list", false, "list the files in the backup")
 	return cmd
+}
+
+// clusterWithFirst returns the ID of the selected cluster if a node answers, and the environment is its first. Otherwise it
+// returns "".
+func clusterWithFirst(ctx context.Context, global *cli.Flags, environment string) string {
+	if environment == "" {
+		return ""
+	}
+	node := cli.NodePosition(ctx, global)
+	if node == nil || slices.Index(node.Environments, environment) != 0 {
+		return ""
+	}
+	return node.ClusterID
 }

@@ -78,7 +78,7 @@ restore the data with "jaco bootstrap restore volumes".`,
 	cmd.Flags().StringVar(&before, "before", "", "use the newest backup up to this UTC `time`, such as 2026-12-19T03:15")
 	cmd.Flags().StringVar(&request.Cluster, "cluster", "", "cluster `ID`, if the target has backups of several clusters")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.AddCommand(newRestoreVolume(global), newRestoreVolumes(global), newRestoreFiles())
+	cmd.AddCommand(newRestoreVolume(global), newRestoreVolumes(global), newRestoreFiles(global))
 	return cmd
 }
 

@@ -30,7 +30,7 @@ type policyEdit struct {
 	changes       []cli.FileChange
 }
 
-func openPolicyEdit(ctx context.Context, dir string) (*policyEdit, error) {
+func openPolicyEdit(ctx context.Context, global *cli.Flags, dir string) (*policyEdit, error) {
 	repo, err := cli.OpenClone(ctx, dir, nil)
 	if err != nil {
 		return nil, err
@@ -51,16 +51,29 @@ func openPolicyEdit(ctx context.Context, dir string) (*policyEdit, error) {
 	if p.before, p.keyFiles, err = p.parse(p.text); err != nil {
 		return nil, refuseEdit(err.Error(), "Fix trust.yaml, and run the command again.")
 	}
-	name, _ := repo.Output(ctx, "branch", "--show-current") // empty for a detached HEAD
-	branch, err := repo.BranchAt(ctx, name, repo.Commit)
-	if err != nil {
-		return nil, err
-	}
-	if p.inForce, err = branch.Policy(); err != nil {
+	if p.inForce, err = policyInForce(ctx, global, repo); err != nil {
 		p.inForce = fleet.Policy{Trust: p.before}
 	}
 	p.after = p.before
 	return p, nil
+}
+
+// policyInForce returns the policy in force at HEAD. It asks a node only if the clone lacks the approvals of HEAD's trust.yaml.
+func policyInForce(ctx context.Context, global *cli.Flags, repo *cli.Clone) (fleet.Policy, error) {
+	name, _ := repo.Output(ctx, "branch", "--show-current") // empty for a detached HEAD
+	branch, err := repo.BranchAt(ctx, name, repo.Commit)
+	if err != nil {
+		return fleet.Policy{}, err
+	}
+	policy, err := branch.Policy()
+	if err != nil || policy.Unverified == nil {
+		return policy, err
+	}
+	branch.Node = cli.NodePosition(ctx, global)
+	if onNode, err := branch.Policy(); err == nil && onNode.Digest == policy.Unverified.Digest {
+		return onNode, nil
+	}
+	return policy, nil
 }
 
 // parse reads a policy with the key files as they will be after the changes. It also returns those files.

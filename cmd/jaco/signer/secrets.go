@@ -123,21 +123,15 @@ func readDrafts(ctx context.Context, dir string) (map[string]fleet.Draft, error)
 	return tree.AllDrafts()
 }
 
-// mayApprove reports whether a signer may approve a file of a deployment in every environment that can use the file.
-func mayApprove(trust *signing.Trust, drafts map[string]fleet.Draft, signer, file string) bool {
-	folder := deploymentFolder(file)
-	environments := slices.DeleteFunc(slices.Clone(trust.Environments), func(name string) bool {
-		_, exists := drafts[signing.QualifiedName(folder, name)]
-		return !exists
-	})
+// mayApprove reports whether a signer may approve a file of a deployment in every environment that can use the file. Any
+// environment can use a shared file, because a deployment keeps running when its folder gains other environments.
+func mayApprove(trust *signing.Trust, signer, file string) bool {
+	folder, environments := deploymentFolder(file), trust.Environments
 	inFolder := func(name string) bool { return strings.HasPrefix(file, "deployments/"+folder+"/env/"+name+"/") }
-	switch at := slices.IndexFunc(environments, inFolder); {
-	case at >= 0:
+	if at := slices.IndexFunc(environments, inFolder); at >= 0 {
 		environments = environments[at : at+1]
-	case len(trust.Environments) == 0:
+	} else if len(environments) == 0 {
 		environments = []string{""}
-	case len(environments) == 0:
-		environments = trust.Environments // the folder runs in the first environment of any cluster
 	}
 	return folder != "" && !slices.ContainsFunc(environments, func(name string) bool { return !trust.In(name).MayApprove(file, signer) })
 }
@@ -267,7 +261,12 @@ func (s *secretsEdit) compileAffected(ctx context.Context) map[string]*desired.D
 	}
 	for name, draft := range drafts {
 		if folders[draft.Folder] {
-			compiled[name], _ = draft.Compile()
+			if draft.OnlyIfRunning {
+				name = "(if it runs) " + name
+			}
+			if d, err := draft.Compile(); err == nil || !draft.OnlyIfRunning {
+				compiled[name] = d
+			}
 		}
 	}
 	return compiled

@@ -41,7 +41,7 @@ the command adds only the missing access.`,
 		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…",
 		Args:    cli.UsageArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return addSigner(cmd.Context(), cmd.OutOrStdout(), args[0], args[1], flags)
+			return addSigner(cmd.Context(), cmd.OutOrStdout(), global, args[0], args[1], flags)
 		},
 	}
 	add.Flags().BoolVar(&flags.root, "root", false, "also let the person approve changes of trust.yaml")
@@ -69,12 +69,12 @@ tokens to revoke and the secrets to change.`,
 	return cmd
 }
 
-func addSigner(ctx context.Context, out io.Writer, name, keyFile string, flags signerFlags) error {
+func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile string, flags signerFlags) error {
 	key, err := readSignerKey(keyFile, flags.age)
 	if err != nil {
 		return err
 	}
-	policy, err := openPolicyEdit(ctx, flags.repo)
+	policy, err := openPolicyEdit(ctx, global, flags.repo)
 	if err != nil {
 		return err
 	}
@@ -87,11 +87,11 @@ func addSigner(ctx context.Context, out io.Writer, name, keyFile string, flags s
 	}
 	recipients := policy.recipientsOf(name, key)
 	if !flags.noSecrets && len(recipients) > 0 {
-		drafts, err := readDrafts(ctx, policy.dir)
-		if err != nil {
-			return refuseEdit(err.Error(), "Fix that, or add --no-secrets to change only the trust policy.")
+		if policy.inForce.Unverified != nil && len(secrets.files) > 0 {
+			return refuseEdit("cannot share secrets: "+policy.inForce.Doubt(),
+				"Approve or revert that policy first; `jaco audit review trust` shows it. To change only the trust policy, add --no-secrets.")
 		}
-		if err := secrets.share(ctx, recipients, func(file string) bool { return mayApprove(policy.after, drafts, name, file) }); err != nil {
+		if err := secrets.share(ctx, recipients, func(file string) bool { return mayApprove(policy.after, name, file) }); err != nil {
 			return err
 		}
 	}
@@ -104,7 +104,7 @@ func addSigner(ctx context.Context, out io.Writer, name, keyFile string, flags s
 }
 
 func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name string, flags signerFlags) error {
-	policy, err := openPolicyEdit(ctx, flags.repo)
+	policy, err := openPolicyEdit(ctx, global, flags.repo)
 	if err != nil {
 		return err
 	}

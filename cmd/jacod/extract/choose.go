@@ -28,7 +28,7 @@ func findBackups(ctx context.Context, out io.Writer, target *backupstore.Offline
 	}
 	var all []backupstore.OfflineBackup
 	var failures []error
-	isFirstIn := map[string]bool{} // the clusters whose first environment is r.Environment
+	isFirstIn := map[string]bool{r.FirstIn: true} // the clusters whose first environment is r.Environment
 	for _, name := range names {
 		found, warnings, err := target.Backups(ctx, name)
 		if err != nil {
@@ -46,8 +46,11 @@ func findBackups(ctx context.Context, out io.Writer, target *backupstore.Offline
 			all = append(all, b)
 		}
 	}
-	if r.Environment != "" {
-		assignFirstEnvironment(out, all, isFirstIn, r)
+	// A backup of shop from before the environments belongs to shop@prod, and not to shop@staging.
+	for i := range all {
+		if b := &all[i]; b.Environment == "" && isFirstIn[b.Cluster] {
+			b.Environment = r.Environment
+		}
 	}
 	var others []string // the names that the user may have meant
 	all = slices.DeleteFunc(all, func(b backupstore.OfflineBackup) bool {
@@ -75,22 +78,6 @@ func findBackups(ctx context.Context, out io.Writer, target *backupstore.Offline
 		advice = "it has folders for " + strings.Join(stored, ", ") + "\n" + renameAdvice
 	}
 	return nil, fmt.Errorf("the target has no backup of deployment %s; %s", signing.QualifiedName(r.Folder, r.Environment), advice)
-}
-
-// assignFirstEnvironment sets the requested environment in the backups that have none, if it is their cluster's first
-// environment. For example, a backup of shop from before the environments belongs to shop@prod, and not to shop@staging.
-// If no backup has an environment, it assumes that the requested environment is the first, and prints a warning.
-func assignFirstEnvironment(out io.Writer, backups []backupstore.OfflineBackup, isFirstIn map[string]bool, r *Request) {
-	isKnown := slices.ContainsFunc(backups, func(b backupstore.OfflineBackup) bool { return b.Environment != "" && matches(r.Cluster, b.Cluster) })
-	if !isKnown && len(backups) > 0 {
-		fmt.Fprintf(out, "Warning: the backups of %s name no environment. They belong to %s only if that is the cluster's first environment.\n",
-			r.Folder, r.Environment)
-	}
-	for i := range backups {
-		if b := &backups[i]; b.Environment == "" && (!isKnown || isFirstIn[b.Cluster]) {
-			b.Environment = r.Environment
-		}
-	}
 }
 
 const renameAdvice = "A backup from before a rename is stored under the old name."

@@ -25,6 +25,7 @@ type Request struct {
 	Environment string // "" if the user named none
 	Volume      string // "" to list the backups of all volumes
 	Cluster     string // "" if only one cluster has backups of the volume
+	FirstIn     string // the ID of a cluster whose first environment is known to be Environment, or ""
 	// Time selects the newest backup up to that minute, or with Exact the backup that started at that time.
 	// Zero selects the newest good backup.
 	Time  time.Time

@@ -143,25 +143,26 @@ func TestBackupsFromBeforeEnvironments(t *testing.T) {
 	dump := func(text string, hours time.Duration, environment string) archive.Input {
 		return archive.Input{Stream: strings.NewReader(text), At: noon.Add(hours * time.Hour), Labels: archive.Labels{Environment: environment}}
 	}
-	// extract checks the dump of noon, and whether the output has a warning. The dump "" means a failure.
-	extract := func(environment, want string, warns bool) {
+	// extract checks the dump of noon. The dump "" means a failure.
+	extract := func(environment, firstIn, want string) {
 		t.Helper()
-		r := Request{Folder: "shop", Environment: environment, Volume: "data", Time: noon, Directory: t.TempDir()}
+		r := Request{Folder: "shop", Environment: environment, FirstIn: firstIn, Volume: "data", Time: noon, Directory: t.TempDir()}
 		var out strings.Builder
 		err := Run(t.Context(), &out, fmt.Appendf(nil, "path: %s\npassword: secret\n", target), &r)
 		got := readAll(t, r.Directory)["data.dump"]
-		if got != want || (err != nil) != (want == "") || strings.Contains(out.String(), "Warning") != warns {
+		if got != want || (err != nil) != (want == "") {
 			t.Errorf("shop@%s: got the dump %q, want %q: %v\n%s", environment, got, want, err, &out)
 		}
 	}
 	save("shop", "data", dump("before", 0, ""))
-	extract("prod", "before", true)
+	extract("prod", "0123456789abcdef", "before")
+	extract("staging", "", "")
 
 	save("shop--staging", "data", dump("staging without a label", 0, ""))
-	extract("staging", "staging without a label", false)
+	extract("staging", "", "staging without a label")
 
 	save("shop", "data", dump("after", 1, "prod"))
 	saver(t, target, "fedcba9876543210")("shop", "data", dump("another cluster", 0, ""))
-	extract("prod", "before", false)
-	extract("qa", "", false)
+	extract("prod", "", "before")
+	extract("qa", "", "")
 }
