@@ -186,5 +186,6 @@ func (r *signerReport) printSecretsStep(subject string) {
 		fmt.Fprintln(r.out, "   No service restarts.")
 	} else {
 		fmt.Fprintln(r.out, `   The plan cannot decrypt the values, so it shows them as "changed".`)
+		fmt.Fprintln(r.out, "   If such a deployment is rolled back, the commit ends its rollback. Check with `jaco status plan`.")
 	}
 }
