@@ -188,11 +188,22 @@ func (f *importFlags) plan(ctx context.Context, global *cli.Flags, dir string, r
 		return nil, err
 	}
 	trimImportPlan(planned.Plan)
+	planned.Refused = ownRefusals(planned.Refused, slices.Collect(maps.Keys(result.Files)))
 	hasSecrets := slices.ContainsFunc(slices.Collect(maps.Keys(result.Files)), func(name string) bool { return strings.Contains(name, ".sops.") })
 	if f.offline && hasSecrets {
 		result.Todo = append(result.Todo, "the cluster cannot decrypt the secrets yet; jaco status plan prints the commands that add its recipients, which .sops.yaml needs too")
 	}
 	return planned.Plan, nil
+}
+
+// ownRefusals removes the refusals of deployments in which the import has written no file.
+func ownRefusals(refusals []preview.Refusal, written []string) []preview.Refusal {
+	return slices.DeleteFunc(refusals, func(r preview.Refusal) bool {
+		rest, isDeployment := strings.CutPrefix(r.File, "deployments/")
+		folder, _, _ := strings.Cut(rest, "/")
+		isInFolder := func(name string) bool { return strings.HasPrefix(name, "deployments/"+folder+"/") }
+		return isDeployment && !slices.ContainsFunc(written, isInFolder)
+	})
 }
 
 // trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also

@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,5 +41,13 @@ func TestImportEndsWithOneScreen(t *testing.T) {
 		if !strings.Contains(details, want) {
 			t.Errorf("the details lack %q", want)
 		}
+	}
+}
+
+func TestImportIgnoresRefusalsOfOtherDeployments(t *testing.T) {
+	own := []preview.Refusal{{File: "deployments/shop/compose.yaml"}, {File: "cluster.yaml"}, {Message: "unsigned"}}
+	all := append([]preview.Refusal{{File: "deployments/shop2/compose.yaml"}}, own...)
+	if got := ownRefusals(all, []string{"deployments/shop/jaco.yaml"}); !slices.Equal(got, own) {
+		t.Errorf("the refusals are %+v, want %+v", got, own)
 	}
 }

@@ -14,17 +14,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// defaultHistories returns the number of histories that a test plays unless JACO_HISTORIES is set.
-func defaultHistories() int {
-	if testing.Short() {
-		return 80
-	}
-	return 300
-}
+const defaultHistories = 300
 
 // TestHistories runs random histories and checks the properties in the package comment.
 func TestHistories(t *testing.T) {
-	first, count := setting(t, "JACO_HISTORY", 1), setting(t, "JACO_HISTORIES", defaultHistories())
+	first, count := setting(t, "JACO_HISTORY", 1), setting(t, "JACO_HISTORIES", defaultHistories)
 	debug.SetGCPercent(800) // garbage collection would otherwise take a fifth of the time
 	const maxFailures = 5
 	var started, failed atomic.Int64

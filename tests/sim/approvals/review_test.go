@@ -17,7 +17,11 @@ import (
 // or stops running must have been shown, and the second review must end the wait.
 func TestReviewShowsWhatItsTagRuns(t *testing.T) {
 	first, reviews := setting(t, "JACO_HISTORY", 1), 0
-	for number := first; number < first+setting(t, "JACO_HISTORIES", defaultHistories()) && !t.Failed(); number++ {
+	count := defaultHistories
+	if testing.Short() {
+		count /= 4
+	}
+	for number := first; number < first+setting(t, "JACO_HISTORIES", count) && !t.Failed(); number++ {
 		h := playHistory(number, rulesOf(number))
 		h.node.verify(h.branch)
 		r := reviewer{history: h, shown: map[string][]edit{}}
