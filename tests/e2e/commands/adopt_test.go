@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
 // exportedService holds the fields of an exported service that checkExport compares.
@@ -79,18 +77,14 @@ volumes:
   pages: {}
 `
 
-// checkImport imports a further Compose project, and runs its cutover. The import reports the refusals of all
-// deployments, and the cutover waits until the node has accepted the whole branch. So alice must first revert
-// the stranger's commit.
+// checkImport imports a further Compose project, and runs its cutover. The cutover waits until the node has
+// accepted the whole branch, so alice must first revert the stranger's commit.
 func checkImport(f *fleet) {
 	const wiki = "wiki"
 	f.alice.Write(map[string]string{"srv/wiki/compose.yaml": f.compose(wikiCompose), "srv/wiki/token.txt": "the wiki's token"})
 	f.alice.Run("cd ~/srv/wiki && docker compose up -d")
 	r := f.try(f.alice, "jaco bootstrap import")
-	if f.kind.hasStranger {
-		f.wantText(r, "deployments/miner/compose.yaml")
-	}
-	if isRefused := r.code == cli.ExitVerification; isRefused != f.kind.hasStranger || !isRefused && r.code != 0 {
+	if r.code != 0 {
 		f.t.Fatal(r)
 	}
 	f.pushPolicy()

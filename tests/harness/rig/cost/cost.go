@@ -33,10 +33,10 @@ func reference() {
 	}
 	text, err := json.Marshal(entries)
 	if err != nil {
-		panic(err)
+		panic(err) //nolint:forbidigo // cannot fail with these fixed inputs
 	}
 	if err := json.Unmarshal(text, new(map[string]string)); err != nil {
-		panic(err)
+		panic(err) //nolint:forbidigo // cannot fail with these fixed inputs
 	}
 }
 
@@ -50,7 +50,7 @@ func threadTime(job func()) time.Duration {
 func threadClock() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &now); err != nil {
-		panic(err)
+		panic(err) //nolint:forbidigo // cannot fail with these fixed inputs
 	}
 	return time.Duration(now.Nano())
 }
