@@ -90,6 +90,8 @@ func checkImport(f *fleet) {
 	f.pushPolicy()
 	if f.kind.hasStranger {
 		revertStranger(f)
+		// In one commit with the import, the removed folder would count as a possible move of unapproved files.
+		f.alice.Run("git commit -q -S -m Revert -- cluster.yaml deployments/shop deployments/" + miner)
 		defer pushAsStranger(f)
 	}
 	before := f.containers()
@@ -98,7 +100,7 @@ func checkImport(f *fleet) {
 		f.pushTag(p, "approve/wiki", head)
 	}
 	f.Push()
-	f.run(f.alice, fmt.Sprintf("timeout %.0f sh cutover.sh", waitTimeout.Seconds()))
+	f.run(f.alice, fmt.Sprintf("timeout %.0f sh cutover.sh || { jaco status plan; jaco status sync; exit 1; }", waitTimeout.Seconds()))
 	f.settle()
 
 	c := f.containers()[wiki+"/web"]

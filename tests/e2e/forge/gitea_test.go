@@ -89,9 +89,16 @@ func startGitea(t *testing.T, c *stage.Cluster, program string) *gitea {
 	return g
 }
 
+// tokenLine matches a token. Gitea prints its log concurrently, so the token may be on any line.
+var tokenLine = regexp.MustCompile(`(?m)^[0-9a-f]{40}$`)
+
 func (g *gitea) newToken(scope string) string {
-	words := strings.Fields(g.admin("admin", "user", "generate-access-token", "--username", user, "--token-name", scope, "--scopes", scope, "--raw"))
-	return words[len(words)-1]
+	out := g.admin("admin", "user", "generate-access-token", "--username", user, "--token-name", scope, "--scopes", scope, "--raw")
+	token := tokenLine.FindString(out)
+	if token == "" {
+		g.t.Fatalf("gitea has printed no token:\n%s", out)
+	}
+	return token
 }
 
 // object is the body of a request.
