@@ -125,7 +125,7 @@ func TestReviewOfBranchesThatShareCommits(t *testing.T) {
 	for head, other := range map[string]string{"pr": "lower", "lower": "pr"} { // the history does not show which is below
 		wantParts(t, m.as("bob").run("", "audit review --head "+head), "If the pull request is stacked on "+other, "!shop starts", "!shop waits")
 	}
-	m.sh("git checkout -q lower && git reset -q --soft HEAD~ && git commit -q --amend --no-edit && git checkout -q main")
+	m.sh("git checkout -q lower && git reset -q --soft HEAD~ && git commit -q --amend -m Reworded && git checkout -q main")
 	wantParts(t, m.run("", "audit review --head pr"), "If the pull request is stacked on lower", "!shop starts")
 
 	m.sh("git branch -qD lower && git branch outdated pr~ && git push -q origin pr")

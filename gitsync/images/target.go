@@ -107,7 +107,8 @@ func (s *snapshot) checkTarget(t Target) error {
 	case len(targets) == 0:
 		return fmt.Errorf("commit %s has no folder %s/%s", s.commit.ID.Short(), deployments, t.Folder)
 	case targets[0].Environment == "" && s.trust != nil && s.trust.Declares(t.Environment):
-		return fmt.Errorf("%s has no environments; name it without @%s, or create %s", t.Folder, t.Environment, path.Dir(t.file()))
+		return fmt.Errorf("%s has no environments; create %s, or write only %[1]s for the deployment in a cluster's first environment",
+			t.Folder, path.Dir(t.file()))
 	case targets[0].Environment == "":
 		return fmt.Errorf("%s has no environments; declare %s under environments in trust.yaml, and create %s", t.Folder, t.Environment, path.Dir(t.file()))
 	}

@@ -58,7 +58,7 @@ func (f stackFinder) find(ctx context.Context, base cli.BranchTip, node *rpc.Pos
 
 // findRewritten finds another branch with an amended or rebased copy of one of the pull request's earlier commits.
 func (f stackFinder) findRewritten(ctx context.Context, isOther func(cli.BranchTip) bool) *review.Stack {
-	const identity = "%at %ae %s" // an amend or a rebase keeps these
+	const identity = "%at %ae" // an amend or a rebase keeps the author and the author's date
 	originals := map[string]signing.Hash{}
 	out, _ := f.repo.Output(ctx, "log", "--no-show-signature", "--format=%H "+identity, f.tip.String()+".."+f.pr.Head.String()+"^")
 	for line := range strings.SplitSeq(out, "\n") {
