@@ -28,7 +28,7 @@ var throughRules = regexp.MustCompile(`(?s)^.*\nrules:\n(  [^\n]*\n)+`)
 func Default() string {
 	files, err := scaffold.TrustFiles(&rpc.InitRequest{Signers: []rpc.Signer{{Name: "alice"}}})
 	if err != nil {
-		panic(err) // the request is constant
+		panic(err) //nolint:forbidigo // the request is constant
 	}
 	text := string(files["trust.yaml"])
 	head := throughRules.FindString(text)
