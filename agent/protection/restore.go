@@ -53,7 +53,7 @@ func (p *preparer) lockToFill(ctx context.Context, s *Start, volumes []Volume) (
 	if unlock, err = p.locks.lock(ctx, names); err != nil {
 		return nil, err
 	}
-	s.Records = maps.Clone(s.Records)
+	s.Records = maps.Collect(maps.All(s.Records)) // unlike maps.Clone, this never returns nil
 	for _, v := range p.State.Read().VolumesOnNode(p.cfg.Node) {
 		if slices.Contains(names, v.DockerName) {
 			s.Records[v.DockerName] = &v
