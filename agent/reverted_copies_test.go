@@ -270,12 +270,14 @@ func TestNewVolumeChecksItsPreviousTarget(t *testing.T) {
 			w.advance(time.Hour)
 			saved := w.backup().Saved
 			w.state.accept(view)
-			w.changeState(func(s *fakeState) {
-				if clear(s.volumes); recovered {
-					clear(s.backups)
-					s.extra.recovered = time.Now()
-				}
-			})
+			w.advance(0)
+			// Do not wake the idle agent: it would record the volume again.
+			w.state.mu.Lock()
+			if clear(w.state.volumes); recovered {
+				clear(w.state.backups)
+				w.state.extra.recovered = time.Now()
+			}
+			w.state.mu.Unlock()
 			w.engine.set("the volume is lost", func() { delete(w.engine.volumes, movedVolume) })
 			shop, r := view.Deployments["shop"], replica("b", cluster.Assigned)
 			start := &protection.Start{Replica: r, Service: &shop.Desired.Services[0], Accepted: shop, View: view}
