@@ -166,8 +166,15 @@ func printRecords(out io.Writer, records []cluster.AuditRecord, output string, h
 			message += " (refused: " + r.Outcome + ")"
 		}
 		last := terminal.ReasonCell(message, output == "wide")
-		t.Add(terminal.TextCell(strconv.FormatUint(r.Number, 10)), terminal.TextCell(r.Time.Local().Format("2006-01-02 15:04:05")), terminal.TextCell(r.Type),
-			terminal.TextCell(r.Actor), terminal.TextCell(shortList(r.Deployment)), terminal.TextCell(terminal.RevisionText(shortList(r.Revision), output == "wide")), last)
+		t.Add(
+			terminal.TextCell(strconv.FormatUint(r.Number, 10)),
+			terminal.TextCell(r.Time.Local().Format("2006-01-02 15:04:05")),
+			terminal.TextCell(r.Type),
+			terminal.TextCell(r.Actor),
+			terminal.TextCell(shortList(r.Deployment)),
+			terminal.TextCell(terminal.RevisionText(shortList(r.Revision), output == "wide")),
+			last,
+		)
 	}
 	return t.Flush()
 }

@@ -100,8 +100,11 @@ func claimRow(c proof.BundleClaim) []terminal.Cell {
 		signed = terminal.Cell{Text: terminal.Sanitize("refused: " + c.Refused), Colour: terminal.Red}
 	}
 	return []terminal.Cell{
-		terminal.TextCell(strconv.FormatUint(c.Number, 10)), terminal.TextCell(strconv.FormatUint(c.Index, 10)), terminal.TextCell(c.Commit.Short()),
-		terminal.TextCell(strconv.Itoa(c.Commits)), signed,
+		terminal.TextCell(strconv.FormatUint(c.Number, 10)),
+		terminal.TextCell(strconv.FormatUint(c.Index, 10)),
+		terminal.TextCell(c.Commit.Short()),
+		terminal.TextCell(strconv.Itoa(c.Commits)),
+		signed,
 	}
 }
 

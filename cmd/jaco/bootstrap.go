@@ -46,9 +46,25 @@ func newBootstrap(global *cli.Flags) *cobra.Command {
 		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global),
-		restore.Command(global), restore.BackupCommand(global), newCheck(global), newImages())
-	cmd.AddCommand(cli.ContextCommand(global), adopt.ImportCommand(global), adopt.ExportCommand(global), adopt.ProbeCommand(global), signer.Command(global))
+	cmd.AddCommand(
+		newInit(global),
+		newToken(global),
+		newJoin(global),
+		newRepo(global),
+		newReanchor(global),
+		newRecover(global),
+		restore.Command(global),
+		restore.BackupCommand(global),
+		newCheck(global),
+		newImages(),
+	)
+	cmd.AddCommand(
+		cli.ContextCommand(global),
+		adopt.ImportCommand(global),
+		adopt.ExportCommand(global),
+		adopt.ProbeCommand(global),
+		signer.Command(global),
+	)
 	return cmd
 }
 

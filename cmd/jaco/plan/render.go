@@ -100,10 +100,22 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 			if wide || len(n.Files) == 1 {
 				files = strings.Join(n.Files, " ")
 			}
-			t.Add(terminal.TextCell(name), terminal.TextCell(change), terminal.Cell{Text: needs, Colour: colour}, terminal.TextCell(strings.Join(n.Have, ", ")), terminal.TextCell(files))
+			t.Add(
+				terminal.TextCell(name),
+				terminal.TextCell(change),
+				terminal.Cell{Text: needs, Colour: colour},
+				terminal.TextCell(strings.Join(n.Have, ", ")),
+				terminal.TextCell(files),
+			)
 		}
 		for _, v := range u.VerifiedIn {
-			t.Add(terminal.TextCell(name), terminal.TextCell(change), terminal.TextCell("a receipt: "+v.For+" healthy in "+v.Environment), terminal.TextCell(""), terminal.TextCell(""))
+			t.Add(
+				terminal.TextCell(name),
+				terminal.TextCell(change),
+				terminal.TextCell("a receipt: "+v.For+" healthy in "+v.Environment),
+				terminal.TextCell(""),
+				terminal.TextCell(""),
+			)
 		}
 	}
 	return t.Flush()
@@ -122,16 +134,31 @@ func renderChanges(out io.Writer, p *preview.Plan, wide bool) error {
 		}
 		for _, s := range d.Services {
 			if len(s.Values) == 0 { // from an older node
-				t.Add(terminal.TextCell(name), terminal.TextCell(s.Service), terminal.TextCell(string(s.Kind)), terminal.TextCell(strings.Join(s.Fields, ", ")))
+				t.Add(
+					terminal.TextCell(name),
+					terminal.TextCell(s.Service),
+					terminal.TextCell(string(s.Kind)),
+					terminal.TextCell(strings.Join(s.Fields, ", ")),
+				)
 			}
 			for _, value := range s.Values {
 				if !wide {
 					value.Old, value.New = shortValue(value.Old, value.New), shortValue(value.New, value.Old)
 				}
-				t.Add(terminal.TextCell(name), terminal.TextCell(s.Service), terminal.TextCell(string(s.Kind)), terminal.TextCell(value.String()))
+				t.Add(
+					terminal.TextCell(name),
+					terminal.TextCell(s.Service),
+					terminal.TextCell(string(s.Kind)),
+					terminal.TextCell(value.String()),
+				)
 			}
 			if s.StopFirst {
-				t.Add(terminal.TextCell(name), terminal.TextCell(s.Service), terminal.TextCell("stop-first"), terminal.TextCell("each replica is down until its replacement is ready"))
+				t.Add(
+					terminal.TextCell(name),
+					terminal.TextCell(s.Service),
+					terminal.TextCell("stop-first"),
+					terminal.TextCell("each replica is down until its replacement is ready"),
+				)
 			}
 		}
 	}
@@ -186,7 +213,12 @@ func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	if wide {
 		t := terminal.NewTable(out, "REPLICA", "ACTION", "FROM", "TO")
 		for _, r := range p.Replicas {
-			t.Add(terminal.TextCell(fmt.Sprintf("%s/%s.%d", planName(p, r.Deployment, ""), r.Service, r.Slot)), terminal.TextCell(string(r.Action)), terminal.TextCell(r.From), terminal.TextCell(r.To))
+			t.Add(
+				terminal.TextCell(fmt.Sprintf("%s/%s.%d", planName(p, r.Deployment, ""), r.Service, r.Slot)),
+				terminal.TextCell(string(r.Action)),
+				terminal.TextCell(r.From),
+				terminal.TextCell(r.To),
+			)
 		}
 		return t.Flush()
 	}
@@ -250,7 +282,12 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 			note = cmp.Or(uncertainDataNote(&v, p.Offline), note)
 		}
 		name := cli.EnvironmentPrefix(v.Environment) + v.Engine
-		t.Add(terminal.TextCell(name), terminal.Cell{Text: action, Colour: colour}, terminal.TextCell(strings.Join(data, ", ")), t.Reason(name, note))
+		t.Add(
+			terminal.TextCell(name),
+			terminal.Cell{Text: action, Colour: colour},
+			terminal.TextCell(strings.Join(data, ", ")),
+			t.Reason(name, note),
+		)
 	}
 	return t.Flush()
 }

@@ -124,8 +124,13 @@ func ListBackups(out io.Writer, st *status.Status, deployment, format string) er
 			}
 			row := []terminal.Cell{
 				terminal.TextCell(c.DisplayName(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume))),
-				terminal.TextCell(terminal.TimeText(&e.At)), terminal.TextCell(size), terminal.TextCell(cmp.Or(e.Cluster, "this")),
-				terminal.TextCell(e.Verification.Describe()), terminal.TextCell(terminal.TimeText(e.KeepUntil)), terminal.TextCell(e.Reason), terminal.TextCell(e.Restore),
+				terminal.TextCell(terminal.TimeText(&e.At)),
+				terminal.TextCell(size),
+				terminal.TextCell(cmp.Or(e.Cluster, "this")),
+				terminal.TextCell(e.Verification.Describe()),
+				terminal.TextCell(terminal.TimeText(e.KeepUntil)),
+				terminal.TextCell(e.Reason),
+				terminal.TextCell(e.Restore),
 			}
 			t.Add(row[:len(columns)]...)
 		}
@@ -216,14 +221,35 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 			verified += " (" + b.Verification.Describe() + ")"
 		}
 		label := c.DisplayName(b.Deployment) + b.Label()
-		t.Add(terminal.TextCell(label), terminal.TextCell(b.Node), terminal.TextCell(b.Target),
-			terminal.TextCell(backupStateText(b.State)), terminal.TextCell(terminal.TimeText(b.SavedAt)), terminal.TextCell(took),
-			terminal.TextCell(size), terminal.TextCell(added), terminal.TextCell(verified), terminal.TextCell(terminal.TimeText(b.Next)), t.Reason(label, b.Reason))
+		t.Add(
+			terminal.TextCell(label),
+			terminal.TextCell(b.Node),
+			terminal.TextCell(b.Target),
+			terminal.TextCell(backupStateText(b.State)),
+			terminal.TextCell(terminal.TimeText(b.SavedAt)),
+			terminal.TextCell(took),
+			terminal.TextCell(size),
+			terminal.TextCell(added),
+			terminal.TextCell(verified),
+			terminal.TextCell(terminal.TimeText(b.Next)),
+			t.Reason(label, b.Reason),
+		)
 	}
 	for _, u := range unprotected {
 		none := terminal.TextCell("")
-		t.Add(terminal.TextCell(c.DisplayName(u.Deployment)+u.Label()), terminal.TextCell(strings.Join(u.Nodes, ",")), none, terminal.Cell{Text: status.NoBackup, Colour: terminal.Yellow},
-			terminal.TextCell(terminal.TimeText(u.SavedAt)), none, none, none, none, none, none)
+		t.Add(
+			terminal.TextCell(c.DisplayName(u.Deployment)+u.Label()),
+			terminal.TextCell(strings.Join(u.Nodes, ",")),
+			none,
+			terminal.Cell{Text: status.NoBackup, Colour: terminal.Yellow},
+			terminal.TextCell(terminal.TimeText(u.SavedAt)),
+			none,
+			none,
+			none,
+			none,
+			none,
+			none,
+		)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -255,8 +281,16 @@ func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 		if request == "" {
 			request = fmt.Sprintf("%s %.12s", cluster.BeforeUpdate, b.Revision)
 		}
-		t.Add(terminal.TextCell(c.DisplayName(b.Deployment+"/"+b.Volume)), terminal.TextCell(request), terminal.TextCell(b.Signer), terminal.TextCell(b.Node), terminal.TextCell(string(b.State)),
-			terminal.TextCell(terminal.TimeText(b.SavedAt)), terminal.TextCell(terminal.TimeText(b.KeepUntil)), terminal.ReasonCell(b.Reason, wide))
+		t.Add(
+			terminal.TextCell(c.DisplayName(b.Deployment+"/"+b.Volume)),
+			terminal.TextCell(request),
+			terminal.TextCell(b.Signer),
+			terminal.TextCell(b.Node),
+			terminal.TextCell(string(b.State)),
+			terminal.TextCell(terminal.TimeText(b.SavedAt)),
+			terminal.TextCell(terminal.TimeText(b.KeepUntil)),
+			terminal.ReasonCell(b.Reason, wide),
+		)
 	}
 	return t.Flush()
 }

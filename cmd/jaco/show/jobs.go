@@ -22,8 +22,18 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 		j := &st.Jobs[i]
 		name := st.Cluster.DisplayName(j.Deployment) + "/" + j.Job
 		addUpcoming := func(at *time.Time, phase, requester, reason string) {
-			t.Add(terminal.TextCell(name), terminal.TextCell(terminal.TimeText(at)), terminal.TextCell(phase), terminal.TextCell(""), terminal.TextCell(""), terminal.TextCell(""),
-				terminal.TextCell(""), terminal.TextCell(""), terminal.TextCell(requester), terminal.ReasonCell(reason, wide))
+			t.Add(
+				terminal.TextCell(name),
+				terminal.TextCell(terminal.TimeText(at)),
+				terminal.TextCell(phase),
+				terminal.TextCell(""),
+				terminal.TextCell(""),
+				terminal.TextCell(""),
+				terminal.TextCell(""),
+				terminal.TextCell(""),
+				terminal.TextCell(requester),
+				terminal.ReasonCell(reason, wide),
+			)
 		}
 		switch {
 		case j.Next != nil || len(j.Runs) == 0 && !j.OnDemand:
@@ -44,8 +54,18 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 			if r.ExitCode != nil {
 				exit = fmt.Sprint(*r.ExitCode)
 			}
-			t.Add(terminal.TextCell(name), terminal.TextCell(terminal.TimeText(r.Due)), phaseCell(r.Phase), terminal.TextCell(exit), terminal.TextCell(r.Node), terminal.TextCell(terminal.TimeText(r.StartedAt)),
-				terminal.TextCell(durationText(r)), terminal.TextCell(r.ID), terminal.TextCell(requesterText(r.Request)), terminal.ReasonCell(r.Reason, wide))
+			t.Add(
+				terminal.TextCell(name),
+				terminal.TextCell(terminal.TimeText(r.Due)),
+				phaseCell(r.Phase),
+				terminal.TextCell(exit),
+				terminal.TextCell(r.Node),
+				terminal.TextCell(terminal.TimeText(r.StartedAt)),
+				terminal.TextCell(durationText(r)),
+				terminal.TextCell(r.ID),
+				terminal.TextCell(requesterText(r.Request)),
+				terminal.ReasonCell(r.Reason, wide),
+			)
 		}
 	}
 	return t.Flush()

@@ -29,7 +29,12 @@ func renderKeys(out io.Writer, st *status.Status, _ bool) error {
 		if key.Rotating {
 			state = terminal.Cell{Text: "rotating", Colour: terminal.Yellow}
 		}
-		t.Add(terminal.TextCell(key.name), terminal.TextCell(strconv.FormatUint(uint64(key.Generation), 10)), state, t.Reason(key.name, key.Reason))
+		t.Add(
+			terminal.TextCell(key.name),
+			terminal.TextCell(strconv.FormatUint(uint64(key.Generation), 10)),
+			state,
+			t.Reason(key.name, key.Reason),
+		)
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -28,13 +28,28 @@ func renderNodes(out io.Writer, st *status.Status, wide bool) error {
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		row := []terminal.Cell{
-			terminal.TextCell(n.Name), nodeCell(n.State), terminal.TextCell(n.Role), terminal.TextCell(availability(n)), terminal.TextCell(fmt.Sprint(n.Replicas)),
-			terminal.TextCell(terminal.RevisionText(n.Accepted, wide)), terminal.TextCell(lag(n.Lag)), terminal.TextCell(n.Version),
+			terminal.TextCell(n.Name),
+			nodeCell(n.State),
+			terminal.TextCell(n.Role),
+			terminal.TextCell(availability(n)),
+			terminal.TextCell(fmt.Sprint(n.Replicas)),
+			terminal.TextCell(terminal.RevisionText(n.Accepted, wide)),
+			terminal.TextCell(lag(n.Lag)),
+			terminal.TextCell(n.Version),
 		}
 		if wide {
-			row = append(row, terminal.TextCell(n.Address), terminal.TextCell(labels(n.Labels)), terminal.TextCell(seconds(n.HeartbeatAge, "")), terminal.TextCell(seconds(n.ClockOffset, "+")),
-				terminal.TextCell(pressure(n)), terminal.TextCell(n.WireGuard), firewallCell(n.Firewall),
-				usedCell(n.Resources.CPU), usedCell(n.Resources.Memory), usedCell(n.Resources.Disk))
+			row = append(row,
+				terminal.TextCell(n.Address),
+				terminal.TextCell(labels(n.Labels)),
+				terminal.TextCell(seconds(n.HeartbeatAge, "")),
+				terminal.TextCell(seconds(n.ClockOffset, "+")),
+				terminal.TextCell(pressure(n)),
+				terminal.TextCell(n.WireGuard),
+				firewallCell(n.Firewall),
+				usedCell(n.Resources.CPU),
+				usedCell(n.Resources.Memory),
+				usedCell(n.Resources.Disk),
+			)
 		}
 		t.Add(row...)
 	}
@@ -85,8 +100,15 @@ func renderPeers(out io.Writer, st *status.Status) error {
 	t := terminal.NewTable(out, "NODE", "PEER", "WIREGUARD", "HANDSHAKE", "RTT", "MTU", "REASON")
 	for i := range st.Nodes {
 		for _, p := range st.Nodes[i].Peers {
-			t.Add(terminal.TextCell(st.Nodes[i].Name), terminal.TextCell(p.Node), terminal.TextCell(p.Mode), terminal.TextCell(handshake(p.HandshakeAge)), terminal.TextCell(roundTrip(p.RTT)), terminal.TextCell(mtu(p.MTU)),
-				t.Reason(st.Nodes[i].Name+" to "+p.Node, p.Reason))
+			t.Add(
+				terminal.TextCell(st.Nodes[i].Name),
+				terminal.TextCell(p.Node),
+				terminal.TextCell(p.Mode),
+				terminal.TextCell(handshake(p.HandshakeAge)),
+				terminal.TextCell(roundTrip(p.RTT)),
+				terminal.TextCell(mtu(p.MTU)),
+				t.Reason(st.Nodes[i].Name+" to "+p.Node, p.Reason),
+			)
 		}
 	}
 	if len(t.Rows) == 1 {

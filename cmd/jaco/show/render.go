@@ -46,8 +46,15 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
-		t.Add(terminal.TextCell(d.DisplayName()), syncCell(d.Sync), healthCell(d.Health), terminal.TextCell(replicaCount(d)),
-			terminal.TextCell(terminal.RevisionText(d.Revision, wide)), terminal.TextCell(terminal.RevisionText(d.Target, wide)), terminal.TextCell(strings.Join(d.Signers, ",")))
+		t.Add(
+			terminal.TextCell(d.DisplayName()),
+			syncCell(d.Sync),
+			healthCell(d.Health),
+			terminal.TextCell(replicaCount(d)),
+			terminal.TextCell(terminal.RevisionText(d.Revision, wide)),
+			terminal.TextCell(terminal.RevisionText(d.Target, wide)),
+			terminal.TextCell(strings.Join(d.Signers, ",")),
+		)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -220,8 +227,16 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 	var reasons []string
 	add := func(s *status.Service, r *status.Replica, slot, reason string) {
 		row := []terminal.Cell{
-			terminal.TextCell(s.Name), terminal.TextCell(slot), terminal.TextCell(r.ID), terminal.TextCell(r.Node), phaseCell(r.Phase), terminal.TextCell(terminal.RevisionText(r.Revision, wide)),
-			terminal.TextCell(imageText(r.Image, wide)), terminal.TextCell(r.ContainerID), terminal.TextCell(r.Address), terminal.ReasonCell(reason, wide),
+			terminal.TextCell(s.Name),
+			terminal.TextCell(slot),
+			terminal.TextCell(r.ID),
+			terminal.TextCell(r.Node),
+			phaseCell(r.Phase),
+			terminal.TextCell(terminal.RevisionText(r.Revision, wide)),
+			terminal.TextCell(imageText(r.Image, wide)),
+			terminal.TextCell(r.ContainerID),
+			terminal.TextCell(r.Address),
+			terminal.ReasonCell(reason, wide),
 		}
 		if t.Add(row[:len(header)]...); reason != "" && !wide {
 			reasons = append(reasons, strings.TrimSuffix(s.Name+"."+slot, ".")+": "+terminal.ReasonCell(reason, wide).Text)

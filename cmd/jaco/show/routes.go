@@ -32,8 +32,13 @@ func renderRoutes(out io.Writer, st *status.Status, wide bool) error {
 			service, port, endpoints = "-> "+r.RedirectTo, "", ""
 		}
 		row := []terminal.Cell{
-			terminal.TextCell(routeName(r)), terminal.TextCell(st.Cluster.DisplayName(r.Deployment)), terminal.TextCell(service), terminal.TextCell(port), terminal.TextCell(endpoints),
-			routeCell(r.Ready), terminal.TextCell(protectionText(r, wide)),
+			terminal.TextCell(routeName(r)),
+			terminal.TextCell(st.Cluster.DisplayName(r.Deployment)),
+			terminal.TextCell(service),
+			terminal.TextCell(port),
+			terminal.TextCell(endpoints),
+			routeCell(r.Ready),
+			terminal.TextCell(protectionText(r, wide)),
 		}
 		if wide {
 			row = append(row, terminal.TextCell(r.TLS))
@@ -100,7 +105,13 @@ func renderCertificates(out io.Writer, st *status.Status, _ bool) error {
 		if c.NotAfter != nil {
 			expires = c.NotAfter.UTC().Format(time.DateTime)
 		}
-		t.Add(terminal.TextCell(c.Domain), certificateCell(c.State), terminal.TextCell(expires), terminal.TextCell(c.Issuer), t.Reason(c.Domain, c.Reason))
+		t.Add(
+			terminal.TextCell(c.Domain),
+			certificateCell(c.State),
+			terminal.TextCell(expires),
+			terminal.TextCell(c.Issuer),
+			t.Reason(c.Domain, c.Reason),
+		)
 	}
 	return t.Flush()
 }

@@ -32,8 +32,17 @@ func renderTokens(out io.Writer, st *status.Status, _ bool) error {
 		if k.IssuedAt != nil {
 			issued = k.IssuedAt.UTC().Format(time.DateTime)
 		}
-		t.Add(terminal.TextCell(k.Name), terminal.TextCell(k.ID), terminal.TextCell(string(k.Kind)), owner, terminal.TextCell(k.Node), terminal.TextCell(issued),
-			terminal.TextCell(k.ExpiresAt.UTC().Format(time.DateTime)), terminal.TextCell(reads), tokenStateCell(k))
+		t.Add(
+			terminal.TextCell(k.Name),
+			terminal.TextCell(k.ID),
+			terminal.TextCell(string(k.Kind)),
+			owner,
+			terminal.TextCell(k.Node),
+			terminal.TextCell(issued),
+			terminal.TextCell(k.ExpiresAt.UTC().Format(time.DateTime)),
+			terminal.TextCell(reads),
+			tokenStateCell(k),
+		)
 	}
 	if err := t.Flush(); err != nil || !ownerless {
 		return err

@@ -84,8 +84,14 @@ func renderUsage(out io.Writer, usage *status.Usage, now time.Time) error {
 	t = terminal.NewTable(out, "ROUTE", "NODE", "REQUESTS/MIN", "PEAK", "ERRORS/MIN", "PEAK")
 	for i := range usage.Routes {
 		r := &usage.Routes[i]
-		t.Add(terminal.TextCell(r.Domain+r.Path), terminal.TextCell(r.Node), terminal.TextCell(countText(latestSample(r.Requests, r.Start, now))), terminal.TextCell(countText(slices.Max(r.Requests))),
-			terminal.TextCell(countText(latestSample(r.Errors, r.Start, now))), terminal.TextCell(countText(slices.Max(r.Errors))))
+		t.Add(
+			terminal.TextCell(r.Domain+r.Path),
+			terminal.TextCell(r.Node),
+			terminal.TextCell(countText(latestSample(r.Requests, r.Start, now))),
+			terminal.TextCell(countText(slices.Max(r.Requests))),
+			terminal.TextCell(countText(latestSample(r.Errors, r.Start, now))),
+			terminal.TextCell(countText(slices.Max(r.Errors))),
+		)
 	}
 	return t.Flush()
 }

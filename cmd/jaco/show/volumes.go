@@ -26,8 +26,14 @@ func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
 			state = terminal.Cell{Text: string(h.State), Colour: terminal.Grey}
 		case status.HostPathLive, status.HostPathShared:
 		}
-		t.Add(terminal.TextCell(h.Path), terminal.TextCell(h.Node), state, terminal.TextCell(st.Cluster.DisplayList(h.Writers)),
-			terminal.TextCell(st.Cluster.DisplayList(h.UsedBy)), t.Reason(h.Path+" on "+h.Node, h.Reason))
+		t.Add(
+			terminal.TextCell(h.Path),
+			terminal.TextCell(h.Node),
+			state,
+			terminal.TextCell(st.Cluster.DisplayList(h.Writers)),
+			terminal.TextCell(st.Cluster.DisplayList(h.UsedBy)),
+			t.Reason(h.Path+" on "+h.Node, h.Reason),
+		)
 	}
 	return t.Flush()
 }
@@ -44,9 +50,17 @@ func renderVolumeTable(out io.Writer, st *status.Status) error {
 		if len(v.UsedBy) > 0 {
 			used = "now"
 		}
-		t.Add(terminal.TextCell(v.Engine), terminal.TextCell(v.Node), terminal.TextCell(st.Cluster.DisplayName(volumeOwner(v))),
-			volumeCell(v), terminal.TextCell(terminal.TimeText(&v.Since)), terminal.TextCell(volumeSizeText(v.Size)),
-			terminal.TextCell(st.Cluster.DisplayList(v.UsedBy)), terminal.TextCell(used), t.Reason(v.Engine+" on "+v.Node, v.Reason))
+		t.Add(
+			terminal.TextCell(v.Engine),
+			terminal.TextCell(v.Node),
+			terminal.TextCell(st.Cluster.DisplayName(volumeOwner(v))),
+			volumeCell(v),
+			terminal.TextCell(terminal.TimeText(&v.Since)),
+			terminal.TextCell(volumeSizeText(v.Size)),
+			terminal.TextCell(st.Cluster.DisplayList(v.UsedBy)),
+			terminal.TextCell(used),
+			t.Reason(v.Engine+" on "+v.Node, v.Reason),
+		)
 	}
 	return t.Flush()
 }
