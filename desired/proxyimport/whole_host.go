@@ -9,7 +9,10 @@ import (
 )
 
 // literalHost matches a host name without a pattern.
-var literalHost = regexp.MustCompile(`^[\pL0-9_.:-]{1,253}$`)
+var literalHost = regexp.MustCompile(`^[\pL0-9_.:-]+$`)
+
+// maxHostLength is the length of the longest DNS name.
+const maxHostLength = 253
 
 // hostDetails holds the fields of a proxyRoute that matter only if all routes of the host are known.
 type hostDetails struct {
@@ -50,7 +53,7 @@ func (r *proxyRoute) blockLogin(obstacle string) {
 // keepInvalidDomain blocks a route whose domain jaco.yaml refuses. The route keeps that name, because
 // a route without a domain may match every domain.
 func (r *proxyRoute) keepInvalidDomain(written string) {
-	if r.domain == "" && literalHost.MatchString(written) {
+	if r.domain == "" && len(written) <= maxHostLength && literalHost.MatchString(written) {
 		r.domain = strings.TrimSuffix(written, ".")
 		r.refuse("a route needs a domain that has only letters, digits, - and dots, and is no IP address")
 	}
