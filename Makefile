@@ -53,8 +53,8 @@ UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consens
 	./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer \
 	$(addprefix ./tests/harness/rig/,cost gotest load packet runner sandbox stopwatch)
 
-# "make test" leaves the SLOW tests, and all simulations but FIRST_SIMS, to "make test-more". These
-# tests fill a limit, try every case, or need a server that must be compiled first.
+# "make test" leaves the SLOW tests to "make test-more". They fill a limit, try every case, or need a
+# server that must be compiled first. It leaves all simulations but FIRST_SIMS to "make test-sims".
 SLOW := BudgetStopsExpensiveInput StateIsBounded LimitsHoldThroughRollouts EveryShortHistory RenameKeepsDataInAnyOrder \
 	ProofOfAnOldEntryIsBounded TablesAreBounded CheckpointIsBounded OversizedFileAffectsOnlyItsUnit EvidenceDoesNotGrowWithAge \
 	PartialMirrorStaysSmall OversizedBlobBecomesSizeProof OrderSurvivesSquashAndLongHistory PromoteInLongHistory ConcurrentPushers \
@@ -83,13 +83,16 @@ test: ## Run the unit tests and four end-to-end suites in their short form
 		-short -quiet -timeout 40m -at-once 3 $(FIRST)
 
 .PHONY: test-more
-test-more: ## Run the race detector, the slow unit tests, the other simulations and more suites in their short form
+test-more: ## Run the race detector, the slow unit tests and more suites in their short form
 	$(SUDO) build/deps.sh test-all
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
 		-name race -race -short -skip $(call tests,$(SLOW)) $(RACE) -- \
 		-name slow -short -run $(call tests,$(SLOW)) $(SLOW_UNITS) -- \
-		-name simulations -short -skip $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
 		-short -quiet -timeout 40m -at-once 3 $(SECOND)
+
+.PHONY: test-sims
+test-sims: ## Run the simulations that "make test" omits, in their short form
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 1h -short -skip $(call tests,$(FIRST_SIMS)) ./tests/sim
 
 .PHONY: test-all
 test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
