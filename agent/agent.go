@@ -201,6 +201,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	insp := newInspector(a.Engine, in, a.checkEngine)
 	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg, check: a.checkEngine, foreign: &a.foreign}
 	a.foreign.engine, a.foreign.cfg, a.foreign.wake = a.Engine, a.cfg, make(chan struct{}, 1)
+	a.foreign.views = a.Views
 	g.Go(func() error { return a.foreign.run(ctx) })
 	l := &loop{Agent: a, reports: rep, inspect: insp, ports: newPortWatcher(a, in.put)}
 	l.reset()

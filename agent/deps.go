@@ -52,6 +52,8 @@ type ContainerDeps struct {
 	SavedLogs LogFiles
 	// HostNames keeps the host names of slots through a restart of jacod.
 	HostNames HostNames
+	// AwaitedProjects keeps the wait for a cutover through a reboot.
+	AwaitedProjects AwaitedProjects
 	// StoppedAtShutdown returns the IDs of the containers that StopAll stopped at the last machine
 	// shutdown. New calls it once.
 	StoppedAtShutdown func() []string

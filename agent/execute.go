@@ -52,6 +52,7 @@ type executor struct {
 func newExecutor(a *Agent, put func(message)) *executor {
 	secrets := newSecretKeeper(a.Keys, a.SecretFiles)
 	return &executor{
+		cutover:  cutoverGate{store: a.AwaitedProjects},
 		engine:   a.Engine,
 		cfg:      a.cfg,
 		cluster:  a.cfg.Cluster,

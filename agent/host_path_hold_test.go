@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,21 +33,22 @@ func TestNodeEndsHostPathHold(t *testing.T) {
 		view := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{
 			"shop": {Name: "shop", Revision: signing.Hash{2}, Claim: 2, Desired: &desired.Deployment{Services: []desired.Service{db}}},
 		}}
-		hold := func() *verified.PathHold {
-			return view.PathHolds(verified.PathState{Format: cluster.FormatNewest, Era: state.Read().Era(), HostPaths: state.Read().HostPaths()})["shop"]
+		hold := func() string {
+			s, now := state.Read(), time.Unix(2e9, 0)
+			return verified.NewDataGate(verified.NewWitness(s, view, now), verified.NewHoldState(s, now)).Check("shop").String()
 		}
-		if h := hold(); h == nil || len(h.Unchecked) != 1 {
+		if h := hold(); !strings.Contains(h, "waits for node n1 to check") {
 			t.Fatalf("before the node's check, the hold is %+v", h)
 		}
 		content, reporter := cluster.PathEmpty, &pathReporter{t: t, state: state}
 		c := &pathChecker{node: "n1", reporter: reporter, log: slog.New(slog.DiscardHandler), inspect: func(context.Context, string) cluster.PathContent { return content }}
 		c.check(t.Context(), view, state.Read())
-		if delay, h := c.check(t.Context(), view, state.Read()), hold(); delay != pathRetryDelay || h == nil || len(h.Empty) != 1 || reporter.reports != 1 {
+		if delay, h := c.check(t.Context(), view, state.Read()), hold(); delay != pathRetryDelay || !strings.Contains(h, "empty host path") || reporter.reports != 1 {
 			t.Fatalf("while the path is empty: next check in %s, %d reports, hold %+v", delay, reporter.reports, h)
 		}
 		content = cluster.PathFilled
 		c.check(t.Context(), view, state.Read())
-		if delay, h := c.check(t.Context(), view, state.Read()), hold(); delay != 0 || h != nil {
+		if delay, h := c.check(t.Context(), view, state.Read()), hold(); delay != 0 || h != "" {
 			t.Fatalf("after the copy: next check in %s, hold %+v", delay, h)
 		}
 	}

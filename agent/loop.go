@@ -545,5 +545,5 @@ func (c *statusCache) read(snapshot Snapshot) []cluster.DeploymentStatus {
 
 func (c *statusCache) setView(view *verified.View) {
 	c.view = view
-	c.anyRolledBack = slices.ContainsFunc(c.list, func(s cluster.DeploymentStatus) bool { return view.Deployments[s.Name].RolledBack(s) })
+	c.anyRolledBack = slices.ContainsFunc(c.list, func(s cluster.DeploymentStatus) bool { return view.Deployments[s.Name].RunsEarlierRevision(s) })
 }

@@ -194,7 +194,7 @@ func (d *differ) routedPorts(r cluster.Replica) cluster.PortSet {
 	}
 	var ports []uint16
 	for a := d.view.Deployments[r.Deployment]; a != nil; a = a.Previous {
-		if !a.RolledBack(status) || a.Revision == r.Revision {
+		if !a.RunsEarlierRevision(status) || a.Revision == r.Revision {
 			ports = append(ports, a.RoutedPorts(r.Service)...)
 		}
 		if a.Revision == status.Converged {

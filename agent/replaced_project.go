@@ -18,12 +18,40 @@ import (
 // to the downtime of the cutover.
 const cutoverRetryDelay = time.Second
 
+// AwaitedProjects persists the names of the Compose projects whose cutover a node waits for. Save must be durable.
+type AwaitedProjects interface {
+	Load() ([]string, error)
+	Save([]string) error
+}
+
 // cutoverGate holds back a deployment while a Compose project or Swarm stack that it replaces may run on this node.
-// The old and the new containers would otherwise write to the same data. The zero value is ready to use.
+// The old and the new containers would otherwise write to the same data.
 type cutoverGate struct {
-	// held holds the names of the Compose projects that the gate is waiting for. They need cluster.CutoverVolume
-	// even if their containers are gone, because docker compose down may be followed by docker compose up.
-	held sync.Map
+	mu sync.Mutex // guards the store
+	// The awaited projects need cluster.CutoverVolume even if their containers are gone, because docker compose down may be
+	// followed by a reboot and docker compose up.
+	store AwaitedProjects
+}
+
+// isAwaited reports whether the gate has seen a project, and no cutover since.
+func (g *cutoverGate) isAwaited(project string) (bool, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	projects, err := g.store.Load()
+	return slices.Contains(projects, project), err
+}
+
+func (g *cutoverGate) setAwaited(project string, awaited bool) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	projects, err := g.store.Load()
+	if err != nil || slices.Contains(projects, project) == awaited {
+		return err
+	}
+	if awaited {
+		return g.store.Save(append(slices.Clone(projects), project))
+	}
+	return g.store.Save(slices.DeleteFunc(slices.Clone(projects), func(name string) bool { return name == project }))
 }
 
 // remedy returns what the operator must do before the project counts as gone, or "". A Compose project is gone if it
@@ -38,8 +66,8 @@ func (g *cutoverGate) remedy(ctx context.Context, eng engine.Engine, project str
 	if len(old) > 0 && old[0].Labels[engine.LabelStack] != "" {
 		return "run docker stack rm " + project, nil
 	}
-	if _, held := g.held.Load(project); !held && len(old) == 0 {
-		return "", nil
+	if awaited, err := g.isAwaited(project); err != nil || !awaited && len(old) == 0 {
+		return "", err
 	}
 	release := "run docker volume create " + cluster.CutoverVolume(project)
 	if len(old) > 0 {
@@ -47,13 +75,12 @@ func (g *cutoverGate) remedy(ctx context.Context, eng engine.Engine, project str
 	}
 	err = eng.FindVolume(ctx, cluster.CutoverVolume(project))
 	if errors.Is(err, engine.ErrNotFound) || slices.ContainsFunc(old, mayRun) {
-		g.held.Store(project, true)
-		return release, nil
+		return release, g.setAwaited(project, true)
 	}
-	if err == nil {
-		g.held.Delete(project)
+	if err != nil {
+		return "", err
 	}
-	return "", err
+	return "", g.setAwaited(project, false)
 }
 
 func mayRun(c engine.Container) bool {

@@ -33,7 +33,7 @@ func (e *composeEngine) FindVolume(_ context.Context, name string) error {
 
 func TestCutoverGate(t *testing.T) {
 	running, stopped := []engine.Status{engine.StatusExited, engine.StatusRunning}, []engine.Status{engine.StatusExited}
-	var gate cutoverGate
+	store := &memoryProjects{}
 	for _, step := range []struct {
 		name   string
 		engine composeEngine
@@ -49,9 +49,20 @@ func TestCutoverGate(t *testing.T) {
 		{"during the second check", composeEngine{states: stopped, marked: true}, true},
 		{"finished", composeEngine{}, true},
 	} {
+		gate := &cutoverGate{store: store} // the node reboots before each step
 		remedy, err := gate.remedy(t.Context(), &step.engine, "shop")
 		if err != nil || (remedy == "") != step.open {
 			t.Errorf("%s: got the remedy %q and the error %v, want open=%t", step.name, remedy, err, step.open)
 		}
 	}
+}
+
+// memoryProjects implements AwaitedProjects.
+type memoryProjects struct{ names []string }
+
+func (m *memoryProjects) Load() ([]string, error) { return m.names, nil }
+
+func (m *memoryProjects) Save(names []string) error {
+	m.names = names
+	return nil
 }

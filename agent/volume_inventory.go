@@ -43,10 +43,15 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	slices.Sort(report.Removed)
 	told := d.reportableVolumes(func(name string) bool {
 		r, size := d.recorded[name], d.sizes[name]
+		if r != nil && r.State == cluster.VolumePresent && d.format >= cluster.FormatRelease6 && r.Backing != d.backingOf(name) {
+			return true
+		}
 		return report.Complete || r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || size != 0 && protection.SizeDiffers(r.Size, size))
 	})
 	for _, name := range slices.Sorted(maps.Keys(told)) {
-		report.Volumes = append(report.Volumes, told[name])
+		volume := told[name]
+		volume.Backing = d.backingOf(name)
+		report.Volumes = append(report.Volumes, volume)
 	}
 	if len(report.Volumes)+len(report.Removed) == 0 && !report.Complete {
 		return nil
@@ -55,6 +60,26 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 		report.Volumes, report.Complete = report.Volumes[:cluster.MaxVolumeReports], false
 	}
 	return report
+}
+
+// backingOf returns the backing to report for a volume. It is zero for a plain volume that has no reported backing, unless a
+// revision declares another backing, so that most volumes need no report.
+func (d *differ) backingOf(name string) cluster.Backing {
+	backing := cluster.NewBacking(d.volumes[name].Driver, d.volumes[name].Options)
+	record := d.recorded[name]
+	isPlain := backing == cluster.NewBacking("", nil)
+	switch {
+	case d.format < cluster.FormatRelease6:
+		return cluster.Backing{}
+	case !isPlain || record != nil && record.Backing != (cluster.Backing{}):
+		return backing
+	}
+	if a := d.view.Deployments[d.volumes[name].Labels[engine.LabelDeployment]]; a != nil && a.Desired != nil {
+		if declared := a.VolumeOf(name); declared != nil && verified.IgnoresDeclaration(backing, declared) {
+			return backing
+		}
+	}
+	return cluster.Backing{}
 }
 
 // reportableVolumes returns the volumes that the cluster should have a record of, by engine name. It

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // writerRetryDelay is the delay before checking again whether another container still uses a
@@ -87,7 +88,7 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 		return retry.Blocked(handoverRetryDelay, errors.New(why))
 	}
 	others, err := engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) ([]engine.Container, error) {
-		if len(paths) > 0 {
+		if len(paths) > 0 || bindsHostPath(a) {
 			return x.engine.ListAll(ctx)
 		}
 		return x.engine.ListUsers(ctx, volumes)
@@ -101,7 +102,7 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 		if other.ID == id || other.Name == spec.Name {
 			continue
 		}
-		if what := a.sharedWith(x.cluster, other, volumes, paths); what != "" {
+		if what := cmp.Or(a.sharedWith(x.cluster, other, volumes, paths), x.conflictingPath(a, other)); what != "" {
 			wait := retry.Blocked(writerRetryDelay, protection.InUseError(x.cluster, a.replica.Deployment, what, other))
 			if other.Labels[engine.LabelCluster] == x.cluster {
 				wait.Writer = other.ID
@@ -110,6 +111,36 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 		}
 	}
 	return nil
+}
+
+// bindsHostPath reports whether a replica writes to a host path, directly or through a volume.
+func bindsHostPath(a *action) bool {
+	return slices.ContainsFunc(verified.DataMounts(a.accepted.Desired, a.service), func(m verified.DataMount) bool { return m.HostPath != "" })
+}
+
+// conflictingPath returns a description of the host path at which a replica has a verified.WriteConflict with a container,
+// or "". The gate compares only the newest revisions, but the container may be from a revision that was rolled back.
+func (x *executor) conflictingPath(a *action, other *engine.Container) string {
+	newest := a.view.Deployments[a.replica.Deployment]
+	if other.Labels[engine.LabelCluster] != x.cluster || other.Status.Ended() || newest == nil || newest.Rules < signing.RulesRelease6 {
+		return ""
+	}
+	spec, revision := replicaSpec(a.view, other)
+	if spec == nil {
+		return ""
+	}
+	own, its := verified.Spec{Deployment: a.accepted.Desired, Service: a.service}, verified.Spec{Deployment: revision.Desired, Service: spec}
+	for _, c := range verified.WriteConflicts(a.view.Environments, own, its) {
+		if status, _ := x.state.Read().DeploymentStatus(newest.Name); !newest.AlreadyWrites(status, &c.Own) {
+			return "path " + c.Own.HostPath
+		}
+	}
+	return ""
+}
+
+// replicaSpec returns the spec of a replica's container and its revision, or nil if the view does not have them.
+func replicaSpec(view *verified.View, c *engine.Container) (*desired.Service, *verified.Accepted) {
+	return view.Spec(c.Labels[engine.LabelDeployment], cluster.DeclaredService(c.Labels[engine.LabelService]), c.Labels[engine.LabelSpec])
 }
 
 // sharedWith checks whether another container conflicts with the replica over a writable volume or

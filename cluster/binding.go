@@ -14,6 +14,30 @@ type Binding struct {
 	// From and RestoreNone are the volume's x-jaco-from and `x-jaco-restore: none` at its last use.
 	From        string
 	RestoreNone bool
+	Writer      Writer
+}
+
+// Writer describes the container that has last written to a volume or a host path. It outlives the container's revision, and
+// is written from FormatRelease6 on.
+type Writer struct {
+	Image  string // the result of desired.ImageRepository
+	Target string // the mount path in the container
+}
+
+// Resembles reports whether two containers have the same image repository or the same mount path.
+func (w Writer) Resembles(other Writer) bool {
+	return w.Image == other.Image || w.Target == other.Target
+}
+
+// ForFormat returns the binding as a log of the given format stores it.
+func (b Binding) ForFormat(format uint32) Binding {
+	if format < FormatRelease5 {
+		return Binding{}
+	}
+	if format < FormatRelease6 {
+		b.Writer = Writer{}
+	}
+	return b
 }
 
 // BindingState is the relation of a volume's data to its deployment.

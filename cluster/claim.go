@@ -99,6 +99,8 @@ func (a *AdvanceRevision) apply(t *applier) error {
 // format.
 func RulesOf(format uint32) signing.Rules {
 	switch {
+	case format >= FormatRelease6:
+		return signing.RulesRelease6
 	case format >= FormatRelease5:
 		return signing.RulesRelease5
 	case format >= FormatRelease4:

@@ -15,6 +15,7 @@ func (w *encoder) volume(v Volume) *jacov1.Volume {
 		Fenced: v.Fenced, Restored: w.time(v.Restored),
 		Origin: string(v.Origin), Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Branch: v.Branch, Written: v.Written, Path: w.text(v.Path),
 		Binding: w.binding(v.Binding),
+		Backing: w.backing(v.Backing),
 	}
 }
 
@@ -24,13 +25,37 @@ func (w *encoder) binding(b Binding) *jacov1.VolumeBinding {
 	}
 	return &jacov1.VolumeBinding{
 		State: string(b.State), Since: w.time(b.Since), ReleasedAt: w.time(b.ReleasedAt), From: w.text(b.From), RestoreNone: b.RestoreNone,
+		Writer: w.writer(b.Writer),
 	}
 }
 
 func (r *decoder) binding(m *jacov1.VolumeBinding) Binding {
 	return Binding{
 		State: BindingState(m.GetState()), Since: r.time(m.GetSince()), ReleasedAt: r.time(m.GetReleasedAt()), From: m.GetFrom(), RestoreNone: m.GetRestoreNone(),
+		Writer: r.writer(m.GetWriter()),
 	}
+}
+
+func (w *encoder) writer(v Writer) *jacov1.DataWriter {
+	if v == (Writer{}) {
+		return nil
+	}
+	return &jacov1.DataWriter{Image: w.text(v.Image), Target: w.text(v.Target)}
+}
+
+func (*decoder) writer(m *jacov1.DataWriter) Writer {
+	return Writer{Image: m.GetImage(), Target: m.GetTarget()}
+}
+
+func (w *encoder) backing(b Backing) *jacov1.VolumeBacking {
+	if b == (Backing{}) {
+		return nil
+	}
+	return &jacov1.VolumeBacking{Driver: w.text(b.Driver), Device: w.text(b.Device)}
+}
+
+func (*decoder) backing(m *jacov1.VolumeBacking) Backing {
+	return Backing{Driver: m.GetDriver(), Device: m.GetDevice()}
 }
 
 func (r *decoder) volume(m *jacov1.Volume) Volume {
@@ -48,6 +73,7 @@ func (r *decoder) volume(m *jacov1.Volume) Volume {
 			Origin: Origin(m.GetOrigin()), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Branch: m.GetBranch(), Written: m.GetWritten(), Path: m.GetPath(),
 		},
 		Binding: r.binding(m.GetBinding()),
+		Backing: r.backing(m.GetBacking()),
 	}
 }
 
@@ -75,7 +101,7 @@ func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {
 	return &jacov1.VolumeReport{
 		Engine: w.text(v.DockerName), Deployment: w.text(v.Deployment), Name: w.text(v.Name), Service: w.text(v.Service), Slot: int64(v.Slot),
 		Target: w.text(v.Target), Size: v.Size, Generation: v.Generation, Partial: v.Partial, Restored: w.time(v.Restored),
-		Parent: w.text(v.Parent), AsOf: w.time(v.AsOf),
+		Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Backing: w.backing(v.Backing),
 	}
 }
 
@@ -83,7 +109,7 @@ func (r *decoder) volumeReport(m *jacov1.VolumeReport) VolumeReport {
 	return VolumeReport{
 		DockerName: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
 		Target: m.GetTarget(), Size: m.GetSize(), Generation: m.GetGeneration(), Partial: m.GetPartial(), Restored: r.time(m.GetRestored()),
-		Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()),
+		Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Backing: r.backing(m.GetBacking()),
 	}
 }
 

@@ -31,8 +31,10 @@ const (
 	FormatRelease4 uint32 = 14
 	// FormatRelease5 adds signing.RulesRelease5, and the earlier releases of a deployment.
 	FormatRelease5 uint32 = 15
+	// FormatRelease6 adds signing.RulesRelease6, the last writer of each volume and host path, and the backing of volumes.
+	FormatRelease6 uint32 = 16
 	// FormatNewest is the newest format that this version can read.
-	FormatNewest = FormatRelease5
+	FormatNewest = FormatRelease6
 )
 
 // The formats between the releases. Apply must keep using these numbers, because they appear in the texts of

@@ -38,7 +38,10 @@ type PathWriter struct {
 	Slot int
 	// Since exceeds the CreateIndex of exactly those replicas that are older than the slot's arrival on
 	// the node. It is 0 if the slot ran there before the path was recorded.
-	Since uint64
+	Since  uint64
+	Writer Writer
+	// ReleasedAt is when the branch stopped declaring the service. It is written from FormatRelease6 on.
+	ReleasedAt time.Time
 }
 
 // PathContent is the result of checking a host path on a node.
@@ -250,7 +253,10 @@ func (w *encoder) hostPath(h HostPath) *jacov1.HostPath {
 	return &jacov1.HostPath{
 		Node: h.Node, Path: w.text(h.Path), Content: string(h.Content), Claim: h.Claim, Era: w.time(h.Era), Missing: h.Missing, ModifyIndex: h.ModifyIndex,
 		Writers: each(h.Writers, func(p PathWriter) *jacov1.PathWriter {
-			return &jacov1.PathWriter{Deployment: p.Deployment, Service: p.Service, Slot: int64(p.Slot), Since: p.Since}
+			return &jacov1.PathWriter{
+				Deployment: p.Deployment, Service: p.Service, Slot: int64(p.Slot), Since: p.Since,
+				Writer: w.writer(p.Writer), ReleasedAt: w.time(p.ReleasedAt),
+			}
 		}),
 	}
 }
@@ -260,7 +266,13 @@ func (r *decoder) hostPath(m *jacov1.HostPath) HostPath {
 		Node: m.GetNode(), Path: m.GetPath(), Content: PathContent(m.GetContent()), Claim: m.GetClaim(), Era: r.time(m.GetEra()), Missing: m.GetMissing(),
 		ModifyIndex: m.GetModifyIndex(),
 		Writers: each(m.GetWriters(), func(p *jacov1.PathWriter) PathWriter {
-			return PathWriter{ServiceKey: ServiceKey{Deployment: p.GetDeployment(), Service: p.GetService()}, Slot: int(p.GetSlot()), Since: p.GetSince()}
+			return PathWriter{
+				ServiceKey: ServiceKey{Deployment: p.GetDeployment(), Service: p.GetService()},
+				Slot:       int(p.GetSlot()),
+				Since:      p.GetSince(),
+				Writer:     r.writer(p.GetWriter()),
+				ReleasedAt: r.time(p.GetReleasedAt()),
+			}
 		}),
 	}
 }

@@ -48,6 +48,7 @@ type Volume struct {
 	VolumeCopy
 	Lineage
 	Binding Binding
+	Backing Backing
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -155,6 +156,8 @@ type VolumeReport struct {
 	// from. They are reported from formatLineage on.
 	Parent string
 	AsOf   time.Time
+	// Backing is zero if the report does not include it.
+	Backing Backing
 }
 
 // Kind implements Command.
@@ -189,6 +192,8 @@ func (v *Volume) check() error {
 		return fmt.Errorf("%w: volume %s: path of %d characters", ErrInvalid, v.DockerName, len(v.Target))
 	case len(v.Path) > maxVolumeTarget || len(v.Parent) > 2*maxVolumeName:
 		return fmt.Errorf("%w: volume %s: its path or parent is too long", ErrInvalid, v.DockerName)
+	case len(v.Backing.Device) > maxVolumeTarget || len(v.Backing.Driver) > maxVolumeTarget:
+		return fmt.Errorf("%w: volume %s: its driver or device is too long", ErrInvalid, v.DockerName)
 	case v.Slot < 0 || v.Size < 0:
 		return fmt.Errorf("%w: volume %s: slot %d, size %d", ErrInvalid, v.DockerName, v.Slot, v.Size)
 	case v.State != VolumePlanned && v.State != VolumePresent && v.State != VolumeMissing && !v.IsCopy():
@@ -328,6 +333,9 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	}
 	if planned && !r.AsOf.IsZero() {
 		v.Origin, v.Parent, v.AsOf = OriginBackup, r.Parent, r.AsOf
+	}
+	if r.Backing != (Backing{}) {
+		v.Backing = r.Backing
 	}
 	if r.Size != 0 && !v.IsFollowing() {
 		v.Size = r.Size

@@ -101,7 +101,9 @@ func readUsername(v *value, name string, rep *report) string {
 func readPassword(v *value, name string, rep *report) string {
 	rep.expect(name, yamlschema.Of(yamlschema.String))
 	if rep.plaintextSecrets {
-		if v.shape != scalar || v.text == "" || strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
+		if v.shape == scalar && v.text == "" {
+			rep.addf(v.line, name, "is empty, and must be the plaintext secret")
+		} else if v.shape != scalar || strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
 			rep.addf(v.line, name, "must be the plaintext secret, not encrypted")
 		}
 		return v.text

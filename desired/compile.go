@@ -283,6 +283,8 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	b.applyPlacement(&s, svc, over)
 	b.applyUpdateConfig(&s, svc)
 	s.Restart, s.Drain, s.ReplaceUnhealthy = b.restart(svc), b.drain(svc), readReplaceUnhealthy(b, svc)
+	s.LeaveData = readPathList(b, svc, LeaveDataField)
+	s.ShareWrites = readPathList(b, svc, ShareWritesField)
 	if triggers := b.triggers[svc.Name]; triggers != nil {
 		b.applyTriggers(&s, triggers, over)
 	}

@@ -56,6 +56,8 @@ func TestNoFieldIsInvented(t *testing.T) {
 		"volumes.*.x-jaco-home":               true,
 		"volumes.*.x-jaco-node":               true,
 		"services.*.x-jaco-replace-unhealthy": true,
+		"services.*.x-jaco-leave-data":        true,
+		"services.*.x-jaco-share-writes":      true,
 		"services.*.x-jaco-drain":             true,
 		"services.*.x-jaco-timeout":           true,
 		"services.*.x-jaco-update":            true,

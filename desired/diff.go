@@ -87,6 +87,8 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"depends_on":            {a.DependsOn, b.DependsOn},
 		"x-jaco-drain":          {a.Drain, b.Drain},
 		replaceUnhealthyField:   {a.ReplaceUnhealthy, b.ReplaceUnhealthy},
+		LeaveDataField:          {a.LeaveData, b.LeaveData},
+		ShareWritesField:        {a.ShareWrites, b.ShareWrites},
 		"x-jaco-timeout":        {a.Timeout, b.Timeout},
 		"x-jaco-backup":         {backupsOf(old, &a.Container), backupsOf(new, &b.Container)},
 		"rebalance":             {!a.NoRebalance, !b.NoRebalance},

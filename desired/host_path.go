@@ -87,17 +87,17 @@ func (d *Deployment) WritesPath(s *Service, hostPath string) bool {
 
 // MayHoldData reports whether a host path can hold data that exists on only one node.
 func (c *Cluster) MayHoldData(hostPath string) bool {
-	contains := func(dir string) bool { return pathWithin(hostPath, dir) }
+	contains := func(dir string) bool { return PathWithin(hostPath, dir) }
 	system := slices.Contains(systemPaths, hostPath) || slices.ContainsFunc(systemTrees, contains) && !contains(removableDisks)
 	socket := strings.HasSuffix(hostPath, ".sock") || strings.HasSuffix(hostPath, ".socket")
 	return len(hostPath) <= MaxHostPath && !system && !socket && !slices.ContainsFunc(c.SharedPaths, contains)
 }
 
 // PathsOverlap reports whether two clean, absolute paths are equal, or one is inside the other.
-func PathsOverlap(a, b string) bool { return pathWithin(a, b) || pathWithin(b, a) }
+func PathsOverlap(a, b string) bool { return PathWithin(a, b) || PathWithin(b, a) }
 
-// pathWithin reports whether a path is equal to dir or inside it.
-func pathWithin(p, dir string) bool {
+// PathWithin reports whether a path is equal to dir or inside it.
+func PathWithin(p, dir string) bool {
 	return strings.HasPrefix(p, dir) && (len(p) == len(dir) || dir == "/" || p[len(dir)] == '/')
 }
 

@@ -78,3 +78,18 @@ func (d *Deployment) HostRoots(privileges []string) map[string]string {
 	}
 	return roots
 }
+
+// MissingBind returns the need for a bind mount of a host path or of its parent, if the granted privileges lack it. Otherwise
+// it returns nil.
+func (d *Deployment) MissingBind(hostPath string, granted []string) *Need {
+	options := Options{Privileges: granted}
+	var found *Need
+	for i := range d.Needs {
+		n := &d.Needs[i]
+		source, isBind := strings.CutPrefix(n.Privilege, privilegeBind)
+		if isBind && PathWithin(hostPath, source) && !options.grants(*n) && (found == nil || len(n.Privilege) > len(found.Privilege)) {
+			found = n
+		}
+	}
+	return found
+}

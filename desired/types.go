@@ -139,6 +139,10 @@ type Service struct {
 	Drain *time.Duration
 	// ReplaceUnhealthy is nil unless the compose file sets x-jaco-replace-unhealthy.
 	ReplaceUnhealthy *ReplaceUnhealthy `json:",omitempty"`
+	// LeaveData lists the paths in the container whose earlier data the service no longer needs (x-jaco-leave-data).
+	LeaveData []string `json:",omitempty"`
+	// ShareWrites lists the host paths to which other deployments may write too (x-jaco-share-writes).
+	ShareWrites []string `json:",omitempty"`
 	// TemplateLabels are the values of .Service.Labels in templates. The map is nil if the service
 	// uses no templates; see Expand.
 	TemplateLabels map[string]string `json:",omitempty"`

@@ -125,11 +125,16 @@ func (d *Deployment) VolumePlace(volume string) string {
 }
 
 // Place describes the position of a volume's settings in the file, and how to create the file.
-func (f SettingsFile) Place(volume string) string {
+func (f SettingsFile) Place(volume string) string { return f.place("volumes." + volume) }
+
+// ServicePlace is like Place, for the settings of a service.
+func (f SettingsFile) ServicePlace(service string) string { return f.place("services." + service) }
+
+func (f SettingsFile) place(key string) string {
 	if f.Overlay == "" {
-		return fmt.Sprintf("under volumes.%s in %s", volume, f.Path)
+		return fmt.Sprintf("under %s in %s", key, f.Path)
 	}
-	return fmt.Sprintf("under volumes.%s in %s (create that file, and set `files: [%s]` in %s)", volume, f.Path, strings.Join(f.Files, ", "), f.Overlay)
+	return fmt.Sprintf("under %s in %s (create that file, and set `files: [%s]` in %s)", key, f.Path, strings.Join(f.Files, ", "), f.Overlay)
 }
 
 // RemovalAdvice describes how to remove settings of a volume in the SettingsFile. An environment

@@ -87,13 +87,13 @@ func (as *actions) retryRequested() {
 	for _, name := range slices.Sorted(maps.Keys(waiting)) {
 		q, a := waiting[name], as.accepted.Deployments[name]
 		st := as.in.statusOf(name)
-		if as.in.frozen[name] || as.out.writesStatus(name) || a.RolledBack(st) && (!a.CanRetry(st) || !as.readyForRetry(name, q.CreateIndex)) {
+		if as.in.frozen[name] || as.out.writesStatus(name) || a.RunsEarlierRevision(st) && (!a.CanRetry(st) || !as.readyForRetry(name, q.CreateIndex)) {
 			continue
 		}
 		if as.awaitsNewPull(name, q.CreateIndex) {
 			continue
 		}
-		if a.RolledBack(st) {
+		if a.RunsEarlierRevision(st) {
 			st = verified.Retried(st)
 		}
 		st.Request = q.ID

@@ -23,16 +23,37 @@ type dataHolds struct {
 
 // DataGate returns the gate for the records and the view.
 func (in *Input) DataGate() *verified.DataGate {
-	return verified.NewDataGate(in.Witness(in.View), verified.DataState{
-		Statuses: in.Deployments, Replicas: in.Replicas, Volumes: in.Volumes, HostPaths: in.HostPaths, Now: in.Now,
-	})
+	return verified.NewDataGate(in.Witness(in.View), in.holdState())
+}
+
+func (in *Input) holdState() verified.HoldState {
+	return verified.HoldState{
+		Format:    in.Format,
+		Era:       in.Era,
+		Now:       in.Now,
+		Nodes:     in.Nodes,
+		Statuses:  in.Deployments,
+		Services:  in.Services,
+		Replicas:  in.Replicas,
+		Volumes:   in.Volumes,
+		HostPaths: in.HostPaths,
+		Results:   in.BackupResults,
+	}
 }
 
 // checkData runs the gate, and updates in.Deployments with the holds that begin or end. It also removes each removed
 // deployment from in.View, unless that deployment keeps running for a held deployment.
 func checkData(in *Input) *dataHolds {
 	h := &dataHolds{gate: in.DataGate(), byDeployment: map[string]*verified.DataHold{}, sources: map[string]string{}}
-	if in.readOnly { // the view may lack deployments, so only the recorded holds are reliable
+	if in.readOnly { // the view may lack deployments, so only the recorded holds and the waits for host paths are reliable
+		for name := range in.View.Deployments {
+			if len(in.HostPaths) == 0 {
+				break
+			}
+			if hold := h.gate.Check(name); hold.AwaitsHostPaths() {
+				h.byDeployment[name] = hold
+			}
+		}
 		*in.View = *in.View.WithoutRemoved(func(name string) bool {
 			return slices.ContainsFunc(in.Services, func(s cluster.Service) bool { return s.Deployment == name })
 		})
@@ -90,7 +111,8 @@ func (h *dataHolds) mustStop(in *Input, name string) bool {
 
 // hasFailed reports whether a revision is rolled back for another reason than a recorded hold.
 func hasFailed(a *verified.Accepted, s cluster.DeploymentStatus) bool {
-	return a.RolledBack(s) && (len(s.Awaits) == 0 || s.OnRequest)
+	state := a.State(s)
+	return state == verified.Failed || state == verified.Withdrawn
 }
 
 // update records in the status of a deployment whether its newest revision is held.
@@ -101,16 +123,19 @@ func (h *dataHolds) update(in *Input, name string) {
 	}
 	status := was
 	why, awaits := h.reason(in, a, was)
-	// The hold of a service's own volume ends only with a commit, because no plan has shown what would happen otherwise.
-	waitedForOthers := len(was.Awaits) > 0 && was.RolledBack == a.Revision && !was.OnRequest && was.FailedService == ""
+	// A hold that needs a commit outlasts its cause, because no plan has shown what would happen otherwise.
+	endsWithoutCommit := a.State(was) == verified.Held && was.FailedService == ""
+	// Without Awaits, the record of an earlier revision's hold would look like a failure.
+	isSuperseded := len(was.Awaits) > 0 && was.RolledBack != a.Revision && !was.OnRequest
+	hold := h.byDeployment[name]
 	switch {
-	case why != "" && canRollBack(in, a, was):
+	case why != "" && canRollBack(in, a, was) && mustRecord(hold, in.Format, endsWithoutCommit):
 		status = verified.Retried(status)
 		status.RolledBack, status.Failure, status.OnRequest = a.Revision, why, false
-		if hold := h.byDeployment[name]; hold != nil {
-			status.FailedService = hold.Volumes[0].Service
-		}
-	case waitedForOthers && !a.Removed: // a removed deployment never rolls forward
+		status.FailedService = hold.NeedsCommit()
+	case why == "" && a.State(was) == verified.Held && !endsWithoutCommit:
+		awaits = was.Awaits
+	case endsWithoutCommit && !a.Removed, isSuperseded: // a removed deployment never rolls forward
 		status = verified.Retried(status)
 	}
 	status.Awaits = awaits
@@ -127,6 +152,15 @@ func (h *dataHolds) update(in *Input, name string) {
 	}
 }
 
+// mustRecord reports whether to record a hold as a rollback. The hold is nil for a deployment that keeps running for another.
+// A wait for host paths freezes the changed services instead if it is brief, or if the log could not show later that it may end.
+func mustRecord(hold *verified.DataHold, format uint32, isRecorded bool) bool {
+	if hold != nil && hold.NoFallback {
+		return false
+	}
+	return !hold.AwaitsHostPaths() || isRecorded || !hold.IsBrief() && format >= cluster.FormatRelease5
+}
+
 // reason returns why revision a is held, or "", and the value of DeploymentStatus.Awaits.
 func (h *dataHolds) reason(in *Input, a *verified.Accepted, s cluster.DeploymentStatus) (why string, awaits []string) {
 	if hold := h.byDeployment[a.Name]; hold != nil {
@@ -138,7 +172,7 @@ func (h *dataHolds) reason(in *Input, a *verified.Accepted, s cluster.Deployment
 		return "", nil
 	}
 	hold := h.byDeployment[waiting]
-	return fmt.Sprintf("it releases a volume that %s may need: %s", in.View.DisplayName(waiting), hold), hold.Awaits
+	return fmt.Sprintf("it releases data that %s may need: %s", in.View.DisplayName(waiting), hold), hold.Awaits
 }
 
 // canRollBack reports whether an earlier revision can run in place of revision a, and the log format can record that.
@@ -153,19 +187,21 @@ func (h *dataHolds) record(rs *rollbacks) {
 		a := rs.accepted.Deployments[status.Name]
 		was := slices.IndexFunc(rs.recorded, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name && d.RolledBack == a.Revision })
 		if status.RolledBack == a.Revision && was < 0 {
-			rs.recordRollbackEvent(a, status, "")
+			rs.out.event(cluster.EventRolledBack, a, fmt.Sprintf("revision %s of %s is held, and revision %s keeps running: %s",
+				a.Revision.Short(), rs.accepted.DisplayName(a.Name), status.Converged.Short(), status.Failure))
 		}
 	}
 }
 
 // waitOf returns why a service must not start, or "". It concerns a held revision that no earlier revision replaces. Of
-// that revision, only the services that already have replicas and do not mount a held volume may run.
+// that revision, only the services that already have replicas and are not affected by the hold may run.
 func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse) string {
 	hold := h.byDeployment[s.key.Deployment]
 	if hold == nil || s.accepted.Revision != accepted.Deployments[s.key.Deployment].Revision {
 		return ""
 	}
-	if len(s.replicas) > 0 && !slices.ContainsFunc(uses, func(u volumeUse) bool { return hold.Holds(u.DockerName) }) {
+	isAffected := hold.HoldsService(s.key.Service) || slices.ContainsFunc(uses, func(u volumeUse) bool { return hold.Holds(u.DockerName) })
+	if len(s.replicas) > 0 && !isAffected || hold.AwaitsHostPaths() { // see rolloutWaits.freeze
 		return ""
 	}
 	return hold.String()
@@ -188,7 +224,8 @@ func (h *dataHolds) bind(copies map[string][]*volumeCopy, format uint32) {
 		binding := h.gate.Of(engine)
 		for _, d := range all {
 			if d.Binding != binding && binding.State != "" {
-				d.Binding, d.changed = binding, d.changed || format >= cluster.FormatRelease5
+				d.changed = d.changed || d.Binding.ForFormat(format) != binding.ForFormat(format)
+				d.Binding = binding
 			}
 		}
 	}

@@ -129,6 +129,9 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 	if p.in.Format < cluster.FormatRelease2 {
 		return blocked + "not all nodes run a version of jacod that supports it (see jaco status nodes)"
 	}
+	if l.node.availability == desired.NodeDrain { // the node is probably off for maintenance, and has the newest data
+		return fmt.Sprintf("failover is suspended while node %s is drained; if the node is lost, end its drain in cluster.yaml to start the failover", l.node.name)
+	}
 	for _, d := range l.sets {
 		v := l.failoverOf(d)
 		switch {

@@ -82,8 +82,7 @@ func Health(in Input) []DeploymentHealth {
 		if d.State == status.HealthSuspended && slices.ContainsFunc(p.services.of(name), (*service).triggered) {
 			d.State = status.HealthHealthy
 		}
-		p.reportHold(d)
-		p.pathHolds.report(d, p.services, p.nodes)
+		p.waits.report(d, p.services)
 	}
 	p.rollbacks.reportRollbacks(byName)
 	all := make([]DeploymentHealth, 0, len(byName))

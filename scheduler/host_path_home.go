@@ -416,7 +416,9 @@ func (h *hostPaths) pin(s *service, sl *slot) {
 	home, last := h.home(u, sl.number), u.newest(sl.number)
 	runs := last != nil && active(last) && !last.Stop && last.SpecHash == s.spec.SpecHash
 	if last == nil {
-		home.wait = cmp.Or(h.awaitsRemoval(u), home.wait)
+		home.wait = cmp.Or(h.awaitsRemoval(u), h.awaitsWriter(u), home.wait)
+	} else if last.SpecHash != s.spec.SpecHash {
+		home.wait = cmp.Or(h.awaitsWriter(u), home.wait)
 	}
 	switch {
 	case (home.node != "" || home.wait.text != "") && h.tolerates(u, last) && (sl.pin == "" || sl.pin == last.Node):

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // hostPaths indexes the records of host paths, and the services that mount them, during a pass. It
@@ -114,7 +116,7 @@ func (h *hostPaths) index(in *Input, accepted *verified.View, nodes []node, serv
 	}
 }
 
-// hasLeft reports whether a service has run a converged revision without a path that no service mounts any more. The
+// hasLeft reports whether a service has run a converged revision without a path that no service writes to any more. The
 // path then no longer has the service's data. The service may be nil.
 func (h *hostPaths) hasLeft(s *service, path string) bool {
 	if s == nil || s.spec == nil || !s.converged || s.spec.Mode == desired.Global || !h.in.View.Cluster.MayHoldData(path) {
@@ -127,7 +129,7 @@ func (h *hostPaths) hasLeft(s *service, path string) bool {
 	for _, r := range s.replicas {
 		newest = laterReplica(newest, r)
 	}
-	return newest != nil && newest.SpecHash == s.spec.SpecHash && !newest.StartedAt.IsZero() && !h.in.View.MountsPath(path)
+	return newest != nil && newest.SpecHash == s.spec.SpecHash && !newest.StartedAt.IsZero() && !h.in.View.WritesPath(path)
 }
 
 // add inserts a record into the indexes.
@@ -275,12 +277,38 @@ func (r *pathRecord) removeWriters(matches func(cluster.PathWriter) bool) {
 // record adds the changed records to the plan.
 func (h *hostPaths) record(out *builder) {
 	for _, r := range h.used {
+		if h.in.Format >= cluster.FormatRelease6 {
+			h.describeWriters(r)
+		}
 		if r.changed && h.in.Format >= cluster.FormatRelease4 {
 			out.plan.HostPaths = append(out.plan.HostPaths, r.HostPath)
 			out.expect[expectKey{cluster.ExpectHostPath, r.Key()}] = r.ModifyIndex
 		}
 	}
 	slices.SortFunc(out.plan.HostPaths, comparePaths)
+}
+
+// describeWriters records the image and the mount path of each writer of r, and when its service left the branch. The
+// verified.DataGate needs them once the service's revisions are gone.
+func (h *hostPaths) describeWriters(r *pathRecord) {
+	for i, old := range r.Writers {
+		w := old
+		if a := h.in.View.Deployments[w.Deployment]; a != nil && a.Desired != nil && a.Desired.Service(w.Service) != nil {
+			w.ReleasedAt = time.Time{}
+			for _, m := range verified.DataMounts(a.Desired, a.Desired.Service(w.Service)) {
+				if m.HostPath == r.Path {
+					w.Writer = m.Writer
+				}
+			}
+		} else if w.ReleasedAt.IsZero() && w.Writer != (cluster.Writer{}) {
+			w.ReleasedAt = h.in.Now
+		}
+		if w != old {
+			r.Writers = slices.Clone(r.Writers) // the state owns the slice
+			r.Writers[i] = w
+			r.changed = true
+		}
+	}
 }
 
 func comparePaths(a, b cluster.HostPath) int {
@@ -305,4 +333,31 @@ func nodesOf(records []*pathRecord, matches func(*pathRecord) bool) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(nodes))
+}
+
+// awaitsWriter returns a reason to wait if u has a verified.WriteConflict with a replica that has not ended. The gate compares
+// only the newest revisions, but that replica's deployment may be held or rolled back.
+func (h *hostPaths) awaitsWriter(u *pathUser) reason {
+	if u.accepted.Rules < signing.RulesRelease6 || !u.isWriter() {
+		return reason{}
+	}
+	view := h.in.View
+	own := verified.Spec{Deployment: u.accepted.Desired, Service: u.spec}
+	for i := range h.in.Replicas {
+		r := &h.in.Replicas[i]
+		if !active(r) || r.Deployment == u.key.Deployment || u.named != "" && u.named != r.Node {
+			continue
+		}
+		spec, a := view.Spec(r.Deployment, r.Service, r.SpecHash)
+		if spec == nil {
+			continue
+		}
+		for _, c := range verified.WriteConflicts(view.Environments, own, verified.Spec{Deployment: a.Desired, Service: spec}) {
+			if u.writes(c.Own.HostPath) && !u.accepted.AlreadyWrites(h.in.statusOf(u.key.Deployment), &c.Own) {
+				return reasonf(cluster.ServiceVolumeUnavailable,
+					"host path %s is still in use by %s; see `jaco status`", c.Own.HostPath, c.OtherName(view.Environments))
+			}
+		}
+	}
+	return reason{}
 }

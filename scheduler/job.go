@@ -126,7 +126,7 @@ func (rs *rollbacks) rolledBackWithoutRerun(s *service, r, later *cluster.Replic
 		return false
 	}
 	return slices.ContainsFunc(rs.in.Deployments, func(d cluster.DeploymentStatus) bool {
-		return d.Name == s.key.Deployment && rs.accepted.Deployments[d.Name].RolledBack(d)
+		return d.Name == s.key.Deployment && rs.accepted.Deployments[d.Name].RunsEarlierRevision(d)
 	})
 }
 

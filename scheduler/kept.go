@@ -171,7 +171,7 @@ func (rs *rollbacks) recordKept() {
 	for _, d := range changed {
 		rs.out.status(d)
 		a, was := rs.accepted.Deployments[d.Name], before[d.Name]
-		if !a.RolledBack(d) || !a.RolledBack(was) {
+		if !a.RunsEarlierRevision(d) || !a.RunsEarlierRevision(was) {
 			continue
 		}
 		if change := keptChange(a.RollbackTarget(was), a.RollbackTarget(d)); change != "" {

@@ -188,10 +188,13 @@ func TestGateFindsItsData(t *testing.T) {
 
 func TestGateRunsAgainOnlyForExchangedVolume(t *testing.T) {
 	m := newGatedShop(t)
-	m.commit("", dbService("v2", volume("logs")), gateService("v1"), gated("v1"))
+	logs := func(s *desired.Service) {
+		s.Container.Mounts = append(s.Container.Mounts, desired.Mount{Kind: desired.VolumeMount, Volume: "logs", Target: "/logs"})
+	}
+	m.commit("", dbService("v2", logs), gateService("v1"), gated("v1"))
 	m.run()
 	m.wantStarts("v1-migrate", 1)
-	m.commit("", svc("db", "v3", 1, volume("logs"), volume("copy")), gateService("v1"), gated("v1"))
+	m.commit("", svc("db", "v3", 1, logs, volume("copy")), gateService("v1"), gated("v1"))
 	m.options("shop", desired.Volume{Name: "copy", Engine: "restored"})
 	m.run()
 	m.wantStarts("v1-migrate", 2)

@@ -25,11 +25,9 @@ type pass struct {
 	paths    *hostPaths
 	// lost holds the replicas that this plan marks as lost. They are modified copies of the input,
 	// so the rest of the pass sees them as final.
-	lost map[*cluster.Replica]bool
-	// backupHolds are the deployments whose newest revision waits for a backup.
-	backupHolds map[string]*verified.BackupHold
-	pathHolds   pathHolds
-	holds       *dataHolds
+	lost  map[*cluster.Replica]bool
+	waits rolloutWaits
+	holds *dataHolds
 
 	mesh         *meshPass
 	images       *imageChecker
@@ -81,15 +79,14 @@ func newPass(in Input) *pass {
 	p := connectParts(&in)
 	p.rollbacks.findKept()
 	p.holds = checkData(&in)
-	p.rollbacks.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
-	in.View = in.View.InForce(in.Deployments).WithoutHeld(p.backupHolds)
-	p.pathHolds = PathHolds(in)
-	in.View = in.View.WithoutPathHolds(p.pathHolds)
+	p.rollbacks.blamed = blamedServices(in)
+	backupHolds := activeHolds(in)
+	p.waits = newRolloutWaits(&in, backupHolds, p.holds)
+	in.View = in.View.InForce(in.Deployments).WithoutHeld(backupHolds)
 	p.indexNodes()
 	p.actions.index()
 	p.indexServices(indexed)
-	p.freezeHeld()
-	p.pathHolds.freeze(p.services)
+	p.waits.freeze(p.services)
 	p.freezeQuarantined()
 	p.services.indexNetworkUsers()
 	p.paths.index(p.in, p.accepted, p.nodes.all, p.services)

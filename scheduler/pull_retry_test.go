@@ -39,7 +39,7 @@ func (m *rollbackSim) failPulls(spec string) {
 
 func (m *rollbackSim) isHeld() bool {
 	status := m.statuses["shop"]
-	return status != nil && m.view.Deployments["shop"].RolledBack(*status)
+	return status != nil && m.view.Deployments["shop"].RunsEarlierRevision(*status)
 }
 
 func (m *rollbackSim) wantHeld(want bool) {

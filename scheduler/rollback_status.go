@@ -17,7 +17,8 @@ import (
 func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 	for _, d := range rs.in.Deployments {
 		a, h := rs.accepted.Deployments[d.Name], byName[d.Name]
-		if !a.RolledBack(d) {
+		state := a.State(d)
+		if state == verified.Current {
 			continue
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
@@ -29,7 +30,8 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			Summary: fmt.Sprintf("revision %s is held", d.RolledBack.Short()), Details: parts,
 			Running: running + ", " + cluster.JoinReasons(string(h.State), h.Reason),
 		}
-		if len(d.Awaits) == 0 { // otherwise the failure has the remedies
+		p.Blocked = state == verified.Held && d.FailedService == ""
+		if state != verified.Held { // otherwise the failure has the remedies
 			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
 		}
 		lines := append([]string{p.Summary + ": " + parts[0], p.Running}, parts[1:]...)
@@ -40,10 +42,10 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			p.Running = cluster.JoinReasons(running, "all services have their replicas", h.Reason)
 		}
 		h.Reason, h.Problem = strings.Join(lines, "\n"), p
-		switch {
-		case d.OnRequest:
+		switch state {
+		case verified.Withdrawn:
 			h.Code = status.CodeRolledBackOnRequest
-		case len(d.Awaits) > 0:
+		case verified.Held:
 			h.State, h.Code = status.HealthDegraded, status.CodeDataHeld
 		default:
 			h.State, h.Code = status.HealthDegraded, status.CodeRolledBack

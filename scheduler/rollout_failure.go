@@ -121,7 +121,7 @@ func blamedServices(in Input) map[cluster.ServiceKey]string {
 	blamed := map[cluster.ServiceKey]string{}
 	for _, s := range in.Deployments {
 		a := in.View.Deployments[s.Name]
-		if !a.RolledBack(s) || a.Desired == nil {
+		if !a.RunsEarlierRevision(s) || a.Desired == nil {
 			continue
 		}
 		name := s.BlamedService()

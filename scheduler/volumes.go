@@ -427,9 +427,7 @@ func (p *pass) recordVolumes() {
 			return
 		}
 		record := d.Volume
-		if p.in.Format < cluster.FormatRelease5 {
-			record.Binding = cluster.Binding{}
-		}
+		record.Binding = record.Binding.ForFormat(p.in.Format)
 		p.out.volume(&record)
 	}
 }

@@ -21,6 +21,9 @@ const (
 	// commit. A revision also no longer ends a requested rollback unless it changes what would run.
 	// It adds Trust.CombineApprovals and Change.RevertedBy, and a signer no longer waits for their own moved files.
 	RulesRelease5
+	// RulesRelease6 approves the same changes as RulesRelease5. A revision that it accepts waits if a service would leave
+	// its data, or would become a second writer of a host path.
+	RulesRelease6
 )
 
 // ruleSet is the behavior that a version of the rules selects. Only this file compares versions. To

@@ -33,6 +33,7 @@ func Deps() agent.Deps {
 			LastLines:         &lineFiles{},
 			SavedLogs:         &logFiles{},
 			HostNames:         &list[agent.HostName]{},
+			AwaitedProjects:   &list[string]{},
 			StoppedAtShutdown: func() []string { return nil },
 			Isolation:         &leader{},
 			RouteLocally:      func([]cluster.ReplicaReport) {},

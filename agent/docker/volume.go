@@ -68,7 +68,7 @@ func (e *Engine) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
 		// The field Empty matters only for volumes that an earlier cluster left behind, so do not
 		// open other volumes.
 		left := v.Labels[engine.LabelCluster] != "" && v.Labels[engine.LabelCluster] != e.cluster
-		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Labels: v.Labels, Empty: left && isEmpty(v), Mark: markOf(v)})
+		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels, Empty: left && isEmpty(v), Mark: markOf(v)})
 	}
 	return out, nil
 }

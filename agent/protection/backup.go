@@ -159,8 +159,9 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	if in.Format >= cluster.FormatRelease3 {
 		results := snapshot.BackupResults()
 		if view.BacksUpBeforeUpdate() {
-			sources := view.WithPathSources(in.Volumes, in.HostPaths)
-			in.Holds = view.BackupHolds(verified.HoldState{Format: in.Format, Statuses: statuses, Services: snapshot.Services(), Volumes: sources, Results: results})
+			in.Holds = view.BackupHolds(verified.HoldState{
+				Format: in.Format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.Volumes, HostPaths: in.HostPaths, Results: results,
+			})
 		}
 		in.Open = backup.OpenDemands(snapshot.TagRequests(), in.Holds, results, in.Now)
 	}

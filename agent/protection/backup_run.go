@@ -57,6 +57,9 @@ func (k *backupKeeper) save(ctx context.Context, set backup.Set) (results []save
 			if !r.IsStateBackup() {
 				k.checker.markSaved(context.WithoutCancel(ctx), r.DockerName, saved)
 			}
+			if saved {
+				k.checker.endUnchecked(r.DockerName)
+			}
 		}
 	}()
 	switch r := set.Runs[0]; {

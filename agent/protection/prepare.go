@@ -143,6 +143,9 @@ func (p *preparer) prepareVolume(ctx context.Context, s *Start, v *Volume, recor
 	if err != nil {
 		return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 	}
+	if err := p.checkBacking(ctx, s, v, record); err != nil {
+		return nil, err
+	}
 	if err := p.markInUse(ctx, s.View, v.Name, record); err != nil {
 		return nil, err
 	}

@@ -49,6 +49,11 @@ func newCopyChecker(n *node, lister *backupLister) *copyChecker {
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.
 func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
+	return c.checkCopyWithin(ctx, engineName, revertCheckTimeout)
+}
+
+// checkCopyWithin is checkCopy with a time limit for compareWithTarget.
+func (c *copyChecker) checkCopyWithin(ctx context.Context, engineName string, timeout time.Duration) error {
 	snapshot := c.lister.state.Read()
 	era := snapshot.Era()
 	record := cluster.Volume{Node: c.lister.node, DockerName: engineName, State: cluster.VolumePlanned}
@@ -64,7 +69,7 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 		return err
 	}
 	if !era.Recovered || c.isConfirmed(engineName, era) || era.Created(&record) {
-		return c.compareWithTarget(ctx, snapshot, &record)
+		return c.compareWithTarget(ctx, snapshot, &record, timeout)
 	}
 	mark, err := c.readMark(ctx, engineName)
 	if err != nil || unused(&record) && mark.Discardable() { // the start repeats the restore

@@ -68,13 +68,23 @@ func (c *copyChecker) setTargetCheck(engineName string, result targetCheck) {
 // also reverts the result of earlier checks.
 func (c *copyChecker) checkBeforeBackup(ctx context.Context, engineName string) error {
 	c.setTargetCheck(engineName, targetNotChecked)
-	return c.checkCopy(ctx, engineName)
+	return c.checkCopyWithin(ctx, engineName, backupCheckTimeout)
+}
+
+// backupCheckTimeout limits the reading of the target before a backup. Unlike a start, a backup can wait for a slow target.
+const backupCheckTimeout = 10 * time.Minute
+
+// endUnchecked records that a backup has succeeded, so that another backup would reveal nothing.
+func (c *copyChecker) endUnchecked(engineName string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.unchecked, engineName)
 }
 
 // compareWithTarget returns an error if the target has a backup of a copy that is newer than the copy. That
 // reveals a revert that included the cluster's state. It reads the target once after jacod starts. An
 // unreadable target is no error, because a restart must not depend on it.
-func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
+func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, held *cluster.Volume, timeout time.Duration) error {
 	view := c.lister.views.View()
 	deployment, v := backedUpVolume(view, held.DockerName)
 	if v == nil || c.targetCheck(held.DockerName) != targetNotChecked {
@@ -84,7 +94,7 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	if err != nil || c.syncedAt(ctx, held).IsZero() {
 		return nil //nolint:nilerr // status reports the unknown target
 	}
-	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w := verified.NewWitness(snapshot, view, time.Now())
 	listed := c.lister.readInto(limited, w, target, cluster.DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
@@ -97,9 +107,7 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 		}
 	}
 	if why != "" {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.unchecked, held.DockerName)
+		c.endUnchecked(held.DockerName)
 		return errors.New(why)
 	}
 	result := targetChecked

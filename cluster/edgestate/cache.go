@@ -58,7 +58,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),
 		}
 	}
-	c.accepted, c.statuses, c.mayHold = accepted, statuses, accepted.MayHold(s)
+	c.accepted, c.statuses, c.mayHold = accepted, statuses, accepted.BacksUpBeforeUpdate()
 }
 
 // members holds State.Nodes, with the inputs from which it was computed.

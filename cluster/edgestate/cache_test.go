@@ -112,7 +112,7 @@ func recordFeatures(seen map[string]bool, h *history, e *State, message []byte) 
 	s := h.State.Read()
 	record("hold", verified.ScheduledView(s, h.view).Deployments["b"] != h.view.Deployments["b"] && h.view.InForce(s.DeploymentStatuses()) == h.view)
 	for _, status := range s.DeploymentStatuses() {
-		record("rollback", h.view.Deployments[status.Name].RolledBack(status))
+		record("rollback", h.view.Deployments[status.Name].RunsEarlierRevision(status))
 	}
 }
 

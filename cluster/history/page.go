@@ -153,9 +153,9 @@ func correctOutcomes(s *cluster.Snapshot, newest *verified.Accepted, all []entry
 		switch {
 		case e.commit == recorded.Converged:
 			e.outcome = Deployed
-		case isNewest && newest.RolledBack(recorded) && len(recorded.Awaits) > 0 && !recorded.OnRequest:
+		case isNewest && newest.State(recorded) == verified.Held:
 			e.outcome, e.reason = Held, recorded.Failure
-		case isNewest && newest.RolledBack(recorded) && e.outcome != RolledBack:
+		case isNewest && newest.RunsEarlierRevision(recorded) && e.outcome != RolledBack:
 			e.outcome, e.reason = RolledBack, recorded.Failure
 		case e.outcome != RollingOut:
 		case isNewest && verified.HasPausedRollout(s, newest):

@@ -75,6 +75,8 @@ type Heartbeat struct {
 	EngineLost bool `json:"engine_lost,omitempty"`
 	// ForeignWriter describes a container that JACO did not create and that writes to a replica's data, or is "".
 	ForeignWriter string `json:"foreign_writer,omitempty"`
+	// ForeignWriterOf is the deployment of that replica.
+	ForeignWriterOf string `json:"foreign_writer_of,omitempty"`
 	// Unreported lists the replicas whose latest reports the node has been unable to write to the log for a while.
 	Unreported []string `json:"unreported,omitempty"`
 	// DiskFull is set while the disk of Docker or of the data directory is full. Reason has the details.

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -103,19 +104,26 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 	for i := range after.Services {
 		s := &after.Services[i]
 		old := cmp.Or(before.Service(s.Name), &desired.Service{})
+		for _, path := range s.ShareWrites {
+			if !old.SharesWrites(path) {
+				list = append(list, fmt.Sprintf("service %s may write to host path %s together with other environments (%s)", s.Name, path, desired.ShareWritesField))
+			}
+		}
 		if old.Container.Image != s.Container.Image && !s.Job && slices.ContainsFunc(old.Container.Mounts, func(m desired.Mount) bool {
 			return m.Kind == desired.VolumeMount && !m.ReadOnly
 		}) {
 			list = append(list, fmt.Sprintf("service %s opens its data with another image; check that %s can read what %s has written",
 				s.Name, desired.ShortImage(s.Container.Image), desired.ShortImage(old.Container.Image)))
 		}
-		for _, was := range old.Container.Mounts {
-			holdsData := !was.ReadOnly && (was.Kind == desired.VolumeMount || was.Kind == desired.BindMount)
-			if holdsData && !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
-				return m.Target == was.Target && m.Kind == was.Kind && m.Volume == was.Volume && m.Source == was.Source && m.Subpath == was.Subpath
-			}) {
-				list = append(list, fmt.Sprintf("service %s no longer sees the data that it has in %s", s.Name, was.Target))
-			}
+	}
+	for _, s := range verified.Switches(before, after) {
+		v := before.Volume(cmp.Or(s.Mount, &desired.Mount{}).Volume)
+		isReplacedVolume := v != nil && v.EngineName(before.Name) == s.From.Volume && s.To.Volume != s.From.Volume // see volumeDangers
+		switch {
+		case s.OnlyReadOnly():
+			list = append(list, fmt.Sprintf("service %s can no longer write to the data that it has in %s", s.Service.Name, s.From.Target))
+		case !isReplacedVolume && !s.Copies(after):
+			list = append(list, fmt.Sprintf("service %s no longer sees the data that it has in %s", s.Service.Name, s.From.Target))
 		}
 	}
 	return list

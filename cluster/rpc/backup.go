@@ -12,7 +12,9 @@ type BackupKey struct {
 	Target   string
 	Password string
 	Previous []string // passwords that may open older backups
-	Problem  string   // why the passwords cannot be decrypted, or ""
+	// StorageKey is the S3 secret key or the SFTP private key. It is "" if the target has none, or if the node is older.
+	StorageKey string
+	Problem    string // why the passwords cannot be decrypted, or ""
 }
 
 // String implements fmt.Stringer.
@@ -40,7 +42,7 @@ func (s *Server) BackupKeys(ctx context.Context, _ *jacov1.BackupKeysRequest) (*
 			out.Failed = append(out.Failed, &jacov1.BackupKeyFailure{Target: k.Target, Problem: k.Problem})
 			continue
 		}
-		out.Keys = append(out.Keys, &jacov1.BackupKey{Target: k.Target, Password: k.Password, PreviousPasswords: k.Previous})
+		out.Keys = append(out.Keys, &jacov1.BackupKey{Target: k.Target, Password: k.Password, PreviousPasswords: k.Previous, StorageKey: k.StorageKey})
 	}
 	return out, nil
 }
@@ -54,7 +56,7 @@ func (c *Client) BackupKeys(ctx context.Context) ([]BackupKey, error) {
 	}
 	var keys []BackupKey
 	for _, k := range in.GetKeys() {
-		keys = append(keys, BackupKey{Target: k.GetTarget(), Password: k.GetPassword(), Previous: k.GetPreviousPasswords()})
+		keys = append(keys, BackupKey{Target: k.GetTarget(), Password: k.GetPassword(), Previous: k.GetPreviousPasswords(), StorageKey: k.GetStorageKey()})
 	}
 	for _, k := range in.GetFailed() {
 		keys = append(keys, BackupKey{Target: k.GetTarget(), Problem: k.GetProblem()})

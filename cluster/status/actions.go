@@ -163,7 +163,7 @@ func retryState(in Input, q *cluster.TagRequest) (TagState, string) {
 		return TagPending, "the retry begins when the rollback has started and the nodes have checked their images"
 	case verified.Overtaken(q, in.View) || recorded.Request != q.ID:
 		return TagDone, "a later commit or retry has followed"
-	case a.RolledBack(recorded):
+	case a.RunsEarlierRevision(recorded):
 		return TagFailed, "the revision was rolled back again: " + recorded.Failure
 	case verified.HasPausedRollout(in.Snapshot, a):
 		return TagFailed, "a rollout is paused again"

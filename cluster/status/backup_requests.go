@@ -47,12 +47,9 @@ func backupRequestStatuses(in Input) []BackupRequest {
 	if in.View == nil {
 		return out
 	}
-	state := verified.HoldState{
-		Format: in.Snapshot.Format(), Statuses: in.Snapshot.DeploymentStatuses(), Services: in.Snapshot.Services(),
-		Volumes: in.View.WithPathSources(in.Snapshot.Volumes(), in.Snapshot.HostPaths()),
-		Results: in.Snapshot.BackupResults(), Nodes: in.Snapshot.Nodes(),
-	}
+	state := verified.NewHoldState(in.Snapshot, in.Now)
 	holds := in.View.BackupHolds(state)
+	state.Volumes = in.View.WithPathSources(state.Volumes, state.HostPaths)
 	for _, name := range slices.Sorted(maps.Keys(holds)) {
 		for _, b := range holds[name].Pending {
 			out = append(out, BackupRequest{Deployment: name, Revision: hashText(holds[name].Revision)}.pending(b))

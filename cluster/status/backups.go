@@ -185,7 +185,7 @@ func volumeBackupStatus(
 	if holder := cluster.BackupSource(in.Snapshot.VolumeCopies(engine), in.Snapshot.HostPaths(), deployment, v); holder != nil {
 		record.Node, since = holder.Node, latestTime(since, holder.CreatedAt)
 	}
-	if next := v.Backup.Schedule.Next(since); record.Node != "" && record.Problem == "" && !next.IsZero() && !v.Backup.Schedule.SkipMissed {
+	if next := v.Backup.Schedule.Next(since); record.Node != "" && record.Problem == "" && !since.IsZero() && !next.IsZero() && !v.Backup.Schedule.SkipMissed {
 		due = next.Add(cluster.DataName{Deployment: deployment, Volume: v.Name}.Jitter(v.Backup.Jitter))
 	}
 	s = backupStatus(in, &record, v.Backup, since)
@@ -197,7 +197,22 @@ func volumeBackupStatus(
 			s.Entries[i].NeedsFormerName = true
 		}
 	}
+	for _, earlier := range view.EarlierPathBackups(records, in.Snapshot.VolumeCopies(desired.BaseVolume(engine)), deployment, v) {
+		s.addEarlier(in, &earlier, v.Backup)
+	}
 	return s, due
+}
+
+// addEarlier lists the backups of a record that the data had under another name.
+func (s *Backup) addEarlier(in Input, record *cluster.Backup, plan *desired.VolumeBackup) {
+	for _, e := range backupStatus(in, record, plan, time.Time{}).Entries {
+		if !slices.ContainsFunc(s.Entries, func(o BackupEntry) bool { return o.At.Equal(e.At) && o.Cluster == e.Cluster }) {
+			e.FormerName = cmp.Or(e.FormerName, cluster.DataName{Deployment: record.Deployment, Volume: record.Volume}.String())
+			e.NeedsFormerName = true
+			s.Entries = append(s.Entries, e)
+		}
+	}
+	slices.SortStableFunc(s.Entries, func(a, b BackupEntry) int { return b.At.Compare(a.At) })
 }
 
 // dueBackup is an element of a list of Backup, whose next backup has been due since the given time.

@@ -141,6 +141,7 @@ func Build(in Input) *Status {
 		status.Unprotected = unprotectedData(in, status.Volumes)
 		addHostPaths(in, status)
 	}
+	addDataWarnings(in, status)
 	addLoginGaps(in, status)
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)
@@ -289,7 +290,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		slices.Sort(state.Signers)
 		state.Signers = slices.Compact(state.Signers) // a signer may have signed several commits
 		running := accepted
-		if accepted.RolledBack(recorded) {
+		if accepted.RunsEarlierRevision(recorded) {
 			running = accepted.RollbackTarget(recorded)
 		}
 		state.Ignored = append(state.Ignored, encryptedFileWarnings(in, name)...)
@@ -314,7 +315,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		}
 	}
 	setSyncAxis(&state, accepted, pending)
-	switch held := accepted.RolledBack(recorded) && !in.View.RetriesPull(recorded); {
+	switch held := accepted.RunsEarlierRevision(recorded) && !in.View.RetriesPull(recorded); {
 	case held && state.Sync == AxisOutOfSync:
 		state.Sync = AxisHeld
 	case held: // the reason is about a later commit or the trust policy, and must not hide the rollback

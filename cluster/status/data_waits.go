@@ -15,40 +15,17 @@ func addDataWaits(in Input, deployments []Deployment) {
 		d := &deployments[i]
 		a := in.View.Deployments[d.Name]
 		waitsForVolume := slices.ContainsFunc(in.Snapshot.ServicesOf(d.Name), func(s cluster.Service) bool { return s.Code() == cluster.ServiceVolumeUnavailable })
-		if a == nil || a.Desired == nil || a.Removed || d.Sync != AxisHeld && !waitsForVolume {
+		isHeld := d.Sync == AxisHeld || in.Health[d.Name].Code == CodeDataHeld
+		if a == nil || a.Desired == nil || a.Removed || !isHeld && !waitsForVolume {
 			continue
 		}
 		if gate == nil {
 			witness = verified.NewWitness(in.Snapshot, in.View, in.Now)
 			witness.RunsWhileDown = func(n *cluster.Node) bool { return runsWhileDown(in, n) }
-			gate = verified.NewDataGate(witness, verified.DataState{
-				Statuses: in.Snapshot.DeploymentStatuses(), Replicas: in.Snapshot.Replicas(), Volumes: witness.Volumes, HostPaths: in.Snapshot.HostPaths(), Now: in.Now,
-			})
+			gate = verified.NewDataGate(witness, verified.NewHoldState(in.Snapshot, in.Now))
 		}
 		if d.DataWaits = gate.Check(d.Name).Verdicts(); d.DataWaits == nil && waitsForVolume {
 			d.DataWaits = witness.UnavailableVolumes(a.Desired, in.Snapshot.Nodes())
 		}
 	}
-	addPathHolds(in, deployments)
-}
-
-// addPathHolds adds the verdicts on host paths.
-func addPathHolds(in Input, deployments []Deployment) {
-	holds := pathHolds(in)
-	for i := range deployments {
-		if hold := holds[deployments[i].Name]; hold != nil {
-			deployments[i].DataWaits = append(deployments[i].DataWaits, hold.Verdict())
-		}
-	}
-}
-
-// pathHolds returns the deployments whose revision waits for content in a host path.
-func pathHolds(in Input) map[string]*verified.PathHold {
-	s := in.Snapshot
-	records := s.HostPaths()
-	if len(records) == 0 || in.View == nil {
-		return nil
-	}
-	statuses := s.DeploymentStatuses()
-	return in.View.InForce(statuses).PathHolds(verified.PathState{Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: s.Services(), HostPaths: records})
 }

@@ -111,7 +111,9 @@ func addHostPaths(in Input, status *Status) {
 	if in.View == nil {
 		return
 	}
-	records, mounts := in.Snapshot.HostPaths(), PathMounts(in.View, in.Snapshot.Replicas())
+	records, replicas := in.Snapshot.HostPaths(), in.Snapshot.Replicas()
+	ignored := ignoredMounts(in, replicas)
+	mounts := withActualPaths(PathMounts(in.View, replicas), ignored)
 	detected := cluster.DetectedPaths(records, in.Snapshot.Nodes())
 	status.Cluster.Warn(CodeDataSplit, SplitPathWarnings(in.View, mounts, detected)...)
 	for i := range records {
@@ -124,15 +126,27 @@ func addHostPaths(in Input, status *Status) {
 		for _, w := range h.Writers {
 			p.Writers = append(p.Writers, slotName(w.ServiceKey, w.Slot))
 		}
+		var isRead, isWritten bool // a mount of a parent does not count
 		for _, m := range mounts {
 			if m.Node == h.Node && desired.PathsOverlap(m.Path, h.Path) {
 				p.UsedBy = append(p.UsedBy, slotName(m.Service, m.Slot))
+				isRead = isRead || desired.PathWithin(m.Path, h.Path)
+				isWritten = isWritten || desired.PathWithin(m.Path, h.Path) && !m.ReadOnly
 			}
 		}
 		slices.Sort(p.Writers)
 		slices.Sort(p.UsedBy)
 		p.UsedBy = slices.Compact(p.UsedBy)
 		p.State, p.Code, p.Reason = hostPathState(in, h, local)
+		isBypassed := slices.ContainsFunc(ignored, func(m ignoredMount) bool { return m.replica.Node == h.Node && m.declared.Options["device"] == h.Path })
+		switch {
+		case p.State == HostPathUnused && p.Code == CodeDataUnused && isWritten:
+			p.State, p.Code, p.Reason = HostPathLive, CodeDataPinned, "its services run only on this node"
+		case p.State == HostPathUnused && p.Code == CodeDataUnused && isRead:
+			p.State, p.Code, p.Reason = HostPathLive, CodeDataRisk, "services read it, but no service writes to it, so its files may be outdated"
+		case isBypassed && !isRead:
+			p.State, p.Code, p.Reason = HostPathUnused, CodeDataRisk, "a volume declares it, but Docker keeps that volume's files elsewhere; see the warning in jaco status"
+		}
 		status.HostPaths = append(status.HostPaths, p)
 	}
 	slices.SortStableFunc(status.HostPaths, func(a, b HostPath) int { return strings.Compare(a.Path, b.Path) })

@@ -188,7 +188,7 @@ func heldJobStatuses(in Input, runs map[cluster.ServiceKey][]cluster.Replica, li
 	var out []Job
 	for key, of := range runs {
 		recorded, _ := in.Snapshot.DeploymentStatus(key.Deployment)
-		if !in.View.Deployments[key.Deployment].RolledBack(recorded) ||
+		if !in.View.Deployments[key.Deployment].RunsEarlierRevision(recorded) ||
 			slices.ContainsFunc(listed, func(j Job) bool { return j.Deployment == key.Deployment && j.Job == key.Service }) {
 			continue
 		}

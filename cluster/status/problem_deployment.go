@@ -93,7 +93,7 @@ func healthProblem(in Input, d *Deployment) *Problem {
 	case health.Problem != nil:
 		p = *health.Problem
 		p.Details, p.Steps = slices.Clone(p.Details), slices.Clone(p.Steps)
-		if recorded, _ := in.Snapshot.DeploymentStatus(d.Name); len(recorded.Awaits) > 0 && len(d.DataWaits) > 0 {
+		if recorded, _ := in.Snapshot.DeploymentStatus(d.Name); a.State(recorded) == verified.Held && len(d.DataWaits) > 0 {
 			p.Details = slices.DeleteFunc(p.Details, func(line string) bool { return line == recorded.Failure }) // it repeats the verdicts
 		}
 		p.addVerdicts(d.DataWaits)
@@ -104,6 +104,8 @@ func healthProblem(in Input, d *Deployment) *Problem {
 	case len(d.DataWaits) > 0:
 		p.Summary = "a service is waiting for its data"
 		p.addVerdicts(d.DataWaits)
+		p.Blocked = slices.ContainsFunc(d.DataWaits, func(v verified.Verdict) bool { return v.Code != verified.DataNodeDown })
+		p.Details = withFailover(p.Details, d)
 	default:
 		p = plainProblem(reason)
 		p.Steps = diagnosisSteps(in, d)
@@ -119,7 +121,8 @@ func healthProblem(in Input, d *Deployment) *Problem {
 func (p *Problem) addVerdicts(verdicts []verified.Verdict) {
 	for _, v := range verdicts {
 		p.Details = append(p.Details, v.Problem)
-		hasSafeRemedy := slices.ContainsFunc(v.Remedies, func(r verified.Remedy) bool { return !r.HidesWrites })
+		// Only the user knows whether the data of another deployment belongs to the service.
+		hasSafeRemedy := v.Source == "" && slices.ContainsFunc(v.Remedies, func(r verified.Remedy) bool { return !r.HidesWrites })
 		for _, r := range v.Remedies {
 			text := r.String()
 			if text == "" {
@@ -132,6 +135,22 @@ func (p *Problem) addVerdicts(verdicts []verified.Verdict) {
 			}
 		}
 	}
+}
+
+// withFailover replaces each problem of a volume whose node is down with the reason of a service that waits for it. That
+// reason adds when a failover starts, or why it cannot start.
+func withFailover(problems []string, d *Deployment) []string {
+	for i, v := range d.DataWaits {
+		if v.Code != verified.DataNodeDown || len(v.Remedies) > 0 {
+			continue
+		}
+		for _, s := range d.Services {
+			if strings.Contains(s.Reason, v.Problem) {
+				problems[i] = s.Reason
+			}
+		}
+	}
+	return problems
 }
 
 func pausedRollout(d *Deployment) *Service {

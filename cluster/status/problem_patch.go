@@ -25,7 +25,9 @@ func patchCommand(name string) string {
 }
 
 // IsEdit reports whether a remedy edits a file, so that it is available as a patch.
-func IsEdit(r verified.Remedy) bool { return len(r.Set)+len(r.Remove) > 0 }
+func IsEdit(r verified.Remedy) bool {
+	return len(r.Set)+len(r.Remove) > 0 || r.Replaces != "" || r.LeaveData != ""
+}
 
 // DataPatchSteps returns the step that applies a remedy for the deployment's data as a patch. It returns nil if no
 // remedy edits a file.

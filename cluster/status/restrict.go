@@ -118,6 +118,10 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 	for i := range d.Problems {
 		texts = append(texts, d.Problems[i].texts()...)
 	}
+	d.Warnings = slices.Clone(d.Warnings)
+	for i := range d.Warnings {
+		texts = append(texts, &d.Warnings[i].Message)
+	}
 	d.DataWaits = slices.Clone(d.DataWaits)
 	for i := range d.DataWaits {
 		texts = append(texts, verdictTexts(&d.DataWaits[i])...)
@@ -139,7 +143,7 @@ func deploymentTexts(d *Deployment) (string, []*string) {
 
 // verdictTexts returns the texts that may name the deployment whose data a volume could take over. It copies their lists.
 func verdictTexts(v *verified.Verdict) []*string {
-	texts := []*string{&v.Problem}
+	texts := []*string{&v.Problem, &v.Source}
 	v.Remedies = slices.Clone(v.Remedies)
 	for i := range v.Remedies {
 		r := &v.Remedies[i]

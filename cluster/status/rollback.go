@@ -51,7 +51,7 @@ func addRollbacks(in Input, deployments []Deployment) {
 		d := &deployments[i]
 		a := in.View.Deployments[d.Name]
 		recorded, _ := in.Snapshot.DeploymentStatus(d.Name)
-		if a.RolledBack(recorded) {
+		if a.RunsEarlierRevision(recorded) {
 			d.KeptServices = slices.Sorted(maps.Keys(a.RollbackTarget(recorded).Kept))
 			if d.RolledBackOnRequest = recorded.OnRequest; recorded.FailedReplica != "" {
 				d.FailedReplica = &FailedReplica{recorded.FailedService, recorded.FailedReplica}
@@ -96,7 +96,7 @@ func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {
 // may be the deployment's problem.
 func rollbackHelps(s *cluster.Snapshot, a *verified.Accepted, recorded cluster.DeploymentStatus, d *Deployment) bool {
 	switch {
-	case a.RolledBack(recorded):
+	case a.RunsEarlierRevision(recorded):
 		return false
 	case a.Revision != recorded.Converged:
 		return d.Rollback.Revision == recorded.Converged.String()
@@ -162,7 +162,7 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 		}
 		return
 	}
-	holds := recorded.OnRequest && in.View.Deployments[q.Deployment].RolledBack(recorded)
+	holds := recorded.OnRequest && in.View.Deployments[q.Deployment].RunsEarlierRevision(recorded)
 	switch health := in.Health[q.Deployment].Health; {
 	case holds && recorded.Converged != q.Revision:
 		a.State, a.Reason = TagDone, "a later tag has rolled back to revision "+recorded.Converged.Short()

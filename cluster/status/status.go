@@ -201,6 +201,8 @@ type Deployment struct {
 	KeptServices []string `json:"kept_services,omitempty"`
 	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
 	DataWaits []verified.Verdict `json:"data_waits,omitempty"`
+	// Warnings lists the warnings of the cluster that concern the deployment's data.
+	Warnings []Warning `json:"warnings,omitempty"`
 	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
 	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
 	// Rollback is set if an earlier revision has run.

@@ -114,7 +114,7 @@ func runTagState(in Input, q *cluster.TagRequest) (TagState, string) {
 // runsOnDemand reports whether the job that a tag requests still exists and accepts tags.
 func runsOnDemand(in Input, q *cluster.TagRequest) bool {
 	a := in.View.Deployments[q.Deployment]
-	if recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment); a != nil && a.RolledBack(recorded) {
+	if recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment); a != nil && a.RunsEarlierRevision(recorded) {
 		a = a.RollbackTarget(recorded)
 	}
 	if a == nil || a.Desired == nil {

@@ -52,7 +52,7 @@ func unprotectedData(in Input, volumes []Volume) (out []Unprotected) {
 	}
 	inventory := dataInventory{
 		snapshot: in.Snapshot, paths: in.Snapshot.HostPaths(), backedUp: map[string]bool{},
-		view: in.View.InForce(in.Snapshot.DeploymentStatuses()).WithoutPathHolds(pathHolds(in)),
+		view: in.View.InForce(in.Snapshot.DeploymentStatuses()),
 	}
 	inventory.detected = cluster.DetectedPaths(inventory.paths, in.Snapshot.Nodes())
 	var deployments []*desired.Deployment

@@ -62,11 +62,12 @@ func TestUnprotectedPathDuringAHold(t *testing.T) {
 		}
 	}
 	running := shopRevision(1, nil, mount("/srv/db"))
+	held := shopRevision(2, running, mount("/srv/new"))
 	writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}, Slot: 1}
 	state, err := cluster.NewMemoryState(cluster.Records{
 		Meta:        cluster.Meta{Format: cluster.FormatNewest},
 		Nodes:       []cluster.Node{{Name: "n1", State: cluster.NodeReady}},
-		Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: running.Revision}},
+		Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: running.Revision, RolledBack: held.Revision, Awaits: []string{"/srv/db"}}},
 		HostPaths: []cluster.HostPath{
 			{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Writers: []cluster.PathWriter{writer}},
 			{Node: "n1", Path: "/srv/new", Content: cluster.PathEmpty},
@@ -75,7 +76,7 @@ func TestUnprotectedPathDuringAHold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := unprotectedData(Input{Snapshot: state.Read(), View: viewOf(shopRevision(2, running, mount("/srv/new")))}, nil)
+	got := unprotectedData(Input{Snapshot: state.Read(), View: viewOf(held)}, nil)
 	if diff := cmp.Diff([]Unprotected{{Deployment: "shop", HostPath: "/srv/db", Nodes: []string{"n1"}}}, got); diff != "" {
 		t.Errorf("unprotected data (-want +got):\n%s", diff)
 	}

@@ -70,9 +70,6 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 		if f := nodes[i].Firewall; f != nil && f.Blocked != "" && !isUnresponsive(in, nodes[i].Name) {
 			out.add(CodeTrafficBlocked, fmt.Sprintf("node %s: %s", nodes[i].Name, f.Blocked))
 		}
-		if last, _ := lastHeartbeat(in, nodes[i].Name); last.ForeignWriter != "" && !isUnresponsive(in, nodes[i].Name) {
-			out.add(CodeForeignWriter, fmt.Sprintf("node %s: %s", nodes[i].Name, last.ForeignWriter))
-		}
 	}
 	out.add(CodeMeshBroken, meshWarnings(in, nodes)...)
 	return out

@@ -50,9 +50,9 @@ func ActionRevision(s *cluster.Snapshot, v *View, q *cluster.TagRequest, tagged 
 func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
 	status, _ := s.DeploymentStatus(a.Name)
 	switch {
-	case !a.RolledBack(status) && !HasPausedRollout(s, a):
+	case !a.RunsEarlierRevision(status) && !HasPausedRollout(s, a):
 		return errors.New("the deployment has no revision that was rolled back or paused")
-	case a.RolledBack(status) && status.OnRequest:
+	case a.RunsEarlierRevision(status) && status.OnRequest:
 		return fmt.Errorf("revision %s was rolled back on request, which a retry cannot undo: push a commit that changes a setting of the deployment",
 			a.Revision.Short())
 	case !slices.Contains(tagged, a.Revision):
@@ -60,7 +60,7 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
 	case a.Outdated != nil:
 		return fmt.Errorf("the trust policy no longer approves revision %s: %s; follow the advice of jaco status, then push a new tag",
 			a.Revision.Short(), a.Outdated.Reason)
-	case a.RolledBack(status) && !a.CanRetry(status):
+	case a.RunsEarlierRevision(status) && !a.CanRetry(status):
 		return fmt.Errorf("revision %s changes or backs up a volume, and clients may have written data since its rollback: push a commit that changes the deployment instead",
 			a.Revision.Short())
 	}

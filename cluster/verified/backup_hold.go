@@ -33,16 +33,6 @@ type PendingBackup struct {
 	Problem string
 }
 
-// HoldState is the part of the shared state that BackupHolds reads.
-type HoldState struct {
-	Format   uint32
-	Statuses []cluster.DeploymentStatus
-	Services []cluster.Service
-	Volumes  []cluster.Volume // the result of View.WithPathSources
-	Results  []cluster.BackupResult
-	Nodes    []cluster.Node // optional; only used for PendingBackup.Problem
-}
-
 // Reason explains the hold, and reports whether a backup is failing.
 func (h *BackupHold) Reason(deployment string) (reason string, failing bool) {
 	for _, b := range h.Pending {
@@ -64,11 +54,12 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 		if a.Desired == nil || a.Previous == nil || a.Previous.Desired == nil || !hasBeforeUpdate(a.Desired) {
 			continue
 		}
-		if slices.ContainsFunc(s.Statuses, func(d cluster.DeploymentStatus) bool { return d.Name == name && a.RolledBack(d) }) {
+		if slices.ContainsFunc(s.Statuses, func(d cluster.DeploymentStatus) bool { return d.Name == name && a.RunsEarlierRevision(d) }) {
 			continue // an automatic rollback never waits
 		}
 		if deployed == nil {
 			deployed = deployedSpecs(s.Services)
+			s.Volumes = v.WithPathSources(s.Volumes, s.HostPaths)
 		}
 		if hold := s.backupHold(a, deployed); hold != nil {
 			holds[name] = hold
@@ -119,13 +110,13 @@ func RunningView(s *cluster.Snapshot, accepted *View) *View {
 }
 
 // ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted
-// view, and replaces each revision that was rolled back, or that waits for a backup or a host path.
+// view, and replaces each revision that was rolled back, or that waits for a backup.
 func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 	if accepted == nil {
 		return nil
 	}
 	var statuses []cluster.DeploymentStatus // InForce ignores converged deployments, but BackupHolds does not
-	mayHold := accepted.MayHold(s)
+	mayHold := accepted.BacksUpBeforeUpdate()
 	for d := range s.AllDeploymentStatuses() {
 		if a := accepted.Deployments[d.Name]; mayHold || a != nil && a.Revision != d.Converged {
 			statuses = append(statuses, *d)
@@ -135,13 +126,16 @@ func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 	if !mayHold {
 		return view
 	}
-	services := s.Services()
-	view = view.WithoutHeld(accepted.BackupHolds(HoldState{
-		Format: s.Format(), Statuses: statuses, Services: services, Volumes: accepted.WithPathSources(s.Volumes(), s.HostPaths()), Results: s.BackupResults(),
-	}))
-	return view.WithoutPathHolds(view.PathHolds(PathState{
-		Format: s.Format(), Era: s.Era(), Statuses: statuses, Services: services, HostPaths: s.HostPaths(),
-	}))
+	// The edge calls this after every change of the state, so read only the necessary records.
+	state := HoldState{
+		Format:    s.Format(),
+		Statuses:  statuses,
+		Services:  s.Services(),
+		Volumes:   s.Volumes(),
+		HostPaths: s.HostPaths(),
+		Results:   s.BackupResults(),
+	}
+	return view.WithoutHeld(accepted.BackupHolds(state))
 }
 
 // BacksUpBeforeUpdate reports whether any volume has before_update, so that a hold is possible.
@@ -232,7 +226,8 @@ func (a *Accepted) VolumeOf(engine string) *desired.Volume {
 	return nil
 }
 
-// PendingBackup describes a backup that has not succeeded, given its latest result.
+// PendingBackup describes a backup that has not succeeded, given its latest result. For a host path, s.Volumes must be
+// the result of View.WithPathSources.
 func (s *HoldState) PendingBackup(volume, engine string, result *cluster.BackupResult) PendingBackup {
 	b := PendingBackup{Volume: volume, Problem: result.Problem}
 	live := cluster.LiveCopy(s.Volumes, engine)

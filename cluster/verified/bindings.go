@@ -9,17 +9,8 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
-
-// DataState is the part of the shared state from which bindings are computed.
-type DataState struct {
-	Statuses []cluster.DeploymentStatus
-	Replicas []cluster.Replica
-	Volumes  []cluster.Volume
-	// HostPaths is read only by the DataGate.
-	HostPaths []cluster.HostPath
-	Now       time.Time
-}
 
 // Bindings holds the cluster.Binding of each volume that has data. It starts from the stored bindings, derives
 // the missing ones from the other records, and applies what the replicas and the view have changed since.
@@ -30,6 +21,7 @@ type Bindings struct {
 	byName   map[string]*boundVolume
 	all      []*boundVolume  // sorted by Docker name
 	declared map[string]bool // the Docker names that the branch declares
+	written  map[string]bool // the Docker names to which a service of the branch writes
 }
 
 // boundVolume is the best copy of a volume, with the volume's up-to-date binding.
@@ -45,9 +37,9 @@ type mountPoint struct {
 }
 
 // NewBindings computes the bindings. The view must be as the node accepted it.
-func NewBindings(view *View, s DataState) *Bindings {
+func NewBindings(view *View, s HoldState) *Bindings {
 	b := &Bindings{
-		view: view, now: s.Now, byName: map[string]*boundVolume{}, declared: map[string]bool{},
+		view: view, now: s.Now, byName: map[string]*boundVolume{}, declared: map[string]bool{}, written: map[string]bool{},
 		statuses: make(map[string]*cluster.DeploymentStatus, len(s.Statuses)),
 	}
 	for i := range s.Statuses {
@@ -79,6 +71,7 @@ func (b *Bindings) indexDeclared() {
 		}
 		for _, m := range mountPoints(a.Desired) {
 			b.declared[m.DockerName] = b.declared[m.DockerName] || !m.External || !m.ReadOnly
+			b.written[m.DockerName] = b.written[m.DockerName] || !m.ReadOnly
 		}
 	}
 }
@@ -93,10 +86,19 @@ func mountPoints(d *desired.Deployment) (points []mountPoint) {
 	return points
 }
 
-// onBranch reports whether the newest revision of a deployment that stays has the volume.
+// onBranch reports whether the newest revision of a deployment that stays keeps the volume in use. Readers keep only a volume
+// that has never had a writer.
 func (b *Bindings) onBranch(v *boundVolume) bool {
+	if b.written[v.DockerName] {
+		return true
+	}
 	a := b.view.Deployments[v.Deployment]
-	return b.declared[v.DockerName] || a != nil && !a.Leaving && v.DeclaredBy(a.Desired)
+	stays := a != nil && !a.Leaving
+	if !b.declared[v.DockerName] && (!stays || !v.DeclaredBy(a.Desired)) {
+		return false
+	}
+	followsWriters := stays && a.Rules >= signing.RulesRelease6
+	return !followsWriters || v.Binding.Writer == (cluster.Writer{}) || writesVolume(a.Desired, &v.Volume)
 }
 
 // running returns the revision of a deployment that has last worked, or nil.
@@ -275,7 +277,7 @@ func (b *Bindings) bind(v *boundVolume, r *cluster.Replica, d *desired.Deploymen
 	if wasCurrent && !returned || !wasCurrent && !r.CreatedAt.After(v.Binding.Since) {
 		return
 	}
-	v.Binding = cluster.Binding{State: cluster.BindingCurrent, Since: r.CreatedAt}
+	v.Binding = cluster.Binding{State: cluster.BindingCurrent, Since: r.CreatedAt, Writer: v.Binding.Writer}
 	v.setLines(d)
 	for _, old := range b.replacedBy(&at, d, !wasCurrent) {
 		old.Binding.State, old.Binding.Since, old.Binding.ReleasedAt = cluster.BindingReplaced, r.CreatedAt, time.Time{}
@@ -286,7 +288,7 @@ func (b *Bindings) bind(v *boundVolume, r *cluster.Replica, d *desired.Deploymen
 }
 
 // replacedBy returns the current volumes that a mount of revision d takes the place of. If none was at the same
-// place, a volume that is new to the deployment replaces the volume that the deployment released last.
+// place, a volume that is new to the deployment and has a request replaces the volume that the deployment released last.
 func (b *Bindings) replacedBy(at *mountPoint, d *desired.Deployment, isNew bool) (replaced []*boundVolume) {
 	var last *boundVolume
 	for _, old := range b.all {
@@ -298,7 +300,7 @@ func (b *Bindings) replacedBy(at *mountPoint, d *desired.Deployment, isNew bool)
 			last = old
 		}
 	}
-	if replaced == nil && last != nil && isNew && at.Name != "" {
+	if replaced == nil && last != nil && isNew && at.Explicit {
 		return []*boundVolume{last}
 	}
 	return replaced
@@ -335,8 +337,9 @@ func (b *Bindings) applyView(v *boundVolume) {
 	}
 }
 
-// setLines copies the volume's x-jaco-from and `x-jaco-restore: none` from a revision to its binding.
+// setLines copies the volume's x-jaco-from and `x-jaco-restore: none`, and its writer, from a revision to its binding.
 func (v *boundVolume) setLines(d *desired.Deployment) {
+	v.Binding.Writer = cmp.Or(writerOf(d, &v.Volume), v.Binding.Writer)
 	for i := range d.Volumes {
 		if declared := &d.Volumes[i]; declared.EngineName(d.Name) == v.DockerName {
 			v.Binding.From, v.Binding.RestoreNone = declared.From, restoresNone(declared)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -11,77 +12,46 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// releasePeriod is how long a released volume holds new deployments.
+// releasePeriod is how long released data holds the similar services of other deployments.
 const releasePeriod = 24 * time.Hour
 
-// DataGate decides whether a revision may start on the volumes that it declares. The scheduler, the agent, the
-// plan and status all use it. It has two rules:
+// DataGate decides whether a revision may start on the volumes and host paths that it declares. The scheduler, the
+// agent, the plan and status all use it. It has these rules:
 //
-//   - Leaving data needs a request. A revision is held if it starts to use a volume that is not current, while
-//     a current volume is released. See DataGate.released.
-//   - A request acts once. An x-jaco-from or x-jaco-restore line that a released volume already had is no
-//     request. See DataGate.isRequest.
+//   - Leaving data needs a request. A revision is held if it starts to use a volume that is not current, while a current
+//     volume is released (DataGate.released). It is also held if a service no longer writes to its data (Switch).
+//   - A request acts once. A line that the running revision or a released volume already had is no request.
+//   - A restore only restores. See DataGate.restoreObjection.
+//   - A host path has one writer. See WriteConflict.
 //
-// The gate can only veto the volume that the signed files select.
+// The gate can only veto the storage that the signed files select.
 type DataGate struct {
 	*Bindings
-	witness   *Witness
-	hostPaths []cluster.HostPath
-	// families caches the desired.BaseVolume of each declared volume.
-	families map[string]bool
+	witness *Witness
+	state   HoldState
+
+	// The remaining fields are caches.
+	families map[string]bool    // the desired.BaseVolume of each declared volume
+	mounts   func() []DataMount // the data mounts of the branch
+	former   func() []formerMount
+	finder   func() *switchFinder
 }
 
 // NewDataGate returns the gate for the view of a Witness, which must be as the node accepted it.
-func NewDataGate(w *Witness, s DataState) *DataGate {
-	return &DataGate{Bindings: NewBindings(w.View, s), witness: w, hostPaths: s.HostPaths}
-}
-
-// DataHold is the reason why the newest revision of a deployment must not start.
-type DataHold struct {
-	// Volumes has the verdict on each volume that lacks a request, in the order of the services.
-	Volumes []HeldVolume
-	// Awaits lists the released Docker volumes and host paths, sorted.
-	Awaits []string
-	// Sources lists the other deployments that release one of those volumes in the same change. They keep
-	// running their previous revision.
-	Sources []string
-}
-
-// HeldVolume is a volume on which no replica may start.
-type HeldVolume struct {
-	// DockerName is "" if the service would start on a host path.
-	DockerName string
-	// Service is the first service that mounts the volume. It is "" if the approval of another deployment may end the hold.
-	Service string
-	Verdict Verdict
-}
-
-// Verdicts returns the verdict on each volume. The receiver may be nil.
-func (h *DataHold) Verdicts() (verdicts []Verdict) {
-	for i := 0; h != nil && i < len(h.Volumes); i++ {
-		verdicts = append(verdicts, h.Volumes[i].Verdict)
-	}
-	return verdicts
-}
-
-// String returns the verdicts as one message.
-func (h *DataHold) String() string {
-	var texts []string
-	for _, v := range h.Verdicts() {
-		texts = append(texts, v.String())
-	}
-	return cluster.JoinReasons(texts...)
-}
-
-// Holds reports whether a Docker volume lacks a request. The receiver may be nil.
-func (h *DataHold) Holds(engine string) bool {
-	return h != nil && slices.ContainsFunc(h.Volumes, func(v HeldVolume) bool { return v.DockerName == engine })
+func NewDataGate(w *Witness, s HoldState) *DataGate {
+	g := &DataGate{Bindings: NewBindings(w.View, s), witness: w, state: s}
+	g.mounts = sync.OnceValue(w.View.dataMounts)
+	g.former = sync.OnceValue(g.findFormerMounts)
+	g.finder = sync.OnceValue(func() *switchFinder { return newSwitchFinder(w.View, s.Statuses, s.HostPaths) })
+	return g
 }
 
 // candidate is a released volume that a new volume may be meant to continue.
 type candidate struct {
 	*boundVolume
 	sameChange bool
+	// moved is set if the volume's writer has moved to another deployment in the same change.
+	moved bool
 	// undecided is set if the volume is still declared, but the same commit changes its deployment, and that
 	// change is invalid or not approved yet.
 	undecided bool
@@ -91,49 +61,79 @@ type candidate struct {
 // revision is not checked again.
 func (g *DataGate) Check(deployment string) *DataHold {
 	a := g.view.Deployments[deployment]
-	if a == nil || a.Desired == nil || len(a.Desired.Volumes)+len(g.all) == 0 || g.status(deployment).Converged == a.Revision {
+	if a == nil || a.Desired == nil || g.status(deployment).Converged == a.Revision {
 		return nil
 	}
-	running := g.running(deployment)
-	hold := g.checkNewPaths(running, a.Desired)
+	hasMounts := slices.ContainsFunc(a.Desired.Services, func(s desired.Service) bool { return len(s.Container.Mounts) > 0 })
+	if !hasMounts && len(g.all)+len(g.state.HostPaths) == 0 {
+		return nil
+	}
+	hold, switches := &DataHold{}, g.Switches(deployment)
 	for _, m := range mountPoints(a.Desired) {
-		own, declared := g.byName[m.DockerName], a.Desired.Volume(m.Name)
-		switch {
-		case hold.Holds(m.DockerName), declared == nil, own != nil && own.inUse:
-			continue
-		case declared.Options["device"] != "": // the compose file shows where the data is, as for a host path
-			continue
-		case own == nil && (&cluster.Volume{DockerName: m.DockerName}).DeclaredBy(running): // declared earlier, but never used
-			continue
-		}
-		if path := g.releasedPath(running, declared, &m); path != nil && own == nil {
-			hold.Volumes, hold.Awaits = append(hold.Volumes, HeldVolume{m.DockerName, m.service, pathVerdict(a.Desired, declared, path)}), append(hold.Awaits, path.Path)
-			continue
-		}
-		released := g.released(a, &m, own)
-		if len(released) == 0 || g.isRequest(a, declared, own, released) {
-			continue
-		}
-		held := HeldVolume{m.DockerName, m.service, g.verdict(a, declared, own, released)}
-		if released[0].undecided {
-			held.Service = ""
-		}
-		hold.Volumes = append(hold.Volumes, held)
-		for _, c := range released {
-			hold.Awaits = append(hold.Awaits, c.DockerName)
-			isHeld := slices.Contains(g.status(c.Deployment).Awaits, c.DockerName)
-			if (c.sameChange || isHeld) && !c.undecided && c.Deployment != deployment {
-				hold.Sources = append(hold.Sources, c.Deployment)
-			}
+		if declared := a.Desired.Volume(m.Name); declared != nil && !hold.Holds(m.DockerName) {
+			g.checkVolume(hold, a, declared, &m, switches)
 		}
 	}
-	if len(hold.Volumes) == 0 {
+	for i := range switches {
+		g.checkSwitch(hold, a, &switches[i])
+	}
+	g.checkPathContent(hold, a)
+	if a.Rules >= signing.RulesRelease6 {
+		g.checkReaders(hold, a, switches)
+		g.checkSecondWriters(hold, a)
+	}
+	if len(hold.Causes) == 0 {
 		return nil
 	}
-	slices.Sort(hold.Awaits)
-	slices.Sort(hold.Sources)
-	hold.Awaits, hold.Sources = slices.Compact(hold.Awaits), slices.Compact(hold.Sources)
+	hold.Awaits = slices.Compact(slices.Sorted(slices.Values(hold.Awaits)))
+	hold.Sources = slices.Compact(slices.Sorted(slices.Values(hold.Sources)))
 	return hold
+}
+
+// checkVolume adds a cause to the hold if revision a may not start on the volume v, which m mounts.
+func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m *mountPoint, switches []Switch) {
+	own, running := g.byName[m.DockerName], g.running(a.Name)
+	cause := HoldCause{Service: m.service, DockerName: m.DockerName}
+	if verdict := backingObjection(a, running, v, own); verdict != nil {
+		cause.Verdict = *verdict
+		hold.add(cause, m.DockerName)
+		return
+	}
+	switch {
+	case own != nil && own.inUse:
+		return
+	case v.Options["device"] != "": // the compose file shows where the data is, as for a host path
+		return
+	case own == nil && (&cluster.Volume{DockerName: m.DockerName}).DeclaredBy(running): // declared earlier, but never used
+		return
+	}
+	left := slices.DeleteFunc(slices.Clone(switches), func(s Switch) bool { return s.To.Volume != m.DockerName || s.Covers })
+	path := slices.IndexFunc(left, func(s Switch) bool { return s.From.HostPath != "" })
+	if path >= 0 && own == nil && v.Engine == "" && v.From == "" {
+		cause.Verdict = g.pathVerdict(a, v, &left[path])
+		hold.add(cause, left[path].From.HostPath)
+		g.addSource(hold, a, left[path].From.Deployment)
+		return
+	}
+	released := g.released(a, m, own, left)
+	if len(released) == 0 || g.isRequest(a, v, own, released) {
+		if verdict := g.restoreObjection(a, v, len(released)+len(left) > 0); verdict != nil {
+			cause.Verdict = *verdict
+			hold.add(cause, m.DockerName)
+		}
+		return
+	}
+	cause.Verdict = g.verdict(a, v, own, released)
+	if released[0].undecided {
+		cause.Ends = EndsWithApproval
+	}
+	for _, c := range released {
+		hold.add(cause, c.DockerName)
+		isHeld := slices.Contains(g.status(c.Deployment).Awaits, c.DockerName)
+		if (c.sameChange || isHeld) && !c.undecided && c.Deployment != a.Name {
+			hold.Sources = append(hold.Sources, c.Deployment)
+		}
+	}
 }
 
 func (g *DataGate) status(deployment string) cluster.DeploymentStatus {
@@ -144,41 +144,63 @@ func (g *DataGate) status(deployment string) cluster.DeploymentStatus {
 }
 
 // released returns the volumes that go out of use while revision a mounts m, the most likely predecessor first.
-// The parameter own is the data of m, or nil. These volumes count:
-//   - the volumes of the same deployment;
-//   - the volumes that another deployment releases in the same change;
-//   - for a new deployment, the volumes that were released at most releasePeriod before it.
-func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume) (found []candidate) {
+// The parameter own is the data of m, or nil, and left lists the switches to m. These volumes count:
+//   - the volumes that m replaces, even if other services still write to them;
+//   - the volumes that any deployment releases in the same change;
+//   - the volumes whose last writer resembles the service of m, if the deployment has released them itself, or if another
+//     deployment has released them at most releasePeriod earlier.
+func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left []Switch) (found []candidate) {
 	status, running := g.status(a.Name), g.running(a.Name)
+	writer := cluster.Writer{Image: desired.ImageRepository(a.Desired.Service(m.service).Container.Image), Target: m.Path}
 	for _, v := range g.all {
 		c := candidate{boundVolume: v}
+		isReplaced := a.Rules >= signing.RulesRelease6 && slices.ContainsFunc(left, func(s Switch) bool { return s.From.Volume == v.DockerName })
 		if g.onBranch(v) {
-			if c.undecided = own == nil && g.mayBeReleased(a, m, v); c.undecided {
+			c.undecided = own == nil && !isReplaced && g.mayBeReleased(a, m, v)
+			c.sameChange = isReplaced && g.changesWith(a, v.Deployment)
+			if c.undecided || isReplaced && own == nil {
 				found = append(found, c)
 			}
 			continue
 		}
 		isCurrent := v.inUse || v.Binding.State == cluster.BindingCurrent
+		// The writer is unknown before cluster.FormatRelease6.
+		isKnown := v.Binding.Writer != cluster.Writer{} && a.Rules >= signing.RulesRelease6
+		isAwaited, resembles := slices.Contains(status.Awaits, v.DockerName), !isKnown || v.Binding.Writer.Resembles(writer)
 		switch {
 		case v.DockerName == m.DockerName || !g.isNewer(v, own, m):
-		case g.HasSuccessor(v.DockerName) && !sameFamily(v.DockerName, m.DockerName): // another volume restores it
+		case a.Rules >= signing.RulesRelease6 && g.bindsHostPath(v):
+		case g.HasSuccessor(v.DockerName) && !sameFamily(v.DockerName, m.DockerName) && !g.declared[v.DockerName]: // another volume restores it
 		case v.isAt(m):
 			if isCurrent || v.Binding.State == cluster.BindingOrphan && !v.Found() {
 				found = append(found, candidate{boundVolume: v, sameChange: g.sameChange(a, v)})
 			}
 		case !isCurrent:
 		case v.Deployment == a.Name || !v.Unnamed() && v.DeclaredBy(running):
-			found = append(found, c)
+			if resembles || isAwaited || writesVolume(running, &v.Volume) {
+				found = append(found, c)
+			}
 		case v.Unnamed() || !MayShareData(g.view.Environments, a.Name, v.Deployment):
 		default:
 			c.sameChange = g.sameChange(a, v)
-			if c.sameChange || slices.Contains(status.Awaits, v.DockerName) || status.Converged.IsZero() && g.releasedShortlyBefore(a, v) {
+			isRecent := (isKnown || status.Converged.IsZero()) && g.releasedShortlyBefore(a, v.Binding.ReleasedAt)
+			if c.sameChange || isAwaited || resembles && isRecent {
 				found = append(found, c)
 			}
 		}
 	}
+	for i := range found {
+		c := &found[i]
+		sameImage := c.Binding.Writer.Image == "" || c.Binding.Writer.Image == writer.Image
+		c.moved = c.sameChange && sameImage && (c.Service == m.service || c.Binding.Writer.Target == m.Path && c.Name == m.Name)
+	}
 	slices.SortStableFunc(found, func(x, y candidate) int { return g.compare(a, m, y, x) })
 	return found
+}
+
+// bindsHostPath reports whether a volume only binds a host path, whose own record protects the data.
+func (g *DataGate) bindsHostPath(v *boundVolume) bool {
+	return slices.ContainsFunc(g.state.HostPaths, func(h cluster.HostPath) bool { return h.Path == v.Backing.Device })
 }
 
 // HasSuccessor reports whether the branch declares a Docker volume, its original or one of its restores.
@@ -216,15 +238,16 @@ func MayShareData(environments []string, deployment, other string) bool {
 	return environment == otherEnvironment || folder == otherFolder || folder != deployment && otherFolder != other
 }
 
-// releasedShortlyBefore reports whether v was released at most releasePeriod before the first known revision of a.
-func (g *DataGate) releasedShortlyBefore(a *Accepted, v *boundVolume) bool {
+// releasedShortlyBefore reports whether data was released at most releasePeriod before the first known revision of a that
+// has not converged.
+func (g *DataGate) releasedShortlyBefore(a *Accepted, released time.Time) bool {
 	added := g.now
-	for ; a != nil; a = a.Previous {
+	for converged := g.status(a.Name).Converged; a != nil && a.Revision != converged; a = a.Previous {
 		if !a.RequestedAt.IsZero() && a.RequestedAt.Before(added) {
 			added = a.RequestedAt
 		}
 	}
-	return v.Binding.ReleasedAt.After(added.Add(-releasePeriod))
+	return released.After(added.Add(-releasePeriod))
 }
 
 // sameChange reports whether another deployment has released v together with a revision of a that has not converged.
@@ -240,7 +263,7 @@ func (g *DataGate) sameChange(a *Accepted, v *boundVolume) bool {
 		return true
 	}
 	for r := g.view.Deployments[v.Deployment]; r != nil && r.Previous != nil; r = r.Previous {
-		releases := !v.DeclaredBy(r.Desired) && v.DeclaredBy(r.Previous.Desired)
+		releases := !writesVolume(r.Desired, &v.Volume) && writesVolume(r.Previous.Desired, &v.Volume)
 		isTogether := g.hasOpenRevision(a, func(own *Accepted) bool { return own.Revision == r.Revision || own.Claim == r.Claim })
 		if releases || isTogether && v.inUse { // a volume stays in use if the revision that released it was rolled back
 			return isTogether
@@ -333,6 +356,8 @@ func (g *DataGate) isRequest(a *Accepted, v *desired.Volume, own *boundVolume, r
 		return v.FromEngine() != "" && !v.Restores() && v.From != own.Binding.From
 	case v.Restores() && own != nil && !own.Found() && v.Restore.At.IsZero(): // the volume has what was latest then
 		return false
+	case v.Restores() && own != nil && own.Written && a.Rules >= signing.RulesRelease6: // a failed revision has written to it
+		return false
 	case v.Restores() && own == nil && released[0].inUse && g.witness.usedRestoreLine(a.Name, v):
 		return false
 	case v.From == desired.FromNothing && g.isNewFrom(a, v, released):
@@ -349,10 +374,15 @@ func (g *DataGate) isRequest(a *Accepted, v *desired.Volume, own *boundVolume, r
 	return v.Engine != "" || v.CopiesPath() && (g.isNewFrom(a, v, released) || writesFromPath(g.running(a.Name), v))
 }
 
-// isNewFrom reports whether the volume's x-jaco-from was written for this change.
+// isNewFrom reports whether the volume's x-jaco-from was written for this change. A service with another image cannot have
+// inherited the line from another deployment.
 func (g *DataGate) isNewFrom(a *Accepted, v *desired.Volume, released []candidate) bool {
-	return !slices.ContainsFunc(released, func(c candidate) bool { return c.Binding.From == v.From }) ||
-		g.wasEdited(a, v, func(earlier *desired.Volume) bool { return earlier.From != v.From })
+	image := writerOf(a.Desired, &cluster.Volume{DockerName: v.EngineName(a.Name)}).Image
+	hadLine := func(c candidate) bool {
+		isUnrelated := c.Deployment != a.Name && c.Binding.Writer.Image != "" && c.Binding.Writer.Image != image
+		return c.Binding.From == v.From && !isUnrelated
+	}
+	return !slices.ContainsFunc(released, hadLine) || g.wasEdited(a, v, func(earlier *desired.Volume) bool { return earlier.From != v.From })
 }
 
 // isNewRestoreNone reports whether the volume's `x-jaco-restore: none` was written for this change.

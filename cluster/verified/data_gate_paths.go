@@ -2,76 +2,91 @@ package verified
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// This file has the part of the DataGate that concerns a switch between a host path and a volume.
-
-// releasedPath returns the host path with content that the running revision, which may be nil, has in the place of the
-// mount m. It returns nil if there is none, or if the volume v has a line that selects its data.
-func (g *DataGate) releasedPath(running *desired.Deployment, v *desired.Volume, m *mountPoint) *cluster.HostPath {
-	if running == nil || v.Engine != "" || v.From != "" {
-		return nil
+// checkPathContent adds a cause for each service of revision a that would leave a host path with content for an empty path.
+// The cause ends when the node reports content in the new path.
+func (g *DataGate) checkPathContent(hold *DataHold, a *Accepted) {
+	if len(g.state.HostPaths) == 0 {
+		return
 	}
-	next := g.view.Deployments[m.deployment].Desired
-	for _, old := range Predecessors(running, next, next.Service(m.service)) {
-		source := writtenPaths(running, old, &g.view.Cluster)[m.Path]
-		for i := range g.hostPaths {
-			if h := &g.hostPaths[i]; h.Path == source && h.MayHaveDataOf(cluster.ServiceKey{Deployment: m.deployment, Service: old.Name}) {
-				return h
-			}
+	finder, known := g.finder(), len(hold.Causes)
+	for _, change := range finder.switchesOf(a) {
+		isArrival := change.Writer.Deployment != a.Name && change.Path != change.From.Path
+		if g.predatesRecovery(a, change) { // the scheduler makes the service wait, because the old path may be outdated
+			continue
 		}
-	}
-	return nil
-}
-
-// pathVerdict describes why the volume v of d is held, although only a host path goes out of use.
-func pathVerdict(d *desired.Deployment, v *desired.Volume, path *cluster.HostPath) Verdict {
-	return Verdict{
-		Code:    WouldStartEmpty,
-		Problem: fmt.Sprintf("volume %s would start empty in place of the host path %s on node %s", v.Name, path.Path, path.Node),
-		Remedies: []Remedy{
-			Remedy{Purpose: "copy the path into the volume"}.Edit(d, v.Name, []Setting{{KeyFrom, path.Path}}, nil),
-			Remedy{Purpose: "start empty", HidesWrites: true}.Edit(d, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nil),
-		},
-	}
-}
-
-// checkNewPaths returns a hold for each mount that changes from a released volume in the running revision, which may be
-// nil, to a host path in the next revision. The request for that switch is to stop the service first, which copying
-// its data needs anyway.
-func (g *DataGate) checkNewPaths(running, next *desired.Deployment) *DataHold {
-	hold := &DataHold{}
-	for i := 0; running != nil && len(running.Volumes) > 0 && i < len(next.Services); i++ {
-		s := &next.Services[i]
-		paths := writtenPaths(next, s, &g.view.Cluster)
-		for _, old := range Predecessors(running, next, s) {
-			if old.Mode != desired.Global && old.Replicas == 0 {
-				continue
-			}
-			for _, u := range VolumesOf(running, old) {
-				v, declared := g.byName[u.DockerName], running.Volume(u.Name)
-				isLeft := v != nil && !u.ReadOnly && !g.onBranch(v) && declared != nil && declared.Options["device"] == ""
-				if isLeft && paths[u.Path] != "" {
-					hold.Volumes = append(hold.Volumes, HeldVolume{Service: s.Name, Verdict: newPathVerdict(s.Name, paths[u.Path], v)})
-					hold.Awaits = append(hold.Awaits, v.DockerName)
-				}
-			}
+		if isArrival && !change.Writer.ReleasedAt.IsZero() && !g.releasedShortlyBefore(a, change.Writer.ReleasedAt) {
+			continue
 		}
+		h := finder.record(change.Node, change.Path)
+		// Nodes that cannot read FormatRelease5 report a path that is in use elsewhere only if its content changes.
+		isOldReport := g.state.Format < cluster.FormatRelease5 && change.Path == change.From.Path
+		checked := h.Checked(g.state.Era) && (h.Claim >= change.Claim || isOldReport)
+		cause := HoldCause{Service: change.Service, Ends: EndsWithContent}
+		switch {
+		case !checked && change.Node != "":
+			cause.Verdict = uncheckedPathVerdict(change)
+			if slices.ContainsFunc(g.state.Nodes, func(n cluster.Node) bool { return n.Name == change.Node && n.State == cluster.NodeReady }) {
+				cause.Ends = EndsWithCheck
+			}
+		case !h.Content.HasContent():
+			cause.Verdict = g.emptyPathVerdict(a, change)
+		default:
+			continue
+		}
+		hold.add(cause, change.From.Path)
+		g.addSource(hold, a, change.Writer.Deployment)
 	}
-	return hold
+	hold.NoFallback = len(hold.Causes) > known && g.hasOpenRevision(a, func(r *Accepted) bool {
+		return r.Desired != nil && slices.ContainsFunc(finder.switchesOf(r), func(c PathSwitch) bool { return g.predatesRecovery(r, c) })
+	})
 }
 
-// newPathVerdict describes why a service may not leave the volume v for a host path.
-func newPathVerdict(service, path string, v *boundVolume) Verdict {
+// predatesRecovery reports whether a switch of revision a may have happened in the part of the log that a recovery lost.
+func (g *DataGate) predatesRecovery(a *Accepted, change PathSwitch) bool {
+	era, node := g.state.Era, NamedNode(a.Desired, a.Desired.Service(change.Service))
+	return era.Recovered && a.PathDates.Before(change.Path, node, era.Since)
+}
+
+func uncheckedPathVerdict(s PathSwitch) Verdict {
 	return Verdict{
-		Code:    WouldUseOldData,
-		Problem: fmt.Sprintf("service %s would start on the host path %s, and no service would use the data in %s", service, path, v.describe()),
-		Remedies: []Remedy{
-			{Purpose: "to keep the data, mount volume " + v.Name + " again"},
-			{Purpose: "to switch to the path, first push the service with its volume and `replicas: 0`, and copy the data that you need", HidesWrites: true},
-		},
+		Code:     WouldStartEmpty,
+		Problem:  fmt.Sprintf("service %s waits for node %s to check host path %s", s.Service, s.Node, s.Path),
+		Remedies: manualStep("if that node is down, bring it back or name another node"),
 	}
+}
+
+// emptyPathVerdict describes why a service of revision a may not start on an empty host path.
+func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
+	data := fmt.Sprintf("its data is in %s on node %s", s.From.Path, s.From.Node)
+	undo := Remedy{Purpose: "to keep the data where it is, undo the change of the service's path or node"}
+	verdict := Verdict{Code: WouldStartEmpty}
+	if s.Path != s.From.Path {
+		verdict.Source = g.sourceName(a, s.Writer.Deployment)
+	}
+	if verdict.Source != "" {
+		data = fmt.Sprintf("%s/%s has left data in %s on node %s", verdict.Source, s.Writer.Service, s.From.Path, s.From.Node)
+		undo.Purpose = "to use that data, mount " + s.From.Path + " instead"
+	}
+	if s.Node == "" {
+		verdict.Problem = fmt.Sprintf("service %s could start on an empty host path %s, but %s, which its placement excludes", s.Service, s.Path, data)
+		verdict.Remedies = []Remedy{undo, {Purpose: "to move the service, name its new node with `node.hostname == NODE` in deploy.placement.constraints"}}
+		return verdict
+	}
+	empty := Remedy{Purpose: fmt.Sprintf("to start empty, create any file in %s on node %s", s.Path, s.Node), HidesWrites: true}
+	if a.Rules >= signing.RulesRelease6 {
+		empty = g.leaveData(a, a.Desired.Service(s.Service), s.Target, "start empty")
+	}
+	verdict.Problem = fmt.Sprintf("service %s would start on the empty host path %s on node %s, but %s", s.Service, s.Path, s.Node, data)
+	verdict.Remedies = []Remedy{
+		undo,
+		{Purpose: "to move the data, stop the service with `replicas: 0`, " + cluster.CopyAdvice(s.Path, s.Node) + ", and restore replicas"},
+		empty,
+	}
+	return verdict
 }

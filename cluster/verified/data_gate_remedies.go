@@ -14,10 +14,18 @@ import (
 // maxSuggestions limits the released volumes that one verdict offers.
 const maxSuggestions = 3
 
+// otherDataNote is the note of a remedy that selects the data of a service which may be unrelated. A remedy with a note is
+// never the default of a patch.
+const otherDataNote = "do that only if this service continues %s/%s"
+
 // verdict describes why the volume v of revision a is held. The parameter own is the volume's data, or nil.
 func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, released []candidate) Verdict {
-	verdict := Verdict{Code: WouldStartEmpty}
+	verdict := Verdict{Code: WouldStartEmpty, Source: g.sourceName(a, released[0].Deployment)}
+	isSpoiled := own != nil && own.Binding.State == cluster.BindingOrphan && v.Restores()
 	switch {
+	case isSpoiled:
+		verdict.Code = WouldUseOldData
+		verdict.Problem = "would start on " + own.describe() + ", where a revision that was rolled back has written since the restore"
 	case own != nil:
 		verdict.Code, verdict.Problem = WouldUseOldData, "would switch back to "+own.describe()
 	case v.Restores():
@@ -38,6 +46,9 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 	}
 	if other := g.otherWaiting(a.Name, released[0]); other != "" {
 		verdict.Problem += fmt.Sprintf("; %s also waits for that data, so check whose it is", g.view.DisplayName(other))
+	}
+	if isSpoiled {
+		verdict.Remedies = append(verdict.Remedies, Remedy{Purpose: "to restore the backup again, run " + restoreCommand(g.view.DisplayName(a.Name), v)})
 	}
 	leave := g.leave(a, v, own, released)
 	if own != nil && v.Restore == nil && slices.Contains(g.view.PastChoices.Originals, own.DockerName) {
@@ -76,6 +87,12 @@ func (g *DataGate) describeRelease(c candidate) string {
 	if c.undecided {
 		return fmt.Sprintf("the same commit has a change of %s that is not deployed yet, which may release %s", g.view.DisplayName(c.Deployment), c.describe())
 	}
+	if g.written[c.DockerName] {
+		return "the service would no longer write to " + c.describe()
+	}
+	if g.declared[c.DockerName] {
+		return "no service would write to " + c.describe()
+	}
 	return "no service would use the data in " + c.describe()
 }
 
@@ -103,6 +120,16 @@ func (g *DataGate) continueWith(a *Accepted, v *desired.Volume, c candidate) Rem
 	_, environment := g.view.Locate(a.Name)
 	if _, its := g.view.Locate(c.Deployment); its != environment {
 		r.Note = "the data of another environment needs a privilege first, and " + a.Desired.VolumeGrantAdvice(a.Privileges, c.DockerName)
+	}
+	if source := g.sourceName(a, c.Deployment); source != "" && !c.moved && !sameFamily(c.DockerName, v.EngineName(a.Name)) {
+		r.Note = cluster.JoinReasons(r.Note, fmt.Sprintf(otherDataNote, source, c.Service))
+	}
+	if g.declared[c.DockerName] && c.Deployment == a.Name {
+		return Remedy{Purpose: fmt.Sprintf("to continue with the data in %s, mount volume %s again", c.DockerName, c.Name)}
+	}
+	if g.declared[c.DockerName] {
+		r.Note = fmt.Sprintf("in the same commit, move the other services of %s that mount the volume here too, or remove their mounts",
+			g.view.DisplayName(c.Deployment))
 	}
 	if c.undecided {
 		r.Note = fmt.Sprintf("that works once %s no longer declares the volume", g.view.DisplayName(c.Deployment))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // FormerName returns the DEPLOYMENT/VOLUME under which a backup in a record is stored, or "" if that is the
@@ -44,4 +45,31 @@ func (v *View) RestoreVolumeField(deployment string, volume *desired.Volume, rec
 		return ""
 	}
 	return former
+}
+
+// EarlierPathBackups returns the records of the backups that a volume's or host path's data had as a host path, under a name
+// that is no longer declared. That is the path that a volume has copied, or the same path in a deployment that was renamed.
+// The parameter copies lists the volume's copies, which show their origin after x-jaco-from is removed.
+func (v *View) EarlierPathBackups(records []cluster.Backup, copies []cluster.Volume, deployment string, volume *desired.Volume) (found []cluster.Backup) {
+	hostPath := volume.FromPath()
+	if volume.HostPath != nil {
+		hostPath = volume.HostPath.Path
+	}
+	for i := range copies {
+		if copies[i].Origin == cluster.OriginPath {
+			hostPath = cmp.Or(hostPath, copies[i].Parent)
+		}
+	}
+	if hostPath == "" {
+		return nil
+	}
+	_, environment := signing.SplitUnitName(v.Environments, deployment)
+	for _, record := range records {
+		name := cluster.DataName{Deployment: record.Deployment, Volume: record.Volume}
+		_, itsEnvironment := signing.SplitUnitName(v.Environments, record.Deployment)
+		if record.Volume == desired.HostPathName(hostPath) && itsEnvironment == environment && v.DeclaredVolume(name) == nil {
+			found = append(found, record)
+		}
+	}
+	return found
 }

@@ -7,14 +7,17 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // PathSwitch is a change, in a revision that has not converged, by which a service leaves a host path with content and
 // starts on another directory: the same path on another node, or another path.
 type PathSwitch struct {
 	cluster.ServiceKey
-	From *cluster.HostPath // the path that has the data
-	Path string
+	From   *cluster.HostPath  // the path that has the data
+	Writer cluster.PathWriter // the writer of From that the service continues
+	Path   string
+	Target string // where the service had From.Path, or else where it mounts Path
 	// Node is the node on which Path must have content. It is "" if the service names no node, and may not stay on From.Node.
 	Node string
 	// Claim is the claim of the revision. An earlier check of Path may be out of date.
@@ -70,9 +73,19 @@ func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
 	if status := f.statuses[a.Name]; status != nil {
 		converged = a.Find(status.Converged)
 	}
+	var running *desired.Deployment
+	if converged != nil {
+		running = converged.Desired
+	}
 	for i := range a.Desired.Services {
 		s := &a.Desired.Services[i]
-		next := pathWriter{cluster.ServiceKey{Deployment: a.Name, Service: s.Name}, NamedNode(a.Desired, s), writtenPaths(a.Desired, s, &f.view.Cluster)}
+		next := pathWriter{
+			key:   cluster.ServiceKey{Deployment: a.Name, Service: s.Name},
+			image: desired.ImageRepository(s.Container.Image),
+			named: NamedNode(a.Desired, s),
+			paths: writtenPaths(a.Desired, s, &f.view.Cluster),
+			isNew: a.Rules >= signing.RulesRelease6 && (running == nil || running.Service(s.Name) == nil),
+		}
 		if !isPlaced(s) || len(next.paths) == 0 {
 			continue
 		}
@@ -85,14 +98,18 @@ func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
 			if next.named == "" && !s.Placement.Allows(node, f.view.Cluster.Nodes[node].Labels) {
 				node = ""
 			}
-			for _, path := range f.replacements(from, next, converged, a.Desired) {
-				if !f.record(node, path).MayHaveDataOf(next.key) {
-					found = append(found, PathSwitch{ServiceKey: next.key, From: from, Path: path, Node: node, Claim: a.Claim})
+			replacements := f.replacements(from, next, converged, a.Desired)
+			for _, target := range slices.Sorted(maps.Keys(next.paths)) {
+				path := next.paths[target]
+				writer, replaces := replacements[path]
+				target = cmp.Or(writer.Writer.Target, target)
+				if replaces && !f.record(node, path).MayHaveDataOf(next.key) && !leavesOnRequest(running, s, target) {
+					found = append(found, PathSwitch{ServiceKey: next.key, From: from, Writer: writer, Path: path, Target: target, Node: node, Claim: a.Claim})
 				}
 			}
 		}
 	}
-	slices.SortFunc(found, func(x, y PathSwitch) int {
+	slices.SortStableFunc(found, func(x, y PathSwitch) int {
 		return cmp.Or(cmp.Compare(x.Service, y.Service), cmp.Compare(x.Path, y.Path), cmp.Compare(x.From.Key(), y.From.Key()))
 	})
 	return found
@@ -101,36 +118,59 @@ func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
 // pathWriter is a service of a new revision that writes to host paths.
 type pathWriter struct {
 	key   cluster.ServiceKey
+	image string            // the image's repository
+	isNew bool              // the service may continue a removed service of any deployment
 	named string            // the node that the revision names, or ""
 	paths map[string]string // the host paths, by their place in the container
 }
 
-// replacements returns the paths that the service next would use instead of the data in from. The last parameters are
-// the last converged revision, which may be nil, and the new revision.
-func (f *switchFinder) replacements(from *cluster.HostPath, next pathWriter, converged *Accepted, after *desired.Deployment) []string {
-	paths := slices.Compact(slices.Sorted(maps.Values(next.paths)))
-	var found []string
+// replacements returns the paths that the service next would use instead of the data in from, each with the writer that the
+// service continues. The last parameters are the last converged revision, which may be nil, and the new revision.
+func (f *switchFinder) replacements(from *cluster.HostPath, next pathWriter, converged *Accepted, after *desired.Deployment) map[string]cluster.PathWriter {
+	paths, found := slices.Collect(maps.Values(next.paths)), map[string]cluster.PathWriter{}
 	if slices.Contains(paths, from.Path) && next.named != "" && next.named != from.Node && f.continues(from, next) {
-		found = append(found, from.Path)
+		found[from.Path] = cluster.PathWriter{ServiceKey: next.key}
 	}
 	for _, w := range from.Writers {
 		isRenamed := w.Deployment == next.key.Deployment && converged != nil &&
 			converged.Desired.Service(w.Service) != nil && after.Service(w.Service) == nil && converged.Desired.Service(next.key.Service) == nil
-		if w.ServiceKey != next.key && !isRenamed {
+		var targets []string
+		switch {
+		case w.ServiceKey == next.key || isRenamed:
+			targets = f.lastTargets(converged, w.Service, from.Path)
+		case f.mayHaveMoved(w, from.Path, next):
+			targets = []string{w.Writer.Target}
+		default:
 			continue
 		}
 		replaced := false
-		for _, target := range f.lastTargets(converged, w.Service, from.Path) {
+		for _, target := range targets {
+			w.Writer.Target = target
 			if now := next.paths[target]; now != "" && now != from.Path {
-				found, replaced = append(found, now), true
+				found[now], replaced = w, true
 			}
 		}
-		if !replaced && !f.view.MountsPath(from.Path) { // any path that is new to the service may be the replacement
-			found = append(found, slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return f.hasWritten(next.key, path) })...)
+		if replaced || f.view.WritesPath(from.Path) {
+			continue
+		}
+		for _, path := range paths { // any path that is new to the service may be the replacement
+			if !f.hasWritten(next.key, path) {
+				found[path] = w
+			}
 		}
 	}
-	slices.Sort(found)
-	return slices.Compact(found)
+	return found
+}
+
+// mayHaveMoved reports whether the new service next may continue a removed writer of a path. It must have the writer's image
+// repository, or mount another path at the writer's target while no service writes to the old path.
+func (f *switchFinder) mayHaveMoved(w cluster.PathWriter, path string, next pathWriter) bool {
+	_, environment := signing.SplitUnitName(f.view.Environments, next.key.Deployment)
+	_, itsEnvironment := signing.SplitUnitName(f.view.Environments, w.Deployment)
+	if !next.isNew || environment != itsEnvironment || f.view.hasService(w.ServiceKey) {
+		return false
+	}
+	return w.Writer.Image == next.image || next.paths[w.Writer.Target] != "" && !f.view.WritesPath(path)
 }
 
 // lastTargets returns the places in the container at which a service last wrote to a path, in revision a or before.
@@ -172,11 +212,11 @@ func (f *switchFinder) record(node, path string) *cluster.HostPath {
 	return &cluster.HostPath{}
 }
 
-// MountsPath reports whether any service mounts exactly the given host path, even read-only.
-func (v *View) MountsPath(path string) bool {
+// WritesPath reports whether any service of the branch has a writable mount of exactly the given host path.
+func (v *View) WritesPath(path string) bool {
 	for _, a := range v.Deployments {
 		for i := 0; a.Desired != nil && !a.Leaving && i < len(a.Desired.Services); i++ {
-			if slices.ContainsFunc(a.Desired.HostPaths(&a.Desired.Services[i], &v.Cluster), func(p desired.HostPath) bool { return p.Path == path }) {
+			if slices.Contains(a.Desired.HostPaths(&a.Desired.Services[i], &v.Cluster), desired.HostPath{Path: path}) {
 				return true
 			}
 		}
@@ -190,9 +230,9 @@ func writtenPaths(d *desired.Deployment, s *desired.Service, c *desired.Cluster)
 		return nil
 	}
 	paths := map[string]string{}
-	for _, m := range s.Container.Mounts {
-		if source := d.HostSource(&m); source != "" && !m.ReadOnly && c.MayHoldData(source) {
-			paths[m.Target] = source
+	for _, m := range DataMounts(d, s) {
+		if m.HostPath != "" && c.MayHoldData(m.HostPath) {
+			paths[m.Target] = m.HostPath
 		}
 	}
 	return paths

@@ -35,7 +35,7 @@ func (v *View) RetriesPull(s cluster.DeploymentStatus) bool {
 		return false
 	}
 	a := v.Deployments[s.Name]
-	if !a.RolledBack(s) || a.Desired == nil {
+	if !a.RunsEarlierRevision(s) || a.Desired == nil {
 		return false
 	}
 	spec := a.Desired.Service(s.FailedService)
@@ -46,7 +46,7 @@ func (v *View) RetriesPull(s cluster.DeploymentStatus) bool {
 // The parameter requested is the result of WaitingRetries.
 func (v *View) WithRetries(statuses []cluster.DeploymentStatus, requested map[string]*cluster.TagRequest) []cluster.DeploymentStatus {
 	due := func(s cluster.DeploymentStatus) bool {
-		return v.RetriesPull(s) || requested[s.Name] != nil && v.Deployments[s.Name].RolledBack(s)
+		return v.RetriesPull(s) || requested[s.Name] != nil && v.Deployments[s.Name].RunsEarlierRevision(s)
 	}
 	if !slices.ContainsFunc(statuses, due) {
 		return statuses

@@ -14,23 +14,28 @@ type VerdictCode string
 
 // The codes of verdicts.
 const (
-	WouldStartEmpty VerdictCode = "would-start-empty" // other data would go out of use
-	WouldUseOldData VerdictCode = "would-use-old-data"
-	DataNodeDown    VerdictCode = "data-node-down"
-	DataNodeRemoved VerdictCode = "data-node-removed" // cluster.yaml removes the node
-	DataLost        VerdictCode = "data-lost"
+	WouldStartEmpty    VerdictCode = "would-start-empty" // other data would go out of use
+	WouldUseOldData    VerdictCode = "would-use-old-data"
+	WouldShareData     VerdictCode = "would-share-data"     // see WriteConflict
+	WouldRepeatRelease VerdictCode = "would-repeat-release" // a restore would bring back a release that was rolled back
+	RestoreUnconfirmed VerdictCode = "restore-unconfirmed"  // see RestoreSignatureAge
+	DataNodeDown       VerdictCode = "data-node-down"
+	DataNodeRemoved    VerdictCode = "data-node-removed" // cluster.yaml removes the node
+	DataLost           VerdictCode = "data-lost"
 )
 
 // Verdict explains why a service cannot start on its data, and lists the remedies.
 type Verdict struct {
 	Code    VerdictCode `json:"code"`
 	Problem string      `json:"problem"`
+	// Source names the other deployment whose data the problem concerns, or is "".
+	Source string `json:"source,omitempty"`
 	// Remedies is sorted by safety: using the existing data comes before a restore, and a restore
 	// before giving data up.
 	Remedies []Remedy `json:"remedies"`
 }
 
-// Remedy is one way to end a wait: an edit of a volume's settings, a commit trailer, or a manual step.
+// Remedy is one way to end a wait: an edit of a volume or a service, a commit trailer, or a manual step.
 type Remedy struct {
 	// Purpose completes the phrase "to …". It is the whole instruction for a manual step.
 	Purpose string `json:"purpose"`
@@ -44,6 +49,11 @@ type Remedy struct {
 	Files   []string  `json:"files,omitempty"`
 	Set     []Setting `json:"set,omitempty"`
 	Remove  []string  `json:"remove,omitempty"`
+	// Replaces is a host path. Each mount of that path must mount Volume instead.
+	Replaces string `json:"replaces,omitempty"`
+	// LeaveData is a path to add to x-jaco-leave-data of Service.
+	LeaveData string `json:"leave_data,omitempty"`
+	Service   string `json:"service,omitempty"`
 	// Trailer is a Give-Up trailer for a commit by a root signer.
 	Trailer string `json:"trailer,omitempty"`
 	// Note describes a further step or a limit, or is "".
@@ -102,6 +112,13 @@ func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove
 	return r
 }
 
+// replacing returns r with the edit that mounts a volume of d in place of a host path.
+func (r Remedy) replacing(d *desired.Deployment, hostPath, volume string) Remedy {
+	r = r.Edit(d, volume, nil, nil)
+	r.Replaces = hostPath
+	return r
+}
+
 // isTakeOver reports whether only the deployment's main compose file may have a setting.
 func isTakeOver(s Setting) bool { return s.Key == KeyFrom && !strings.HasPrefix(s.Value, "/") }
 
@@ -115,11 +132,26 @@ func (r Remedy) String() string {
 
 // step describes the edit or the trailer. It returns "" for a manual step.
 func (r Remedy) step() string {
+	file := desired.SettingsFile{Path: r.File, Overlay: r.Overlay, Files: r.Files}
+	settings := r.settingsStep(file)
+	switch {
+	case r.LeaveData != "":
+		return fmt.Sprintf("add `%s: [%s]` %s", desired.LeaveDataField, r.LeaveData, file.ServicePlace(r.Service))
+	case r.Replaces != "" && settings != "":
+		return fmt.Sprintf("%s, and mount that volume in place of every mount of %s", settings, r.Replaces)
+	case r.Replaces != "":
+		return fmt.Sprintf("mount the volume %s in place of every mount of %s, and declare it %s", r.Volume, r.Replaces, file.Place(r.Volume))
+	}
+	return settings
+}
+
+// settingsStep describes the edit of the volume's settings in a file, or the trailer.
+func (r Remedy) settingsStep(file desired.SettingsFile) string {
 	var lines []string
 	for _, s := range r.Set {
 		lines = append(lines, "`"+s.Key+": "+s.Value+"`")
 	}
-	place := desired.SettingsFile{Path: r.File, Overlay: r.Overlay, Files: r.Files}.Place(r.Volume)
+	place := file.Place(r.Volume)
 	if r.MoveFrom != "" {
 		place += fmt.Sprintf(" (first move volumes.%s there from %s, which may not have %s)", r.Volume, r.MoveFrom, KeyFrom)
 	}

@@ -118,7 +118,7 @@ func namespaceOwner(s *desired.Service) string {
 // Requirements lists the bind sources, devices and external networks that a service needs on its new node.
 //
 // The engine would create most missing bind sources as empty directories. That is acceptable only for a path that the
-// service writes its data to. If such a path has content on the old node, a PathHold delays the move.
+// service writes its data to. If such a path has content on the old node, the DataGate delays the move.
 func (v *View) Requirements(m MovingService) (all []Requirement) {
 	add := func(kind RequirementKind, name string) { all = append(all, Requirement{m.Key(), kind, name}) }
 	for _, mount := range m.Spec.Container.Mounts {

@@ -66,9 +66,8 @@ func (a *Accepted) checkReturn() error {
 	return nil
 }
 
-// RolledBack reports whether revision a was rolled back, so that its RollbackTarget runs in its
-// place.
-func (a *Accepted) RolledBack(s cluster.DeploymentStatus) bool {
+// RunsEarlierRevision reports whether the RollbackTarget of revision a runs in its place. State gives the reason.
+func (a *Accepted) RunsEarlierRevision(s cluster.DeploymentStatus) bool {
 	if a == nil || s.RolledBack.IsZero() || !a.CanRollBack(s) {
 		return false
 	}
@@ -123,7 +122,7 @@ func (v *View) InForce(statuses []cluster.DeploymentStatus) *View {
 // revision, and must not have converged.
 func (a *Accepted) inForce(s cluster.DeploymentStatus) *Accepted {
 	newest := *a
-	if a.RolledBack(s) {
+	if a.RunsEarlierRevision(s) {
 		target := a.RollbackTarget(s)
 		newest.Previous, newest.NoReturn = nil, rolledBackReason
 		target.Previous, target.Desired = &newest, target.withRollbackConfig()
@@ -187,7 +186,7 @@ func (v *View) RollbackNeeding(c *cluster.Volume, node cluster.NodeState, status
 	}
 	for _, s := range statuses {
 		a := v.Deployments[s.Name]
-		if a == nil || a.Desired == nil || a.Revision == s.Converged || c.DeclaredBy(a.Desired) || node == cluster.NodeDown && a.RolledBack(s) {
+		if a == nil || a.Desired == nil || a.Revision == s.Converged || c.DeclaredBy(a.Desired) || node == cluster.NodeDown && a.RunsEarlierRevision(s) {
 			continue
 		}
 		if slices.ContainsFunc(a.fallbacks(s), func(target *Accepted) bool { return target != nil && c.DeclaredBy(target.Desired) }) {

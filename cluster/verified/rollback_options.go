@@ -37,7 +37,7 @@ func (r *Rollbacks) Releases() []signing.Hash {
 	moving := slices.ContainsFunc(r.Volumes, func(c cluster.Volume) bool { return c.Deployment == a.Name && c.IsFollowing() })
 	return commitsOf(slices.DeleteFunc(a.releases(s), func(release *Accepted) bool {
 		isLast := release.Revision == s.Converged
-		requested, cancelsMove := isLast && s.OnRequest && a.RolledBack(s), isLast && moving
+		requested, cancelsMove := isLast && s.OnRequest && a.RunsEarlierRevision(s), isLast && moving
 		return release == a || requested || !cancelsMove && runsTheSame(release.Desired, a.Desired)
 	}))
 }
@@ -58,7 +58,7 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 		if target.BelowFloor != "" {
 			return s, fmt.Errorf("revision %s may not run again: %s", release.Short(), target.BelowFloor)
 		}
-		if a.RolledBack(s) {
+		if a.RunsEarlierRevision(s) {
 			running = a.RollbackTarget(s)
 		}
 		all := a.releases(s)
@@ -71,7 +71,7 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 	switch {
 	case back == nil:
 		return s, errors.New("a service with data has run on a revision that may no longer start")
-	case release == r.Status.Converged && a.RolledBack(r.Status):
+	case release == r.Status.Converged && a.RunsEarlierRevision(r.Status):
 		return s, nil // the release already runs
 	}
 	return s, r.checkChange(running, back)
@@ -83,7 +83,7 @@ func (r *Rollbacks) checkListed(commit signing.Hash) error {
 	switch {
 	case slices.Contains(releases, commit):
 		return nil
-	case commit == r.Status.Converged && a.RolledBack(r.Status):
+	case commit == r.Status.Converged && a.RunsEarlierRevision(r.Status):
 		return fmt.Errorf("revision %s is already rolled back, and %s runs", a.Revision.Short(), commit.Short())
 	case len(releases) == 0:
 		return ErrNoRelease

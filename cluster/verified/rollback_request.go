@@ -25,7 +25,7 @@ func (v *View) CheckRollback(snapshot *cluster.Snapshot, q *cluster.TagRequest) 
 	switch _, err := rollbacks.To(q.Revision); {
 	case err == nil && predates(snapshot, q, v.Deployments[q.Deployment]):
 		return errors.New("the tag was signed before the revision that runs was accepted: check `jaco status`, then push a new tag")
-	case err == nil, q.Revision == s.Converged && v.Deployments[q.Deployment].RolledBack(s):
+	case err == nil, q.Revision == s.Converged && v.Deployments[q.Deployment].RunsEarlierRevision(s):
 		return err
 	case len(releases) > 0 && !slices.Contains(releases, q.Revision):
 		return fmt.Errorf("%w; run: %s", err, RollbackCommand(v.DisplayName(q.Deployment)))

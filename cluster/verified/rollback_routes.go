@@ -51,7 +51,7 @@ func (v *View) withRoutesOfSources(s *cluster.Snapshot) *View {
 	out.Deployments = maps.Clone(v.Deployments)
 	for _, source := range held {
 		a := v.Deployments[source.Name]
-		if !a.RolledBack(*source) {
+		if !a.RunsEarlierRevision(*source) {
 			continue
 		}
 		for _, other := range held {

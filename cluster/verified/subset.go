@@ -2,6 +2,7 @@ package verified
 
 import (
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -63,7 +64,11 @@ func resourcesOf(s *cluster.Snapshot, v *View, name string) resources {
 	}
 	status, _ := s.DeploymentStatus(name)
 	for _, released := range status.Awaits {
-		r.volumes[released] = true
+		if path.IsAbs(released) {
+			r.paths = append(r.paths, released)
+		} else {
+			r.volumes[released] = true
+		}
 	}
 	for _, replica := range s.ReplicasOf(name) {
 		for network := range replica.Addresses.All() {

@@ -14,15 +14,35 @@ func (w *Witness) Unavailable(c *cluster.Volume, members []cluster.Node) *Verdic
 	where := "volume " + c.DockerName + " is on node " + c.Node
 	switch at := slices.IndexFunc(members, func(n cluster.Node) bool { return n.Name == c.Node }); {
 	case at < 0:
-		return &Verdict{DataLost, where + ", which is no longer a cluster member", w.lostRemedies(c)}
+		return &Verdict{
+			Code:     DataLost,
+			Problem:  where + ", which is no longer a cluster member",
+			Remedies: w.lostRemedies(c),
+		}
 	case w.View.Removes(c.Node, members):
-		return &Verdict{DataNodeRemoved, where + ", which cluster.yaml removes", w.removalRemedies(c, &members[at], members)}
+		return &Verdict{
+			Code:     DataNodeRemoved,
+			Problem:  where + ", which cluster.yaml removes",
+			Remedies: w.removalRemedies(c, &members[at], members),
+		}
 	case w.RunsWhileDown != nil && w.RunsWhileDown(&members[at]):
-		return &Verdict{DataNodeDown, where + ", which is running but does not reach the leader", manualStep("reconnect the node, as `jaco status nodes` describes")}
+		return &Verdict{
+			Code:     DataNodeDown,
+			Problem:  where + ", which is running but does not reach the leader",
+			Remedies: manualStep("reconnect the node, as `jaco status nodes` describes"),
+		}
 	case members[at].State == cluster.NodeDown:
-		return &Verdict{DataNodeDown, where + ", which is down" + sinceText(members[at].Since), w.downRemedies(c)}
+		return &Verdict{
+			Code:     DataNodeDown,
+			Problem:  where + ", which is down" + sinceText(members[at].Since),
+			Remedies: w.downRemedies(c),
+		}
 	case c.State == cluster.VolumeMissing:
-		return &Verdict{DataLost, fmt.Sprintf("volume %s is missing from node %s%s", c.DockerName, c.Node, sinceText(c.Since)), w.lostRemedies(c)}
+		return &Verdict{
+			Code:     DataLost,
+			Problem:  fmt.Sprintf("volume %s is missing from node %s%s", c.DockerName, c.Node, sinceText(c.Since)),
+			Remedies: w.lostRemedies(c),
+		}
 	}
 	return nil
 }

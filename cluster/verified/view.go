@@ -232,6 +232,9 @@ type Accepted struct {
 	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
 	// cluster accepted that restore. Later backups cannot be restored. The key is the Docker name.
 	RestoreLimits map[string]time.Time
+	// StaleRestores lists the Docker volumes whose x-jaco-restore line reached the branch more than
+	// RestoreSignatureAge after its last signature.
+	StaleRestores []string
 	// PathDates holds the date of the first revision that mounted each host path. It is nil for revisions that
 	// were accepted before signing.RulesChanges.
 	PathDates PathDates

@@ -205,6 +205,9 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	if err := e.refuseConflicts(src, record, results, options, cache.deployment); err != nil {
 		return err
 	}
+	if err := e.refuseSecondWriters(src, record, results, cache.deployment); err != nil {
+		return err
+	}
 	for name, result := range results {
 		unit, before := e.Verdict.Position.Units[name], e.Units[name]
 		if result.invalid != nil {
@@ -228,6 +231,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			pin.Privileges = append([]string{}, privileges...)
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
 			pin.RestoreLimits = restoreLimits(result.deployment, record, options)
+			pin.StaleRestores = e.staleRestores(src, result.deployment, unit, record)
 		}
 		if result.deployment != nil && e.Rules >= signing.RulesChanges {
 			pin.PathDates = verified.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)

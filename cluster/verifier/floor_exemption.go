@@ -62,7 +62,7 @@ func (x *floorExemptions) staysRolledBack(s cluster.DeploymentStatus) bool {
 	}
 	pin := x.after[s.Name].Active
 	newest := verified.Accepted{Revision: pin.Revision, Rules: pin.Rules, Desired: x.compiled.deployment(s.Name, pin), Previous: x.view.Deployments[s.Name]}
-	return newest.RolledBack(s)
+	return newest.RunsEarlierRevision(s)
 }
 
 // content returns a deployment's content at a commit. It returns zero, which exempts nothing, if the

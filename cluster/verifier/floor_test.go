@@ -137,7 +137,7 @@ func TestFloorDoesNotEndTheRollbackOfAnotherDeployment(t *testing.T) {
 	b.setStatus(recorded)
 	for _, image := range []string{"blog:1", "blog:2"} {
 		b.push(b.floor("blog", image))
-		if b.wantWaysBack("shop", "shop:good"); !b.View().Deployments["shop"].RolledBack(recorded) {
+		if b.wantWaysBack("shop", "shop:good"); !b.View().Deployments["shop"].RunsEarlierRevision(recorded) {
 			t.Fatal("the floor has ended the rollback")
 		}
 	}
@@ -166,7 +166,7 @@ func TestFloorInABuildDoesNotEndARequestedRollback(t *testing.T) {
 	commits := b.release("shop:1\n    user: good", "shop:1")
 	recorded := cluster.DeploymentStatus{Name: "shop", Converged: commits[0], RolledBack: commits[1], OnRequest: true}
 	b.setStatus(recorded)
-	if b.push(b.floor("shop", "shop:2")); !b.View().Deployments["shop"].RolledBack(recorded) {
+	if b.push(b.floor("shop", "shop:2")); !b.View().Deployments["shop"].RunsEarlierRevision(recorded) {
 		t.Error("the floor has ended the rollback")
 	}
 }

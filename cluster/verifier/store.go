@@ -179,6 +179,8 @@ type Pin struct {
 	PathDates   verified.PathDates `json:"path_dates,omitempty"`
 	// RestoreLimits is verified.Accepted.RestoreLimits.
 	RestoreLimits map[string]time.Time `json:"restore_limits,omitempty"`
+	// StaleRestores is verified.Accepted.StaleRestores. It is set from signing.RulesRelease6 on.
+	StaleRestores []string `json:"stale_restores,omitempty"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
 	// Standing is set if the current policy would not approve the revision.

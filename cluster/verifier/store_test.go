@@ -32,8 +32,9 @@ func sampleRecord() *Record {
 		At: noon, Grounds: []signing.Ground{{
 			Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon,
 		}},
-		Promotion: &signing.Promotion{Revision: signing.Hash{4}},
-		Standing:  &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true,
+		StaleRestores: []string{"jaco_shop_copy.latest"},
+		Promotion:     &signing.Promotion{Revision: signing.Hash{4}},
+		Standing:      &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true,
 		Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
 	return &Record{
 		ClusterID: "0123456789abcdef",

@@ -183,7 +183,7 @@ func TestPatchAsksWhichDataBelongsToAVolume(t *testing.T) {
 	m := newPatchTeam(t, patchLayout{files: map[string]string{"compose.yaml": two}})
 	check(t, os.WriteFile(filepath.Join(m.Dir, "deployments/shop/compose.yaml"), []byte(patchShop), 0o600))
 	m.wantNoPatch("status plan --offline --patch", "  1. To continue", "  2. To continue", "  3. To start empty", "--patch --choose NUMBER", "!the default")
-	m.applyPatch("status plan --offline --patch --choose 2")
+	m.applyPatch("status plan --offline --patch --choose 2,4,5") // both earlier paths lose their mounts
 	m.wantCleanPlan()
 }
 

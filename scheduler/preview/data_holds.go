@@ -28,19 +28,14 @@ func (p *Plan) addHold(deployment string, hold *verified.DataHold) {
 // heldRevisions warns of each new revision that would not start. It returns the message of each hold, by deployment.
 func (p *planner) heldRevisions(w *simulation, view *verified.View) map[string]string {
 	end, messages := w.input(view), map[string]string{}
-	gate, inForce := end.DataGate(), end
-	inForce.View = view.InForce(end.Deployments)
-	pathHolds := scheduler.PathHolds(inForce)
+	gate := end.DataGate()
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
-		if hold := pathHolds[name]; hold != nil {
-			p.plan.DataWaits = append(p.plan.DataWaits, DataWait{name, hold.Verdict()})
-		}
 		hold := gate.Check(name)
 		p.plan.addHold(name, hold)
 		recorded, _ := w.state.DeploymentStatus(name)
 		switch {
 		case recorded.RolledBack == p.Tree.Root:
-			p.plan.Warnf(status.CodeDataHeld, "the new revision of %s would be held, and the previous revision would keep running: %s", name, recorded.Failure)
+			p.plan.Warnf(status.CodeDataHeld, "the new revision of %s would be held, and the previous revision would keep running: %s", p.displayName(name), recorded.Failure)
 		case hold != nil:
 			messages[name] = hold.String()
 			p.plan.Warnf(status.CodeDataHeld, "%s would wait: %s", p.displayName(name), hold)
@@ -72,6 +67,7 @@ func (p *planner) assumeData() {
 	for name, d := range p.next {
 		in.View.Deployments[name] = &verified.Accepted{
 			Name: name, Revision: p.Tree.Root, Claim: 1, Desired: d, Previous: in.View.Deployments[name], Privileges: p.privileges(p.policy, name),
+			Rules: p.verifyOptions().Rules,
 		}
 	}
 	gate := in.DataGate()

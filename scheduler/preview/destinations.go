@@ -10,7 +10,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // RequirementChecker asks a node whether it meets the requirements. It returns one result for each requirement.
@@ -154,10 +153,6 @@ func checkNewNodes(ctx context.Context, check RequirementChecker, view *verified
 func (w *simulation) checkDestinations(ctx context.Context, check RequirementChecker, view *verified.View) (warnings []string) {
 	view = view.InForce(w.state.DeploymentStatuses())
 	warnings = w.checkNewPaths(ctx, check, view)
-	holds := scheduler.PathHolds(w.input(view))
-	for name, hold := range holds {
-		warnings = append(warnings, "the new revision of "+view.DisplayName(name)+" would be held: "+hold.Verdict().String())
-	}
 	problems, unsure := checkMoves(ctx, check, view, w.state.Volumes())
 	w.problems = problems
 	return append(warnings, unsure...)

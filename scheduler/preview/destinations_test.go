@@ -92,7 +92,7 @@ func TestPlanChecksTheNewHostPath(t *testing.T) {
 		compose(c.path, c.node)
 		f.lacks(c.node + " " + c.path)
 		p := f.plan()
-		if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "would be held: service db would start on the empty host path "+c.path) || len(p.Replicas) > 0 {
+		if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "would keep running: service db would start on the empty host path "+c.path) || len(p.Replicas) > 0 {
 			t.Errorf("before the copy: the warnings are %q, and the replicas %q", p.Warnings, planned(p))
 		}
 		f.lacks()
@@ -105,6 +105,7 @@ func TestPlanChecksTheNewHostPath(t *testing.T) {
 	f.push()
 	for content, domain := range []string{"node-2.example.com", "node-1.example.com"} {
 		report("node-1", "/srv/hq", []cluster.PathContent{cluster.PathEmpty, cluster.PathFilled}[content])
+		f.settle()
 		if routes := verified.ScheduledView(f.state.Read(), f.verifier.View()).Deployments["blog"].Desired.Routes; routes[0].Domain != domain {
 			t.Errorf("the edge serves %+v, want %s", routes, domain)
 		}

@@ -3,6 +3,8 @@ package preview
 import (
 	"crypto/sha1" //nolint:gosec // only identifies contents
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"testing/fstest"
 
@@ -13,11 +15,24 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// app is a service with one volume, as the user thinks of it. Its names can change.
+// app is a service with one data mount, as the user thinks of it. Its names can change.
 type app struct {
-	folder, service, volume, path string
-	from, restore, node           string
-	absent, crashes               bool
+	folder, service, volume string
+	path                    string // where the program writes
+	target                  string // where the compose file mounts the storage; "" for nowhere
+	// hostPath replaces the volume. With driverOpts, the volume binds it.
+	hostPath            string
+	driverOpts          bool
+	readOnly, hasReader bool
+	copiesData          bool // the user copies the rows to each new host path
+	from, restore, node string
+	leave               string
+	absent, crashes     bool
+}
+
+// usesVolume reports whether the compose file declares the app's volume.
+func (a *app) usesVolume() bool {
+	return (a.hostPath == "" || a.driverOpts) && (a.target != "" || a.hasReader)
 }
 
 // The apps of a layout.
@@ -25,6 +40,7 @@ const (
 	appDB = iota
 	appWeb
 	appAdded // starts absent, and is never removed
+	appCopy  // starts absent, and is then a copy of the database
 	appCount
 )
 
@@ -69,7 +85,10 @@ var layoutEdits = []edit{
 	{"rename the service", func(l *layout) { toggle(&l[appDB].service, "db", "pg") }},
 	{"rename the volume", func(l *layout) { toggle(&l[appDB].volume, "data", "files") }},
 	{"rename the other volume", func(l *layout) { toggle(&l[appWeb].volume, "uploads", "media") }},
-	{"change the path", func(l *layout) { toggle(&l[appDB].path, "/data", "/srv") }},
+	{"change the path on request", func(l *layout) {
+		l[appDB].leave = l[appDB].path
+		l[appDB].changePath()
+	}},
 	{"from shop/data", func(l *layout) { toggle(&l[appDB].from, "shop/data", "") }},
 	{"from none", func(l *layout) { toggle(&l[appDB].from, "none", "") }},
 	{"restore", func(l *layout) { toggle(&l[appDB].restore, `"2026-12-19T03:15"`, "") }},
@@ -80,10 +99,46 @@ var layoutEdits = []edit{
 	{"add an application", func(l *layout) { l.add("blog") }},
 }
 
+// mountEdits change what is behind the database's path. They combine with the edits that rename and move it.
+var mountEdits = slices.Concat(layoutEdits[:4], []edit{
+	{"break or fix", func(l *layout) { l[appDB].crashes = !l[appDB].crashes }},
+	{"change the path", func(l *layout) { l[appDB].changePath() }},
+	{"change only the target", func(l *layout) { toggle(&l[appDB].target, "/wrong", l[appDB].path) }},
+	{"remove or add the mount", func(l *layout) { toggle(&l[appDB].target, "", l[appDB].path) }},
+	{"read-only", func(l *layout) { l[appDB].readOnly = !l[appDB].readOnly }},
+	{"add or remove a reader", func(l *layout) { l[appDB].hasReader = !l[appDB].hasReader }},
+	{"rename the volume", func(l *layout) { toggle(&l[appDB].volume, "data", "files") }},
+	{"host path or volume", func(l *layout) { toggle(&l[appDB].hostPath, "", "/srv/a") }},
+	{"another host path", func(l *layout) { toggle(&l[appDB].hostPath, "/srv/b", "/srv/a") }},
+	{"copy to another host path", func(l *layout) {
+		toggle(&l[appDB].hostPath, "/srv/b", "/srv/a")
+		l[appDB].copiesData = true
+	}},
+	{"driver_opts", func(l *layout) { l[appDB].driverOpts = !l[appDB].driverOpts }},
+	{"copy the folder", func(l *layout) { l.copyTo("copy") }},
+	{"add staging", func(l *layout) { l.copyTo(l[appDB].folder + "--staging") }},
+})
+
+// changePath lets the program write to another path, and moves the mount there.
+func (a *app) changePath() {
+	toggle(&a.path, "/data", "/srv")
+	a.target = a.path
+}
+
+// copyTo adds a deployment with a copy of the database's definition.
+func (l *layout) copyTo(deployment string) {
+	if l[appCopy].absent && !l[appDB].absent {
+		l[appCopy] = l[appDB]
+		l[appCopy].folder = deployment
+		l[appCopy].crashes = false
+		l[appCopy].copiesData = false
+	}
+}
+
 // add adds a service that looks like the database.
 func (l *layout) add(folder string) {
 	if l[appAdded].absent {
-		l[appAdded] = app{folder: folder, service: "cache", volume: "cache", path: "/data"}
+		l[appAdded] = app{folder: folder, service: "cache", volume: "cache", path: "/data", target: "/data"}
 	}
 }
 
@@ -91,7 +146,17 @@ func (l *layout) add(folder string) {
 func (l *layout) follow(deployment string, r verified.Remedy) {
 	for i := range l {
 		a := &l[i]
-		if a.absent || a.folder != deployment || a.volume != r.Volume {
+		if a.absent || a.folder != deployment {
+			continue
+		}
+		if r.LeaveData != "" && a.service == r.Service {
+			a.leave = r.LeaveData
+		}
+		if r.Replaces != "" && r.Replaces == a.hostPath || a.volume == r.Volume && slices.Contains(r.Remove, "driver_opts") {
+			a.hostPath, a.volume = "", r.Volume
+			continue
+		}
+		if a.volume != r.Volume {
 			continue
 		}
 		fields := map[string]*string{verified.KeyFrom: &a.from, verified.KeyRestore: &a.restore}
@@ -117,19 +182,39 @@ func (l *layout) files() map[string]string {
 				settings = append(settings, s.Key+": "+s.Value)
 			}
 		}
-		services[a.folder] += fmt.Sprintf("  %s: {image: \"app%d:%t\", volumes: [\"%s:%s\"]}\n", a.service, i, a.crashes, a.volume, a.path)
-		volumes[a.folder] += fmt.Sprintf("  %s: {%s}\n", a.volume, strings.Join(settings, ", "))
+		source, mount := a.hostPath, ""
+		if a.usesVolume() {
+			source = a.volume
+			if a.hostPath != "" {
+				settings = append(settings, "driver_opts: {type: none, o: bind, device: "+a.hostPath+"}")
+			}
+			volumes[a.folder] += fmt.Sprintf("  %s: {%s}\n", a.volume, strings.Join(settings, ", "))
+		}
+		if a.target != "" {
+			mount = source + ":" + a.target + map[bool]string{true: ":ro"}[a.readOnly]
+		}
+		services[a.folder] += fmt.Sprintf("  %s: {image: 'app%d:%t', environment: {APP: '%d', WRITES: %s}, volumes: [%s], x-jaco-leave-data: [%s]}\n",
+			a.service, i%appCopy, a.crashes, i, a.path, mount, a.leave)
+		if a.hasReader {
+			services[a.folder] += fmt.Sprintf("  reader: {image: reader, volumes: ['%s:/in:ro']}\n", source)
+		}
 	}
 	for folder := range services {
-		services[folder] = "services:\n" + services[folder] + "volumes:\n" + volumes[folder]
+		services[folder] = "services:\n" + services[folder]
+		if volumes[folder] != "" {
+			services[folder] += "volumes:\n" + volumes[folder]
+		}
 	}
 	return services
 }
 
-// appOf returns the app that a spec runs, and whether it crashes.
+// appOf returns the app that a spec runs, or -1 for a reader, and whether it crashes.
 func appOf(s *desired.Service) (index int, crashes bool) {
-	name, tag, _ := strings.Cut(s.Container.Image, ":")
-	return int(name[len(name)-1] - '0'), tag == "true"
+	index, err := strconv.Atoi(s.Container.Environment["APP"])
+	if err != nil {
+		return -1, false
+	}
+	return index, strings.HasSuffix(s.Container.Image, ":true")
 }
 
 // compiler caches compiled files. The value is nil for an invalid file.
@@ -177,6 +262,7 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 		a := old.Deployments[name]
 		if before[name].Tree != after[name].Tree {
 			a = &verified.Accepted{Name: name, Revision: view.Commit, Claim: view.Claim, ClaimIndex: view.ClaimIndex, Desired: d, RequestedAt: w.now}
+			a.Rules = cluster.RulesOf(w.fixed.Format)
 			if previous := old.Deployments[name]; previous != nil {
 				a.Previous = new(*previous)
 				a.Previous.Leaving, a.Previous.Removed = false, false
@@ -185,7 +271,7 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 		view.Deployments[name], view.CurrentHolders = a, verified.NextHolders(view.CurrentHolders, d)
 	}
 	view.LeftVolumes = claimcheck.Renaming{
-		Before: before, After: after, Commit: view.Commit, Rules: signing.RulesChanges,
+		Before: before, After: after, Commit: view.Commit, Rules: signing.RulesChanges, Environments: view.Environments,
 		Old: func(name string) *desired.Deployment { return was[name] }, New: func(name string) *desired.Deployment { return is[name] },
 	}.Left(old.LeftVolumes)
 	for _, l := range view.LeftVolumes {

@@ -3,6 +3,7 @@ package preview
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -17,10 +18,12 @@ import (
 // TestEveryShortHistory pushes every series of a few commits to a cluster with two nodes. It uses the real compiler,
 // scheduler and state machine. Each app writes a row after each commit, and the checks follow those rows:
 //   - An app never runs without its rows, unless the user has written a line for it that has not been deployed before.
-//   - No volume has two writers.
+//   - No volume or host path has two writers.
+//   - An app writes where its deployed files say.
 //   - While a commit is held, each app that ran keeps running.
 //   - The first remedy of each verdict ends the wait, and leads each app to its rows.
-//   - A commit does not wait if it selects the rows of each app, and leaves no rows behind.
+//   - A commit does not wait if it selects the rows of each app, and leaves no rows behind. The gate cannot know where a
+//     program writes, so among the edits of mounts such waits are only counted.
 //
 // A recovery returns to the state from before the last commit, because each switch of data starts a state backup.
 // TestDataSafety covers backups, the marks on disks, crashes and timing.
@@ -28,18 +31,33 @@ func TestEveryShortHistory(t *testing.T) {
 	type bound struct {
 		commits, edits int
 		format         uint32
+		// mounts selects mountEdits, and the database's first storage.
+		mounts string
 	}
-	bounds := []bound{{4, 1, cluster.FormatNewest}, {2, 2, cluster.FormatNewest}, {3, 1, cluster.FormatRelease4}}
+	const newest = cluster.FormatNewest
+	bounds := []bound{{4, 1, newest, ""}, {2, 2, newest, ""}, {3, 1, cluster.FormatRelease4, ""}}
+	commits, pairs := 3, 2
 	if testing.Short() {
-		bounds = []bound{{3, 1, cluster.FormatNewest}, {1, 2, cluster.FormatNewest}, {2, 1, cluster.FormatRelease4}}
+		bounds = []bound{{3, 1, newest, ""}, {1, 2, newest, ""}, {2, 1, cluster.FormatRelease4, ""}}
+		commits, pairs = 2, 1
+	}
+	for _, storage := range []string{"a volume", "a host path", "driver_opts"} {
+		bounds = append(bounds, bound{commits, 1, newest, storage}, bound{pairs, 2, newest, storage})
 	}
 	for _, b := range bounds {
-		t.Run(fmt.Sprintf("%d commits of %d edits in format %d", b.commits, b.edits, b.format), func(t *testing.T) {
-			e := &explorer{t: t, compiler: compiler{}, edits: combined(layoutEdits, b.edits), counts: map[string]int{}}
+		t.Run(strings.TrimSpace(fmt.Sprintf("%d commits of %d edits in format %d %s", b.commits, b.edits, b.format, b.mounts)), func(t *testing.T) {
+			e := &explorer{t: t, compiler: compiler{}, edits: combined(layoutEdits, b.edits), counts: map[string]int{}, editsMounts: b.mounts != ""}
 			if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename
 				e.edits = slices.DeleteFunc(e.edits, func(change edit) bool { return change.name == "from none" })
 			}
-			root := e.start(b.format)
+			db := app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", driverOpts: b.mounts == "driver_opts"}
+			if e.editsMounts {
+				e.edits = combined(mountEdits, b.edits)
+			}
+			if e.editsMounts && b.mounts != "a volume" {
+				db.hostPath = "/srv/a"
+			}
+			root := e.start(b.format, db)
 			clear(e.counts)
 			e.walk(root, b.commits)
 			t.Log(e.counts)
@@ -64,10 +82,11 @@ func combined(edits []edit, n int) []edit {
 }
 
 type explorer struct {
-	t        *testing.T
-	compiler compiler
-	edits    []edit
-	counts   map[string]int
+	t           *testing.T
+	compiler    compiler
+	edits       []edit
+	counts      map[string]int
+	editsMounts bool
 }
 
 // rows is a set of rows, one bit for each.
@@ -84,30 +103,36 @@ type branch struct {
 	forked bool
 
 	earlier  *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
-	disks    map[string]rows   // by cluster.VolumeKey
+	disks    map[string]rows   // by the results of diskOf
+	devices  map[string]string // the host path with which each Docker volume was created, by cluster.VolumeKey
 	moves    map[string]uint64 // the generation of the last move to each copy
 	nextRow  rows
 	expected [appCount]rows
-	lastUsed [appCount]string // the Docker name
+	lastUsed [appCount]string // the Docker name or host path
 	runs     [appCount]bool
 	asked    [appCount]bool // the app has a line that has not been deployed
+	mayLeave [appCount]bool // the same for x-jaco-leave-data
 	// crashedOn is the last requested volume on which the database has only crashed. It may have written there.
 	crashedOn string
 	leftRows  bool // some rows have gone out of use, other than by a switch within their deployment
 }
 
-func (e *explorer) start(format uint32) branch {
+func (e *explorer) start(format uint32, db app) branch {
 	in := scheduler.Input{ClusterID: "0123456789abcdef", Format: cluster.FormatNewest, Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
 	for _, name := range []string{"node-1", "node-2"} {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 	}
 	settings, _ := desired.ParseCluster([]byte(backupTargets))
-	b := branch{sim: *newSimulation(in), view: &verified.View{Cluster: *settings}, nextRow: 1, layout: layout{{absent: true}, {absent: true}, {absent: true}}}
+	b := branch{sim: *newSimulation(in), view: &verified.View{Cluster: *settings, Environments: []string{"prod", "staging"}}, nextRow: 1}
+	for i := range b.layout {
+		b.layout[i].absent = true
+	}
 	b.sim.fixed.Format = format // the state accepts the newest format, so that a history can upgrade
-	b, _ = e.push(b, "start", layout{
-		{folder: "shop", service: "db", volume: "data", path: "/data"}, {folder: "shop", service: "web", volume: "uploads", path: "/uploads"}, {absent: true},
-	})
+	first := b.layout
+	first[appDB] = db
+	first[appWeb] = app{folder: "shop", service: "web", volume: "uploads", path: "/uploads", target: "/uploads"}
+	b, _ = e.push(b, "start", first)
 	if !b.runs[appDB] || !b.runs[appWeb] {
 		e.t.Fatalf("no start: %v", b.sim.reasons())
 	}
@@ -142,7 +167,7 @@ func (e *explorer) walk(b branch, commits int) {
 			e.walk(after, commits-1)
 		}
 	}
-	if b.earlier != nil {
+	if b.earlier != nil && !e.editsMounts {
 		e.counts["histories"]++
 		e.counts["recoveries"]++
 		if after, ok := e.recover(b); ok && e.checkRemedies(after) {
@@ -166,7 +191,11 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 		was := b.layout[i]
 		isNew := a.from != "" && a.from != was.from || a.restore != "" && a.restore != was.restore
 		b.asked[i] = isNew || b.asked[i] && (a.from != "" || a.restore != "")
+		if e.editsMounts {
+			b.mayLeave[i] = a.leave != "" && (a.leave != was.leave || b.mayLeave[i])
+		}
 	}
+	b.copyRows(&next)
 	b.sim.now = b.sim.now.Add(time.Hour)
 	b.sim.store(cluster.Records{})
 	b.view, b.layout = e.compiler.accept(&b.sim, b.view, &b.layout, &next), next
@@ -219,7 +248,7 @@ func (e *explorer) settle(b *branch) bool {
 		if result.Plan != nil {
 			w.apply(result.Plan)
 		}
-		switch busy := crashReplicas(w, b.view); {
+		switch busy := crashReplicas(w, b.view) || b.reportDisks(); {
 		case w.runAgents(b.view) || busy || result.Plan != nil:
 			w.now = w.now.Add(time.Second)
 		case result.Wake.IsZero() || result.Wake.After(w.now.Add(15*time.Second)):
@@ -256,6 +285,9 @@ func (e *explorer) write(b *branch) bool {
 			b.disks[key], b.moves[key] = b.disks[v.Parent], v.Generation
 			b.earlier = nil // only the marks on the disks show a move that the state lacks
 		}
+		if _, isCopied := b.moves[key]; v.Origin == cluster.OriginPath && v.State == cluster.VolumePresent && !isCopied {
+			b.disks[key], b.moves[key] = b.disks[disk{node: v.Node, name: v.Parent}.key()], 0
+		}
 	}
 	declared, writers := e.compiler.compile(&b.layout), map[string]int{}
 	var serving [appCount]cluster.Replica // an old replica may also run, because another app of its folder is held
@@ -265,9 +297,14 @@ func (e *explorer) write(b *branch) bool {
 			return e.failf(b, "unknown spec", "%s/%s", r.Deployment, r.Service)
 		}
 		i, _ := appOf(spec)
-		engine := b.view.EngineVolumes(&r)[0]
-		if writers[engine]++; writers[engine] > 1 {
-			return e.failf(b, "two writers", "%s", engine)
+		if i < 0 {
+			continue
+		}
+		if disk := b.diskOf(&r); disk.isWritable {
+			if writers[disk.name]++; writers[disk.name] > 1 && (!path.IsAbs(disk.name) || writers[disk.key()] > 0) {
+				return e.failf(b, "two writers", "%s", disk.name)
+			}
+			writers[disk.key()]++
 		}
 		b.forked = b.forked || serving[i].ID != ""
 		if serving[i].ID == "" || r.Deployment == b.layout[i].folder {
@@ -281,22 +318,30 @@ func (e *explorer) write(b *branch) bool {
 			}
 			continue
 		}
-		engine := b.view.EngineVolumes(&r)[0]
-		key, wanted := cluster.VolumeKey(r.Node, engine), b.layout[i]
-		isDeployed := !wanted.absent && declared[wanted.folder].EngineVolume(wanted.volume) == engine
-		if b.expected[i]&^b.disks[key] != 0 {
-			if !b.asked[i] || !isDeployed {
-				return e.failf(b, "lost rows", "app %d went from %s to %s", i, b.lastUsed[i], key)
+		disk, wanted := b.diskOf(&r), b.layout[i]
+		status, _ := b.sim.state.DeploymentStatus(r.Deployment)
+		isDeployed := !wanted.absent && wanted.selects(declared) == disk.name
+		isConverged := r.Deployment == wanted.folder && !wanted.absent && status.Converged == b.view.Deployments[r.Deployment].Revision
+		if isConverged && !isDeployed {
+			return e.failf(b, "ignored declaration", "app %d writes to %s", i, disk.key())
+		}
+		if b.expected[i]&^b.disks[disk.key()] != 0 {
+			if !b.asked[i] && !b.mayLeave[i] || !isDeployed {
+				return e.failf(b, "lost rows", "app %d went from %s to %s", i, b.lastUsed[i], disk.key())
 			}
 			e.counts["requested switches"]++
 			b.leftRows = b.leftRows || !strings.HasPrefix(b.lastUsed[i], "jaco_"+wanted.folder+"_")
 		}
-		if status, _ := b.sim.state.DeploymentStatus(r.Deployment); isDeployed && status.Converged == b.view.Deployments[r.Deployment].Revision {
-			b.asked[i] = false
+		if isConverged {
+			b.asked[i], b.mayLeave[i] = false, false
 		}
-		b.disks[key] |= b.nextRow
-		b.expected[i], b.lastUsed[i], b.runs[i], b.nextRow = b.disks[key], engine, true, b.nextRow<<1
+		if disk.isWritable {
+			b.disks[disk.key()] |= b.nextRow
+			b.nextRow <<= 1
+		}
+		b.expected[i], b.lastUsed[i], b.runs[i] = b.disks[disk.key()], disk.name, true
 	}
+	b.reportDisks()
 	return true
 }
 
@@ -323,19 +368,28 @@ func (e *explorer) checkHolds(before, b *branch) bool {
 	for i, a := range b.layout {
 		selected := ""
 		if !a.absent {
-			selected = declared[a.folder].EngineVolume(a.volume)
+			selected = a.selects(declared)
 		}
 		keepsRows = keepsRows && (b.expected[i] == 0 && a.from == "" || selected == b.lastUsed[i])
 		takesOver = takesOver || a.from != "" && a.from != desired.FromNothing
 	}
-	if keepsRows {
+	if keepsRows && !e.editsMounts {
 		return e.failf(b, "needless wait", "%v", holds)
+	}
+	isShared := !b.layout[appCopy].absent && b.layout[appCopy].hostPath != "" && b.layout[appCopy].hostPath == b.layout[appDB].hostPath
+	if e.editsMounts && !isShared && (keepsRows || b.hasCopiedRows()) {
+		e.counts["held although no row was at risk"]++
 	}
 	// The old revision cannot run once another deployment has one of its volumes.
 	for i, a := range b.layout {
-		if b.sim.fixed.Format >= cluster.FormatRelease5 && !takesOver && before.runs[i] && !b.runs[i] && !a.absent && holds[a.folder] != nil {
+		// The nodes keep a removed folder running only if it is replaced by a new volume.
+		isReplaced := e.editsMounts && before.layout[i].folder != a.folder && declared[before.layout[i].folder] == nil
+		if b.sim.fixed.Format >= cluster.FormatRelease5 && !takesOver && !isReplaced && !isShared && before.runs[i] && !b.runs[i] && !a.absent && holds[a.folder] != nil {
 			return e.failf(b, "stopped", "app %d does not run: %v", i, holds)
 		}
+	}
+	if e.editsMounts {
+		return e.checkMountRemedies(*b)
 	}
 	return e.checkRemedies(*b)
 }
@@ -347,11 +401,14 @@ func (e *explorer) checkRemedies(b branch) bool {
 		return true
 	}
 	for name, hold := range holds {
-		for _, v := range hold.Volumes {
+		for _, v := range hold.Causes {
 			isAdded := next[appAdded].folder == name && v.Verdict.Remedies[0].Volume == next[appAdded].volume && expected[appAdded] == 0
-			if isAdded { // it has no rows, so its user asks for an empty start
+			switch {
+			case strings.Contains(v.Verdict.Remedies[0].Purpose, "undo the changes of cache"):
+				next[appAdded].absent = true
+			case isAdded: // it has no rows, so its user asks for an empty start
 				next.follow(name, v.Verdict.Remedies[len(v.Verdict.Remedies)-1])
-			} else {
+			default:
 				next.follow(name, v.Verdict.Remedies[0])
 			}
 		}

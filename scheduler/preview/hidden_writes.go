@@ -63,6 +63,10 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 	}
 	records := volumesByKey(end.Volumes)
 	replaced := replacedCopies(*p.State, end)
+	maps.DeleteFunc(replaced, func(_ string, v cluster.Volume) bool { // an earlier commit's restore
+		_, changed := p.changed[v.Deployment]
+		return !changed && p.accepted(v.Deployment) != nil
+	})
 	maps.Copy(before, replaced)
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]

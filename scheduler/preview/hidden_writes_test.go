@@ -503,14 +503,3 @@ func TestPlanWarnsOfAnEarlierImageOnNewerData(t *testing.T) {
 		t.Errorf("the downgrade does not warn: %q", p.Warnings)
 	}
 }
-
-func TestPlanWarnsOfARenamedServiceOnAHostPath(t *testing.T) {
-	h := newHistory(t, "services: {db: {image: 'postgres:16', volumes: ['data:/data']}}\nvolumes: {data: {}}\n")
-	pg := desired.Service{Name: "pg"}
-	pg.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: "/srv/db", Target: "/data"}}
-	next := &desired.Deployment{Name: "shop", Services: []desired.Service{pg}}
-	warnings := replacedMounts(&verified.Accepted{Name: "shop", Claim: h.view.Claim + 1, Desired: next}, h.world.input(h.view), h.view, nil, nil)
-	if len(warnings) != 1 || !strings.Contains(warnings[0], "shop/pg will no longer see the data in volume jaco_shop_data") {
-		t.Errorf("the warnings are %q", warnings)
-	}
-}

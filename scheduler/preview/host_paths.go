@@ -1,7 +1,6 @@
 package preview
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,9 +15,10 @@ import (
 // hostPathWarnings returns the effects of a change on the data in host paths. The parameters are the
 // simulated cluster before and after the change, and simulation.filled.
 func hostPathWarnings(before, after scheduler.Input, filled map[string]bool) []string {
-	inForce := after
-	inForce.View = after.View.InForce(after.Deployments)
-	after.View = after.View.WithoutPathHolds(scheduler.PathHolds(inForce))
+	changed := before
+	changed.View = after.View
+	gate, gateAtEnd := changed.DataGate(), after.DataGate()
+	after.View = after.View.InForce(after.Deployments)
 	old, next := status.PathMounts(before.View, before.Replicas), status.PathMounts(after.View, after.Replicas)
 	detected := cluster.DetectedPaths(after.HostPaths, after.Nodes)
 	warnings := map[string]bool{}
@@ -36,7 +36,10 @@ func hostPathWarnings(before, after scheduler.Input, filled map[string]bool) []s
 		}
 	}
 	for _, a := range after.View.Deployments {
-		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), replacedMounts(a, before, after.View, data, filled)) {
+		if a.Desired == nil || a.Claim <= before.View.Claim || gateAtEnd.Check(a.Name) != nil {
+			continue
+		}
+		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), switchWarnings(a, gate.Switches(a.Name), before, filled)) {
 			warnings[text] = true
 		}
 	}
@@ -121,7 +124,7 @@ func leftNode(m status.PathMount, old []status.PathMount, data []cluster.HostPat
 // uncheckedPaths returns a warning for each path of a new revision that no service has written to yet.
 // The nodes check such a path only after the push, so the simulation cannot know its node.
 func uncheckedPaths(a *verified.Accepted, before scheduler.Input, settings *desired.Cluster) []string {
-	if a.Desired == nil || a.Claim <= before.View.Claim || before.Format < cluster.FormatRelease4 {
+	if before.Format < cluster.FormatRelease4 {
 		return nil
 	}
 	var warnings []string
@@ -138,67 +141,36 @@ func uncheckedPaths(a *verified.Accepted, before scheduler.Input, settings *desi
 	return warnings
 }
 
-// replacedMounts returns a warning for each mount of a new revision that hides the data in a host path, and for each
-// host path that hides other data. The parameter data lists the host paths that services have written to.
-func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verified.View, data []cluster.HostPath, filled map[string]bool) (warnings []string) {
-	if a.Desired == nil || a.Claim <= before.View.Claim {
-		return nil
-	}
+// switchWarnings returns a warning for each switch of a new revision that the gate allows. It omits the switches between
+// volumes, which HiddenWrites describes.
+func switchWarnings(a *verified.Accepted, switches []verified.Switch, before scheduler.Input, filled map[string]bool) (warnings []string) {
 	var nodes []string
 	for i := range before.Nodes {
 		nodes = append(nodes, before.Nodes[i].Name)
 	}
-	for name, old := range before.View.Deployments {
-		renamed := after.Deployments[name] == nil && before.View.Deployments[a.Name] == nil
-		if old.Desired == nil || name != a.Name && !renamed {
+	for _, s := range switches {
+		if s.OnlyReadOnly() || s.Copies(a.Desired) || s.From.HostPath == "" && s.To.Volume != "" {
 			continue
 		}
-		for i := range a.Desired.Services {
-			s := &a.Desired.Services[i]
-			var mounts []desired.Mount
-			for _, was := range verified.Predecessors(old.Desired, a.Desired, s) {
-				mounts = append(mounts, was.Container.Mounts...)
-			}
-			for _, from := range mounts {
-				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
-				at := slices.IndexFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
-				if at < 0 || keepsPathData(old.Desired, &from, a.Desired, &s.Container.Mounts[at]) {
-					continue
-				}
-				if what, to := dataIn(from, old.Desired, before.Volumes, data), &s.Container.Mounts[at]; what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {
-					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; %s (docs/data/host-paths.md)",
-						a.Name, s.Name, what, from.Target, cmp.Or(conversionAdvice(a.Desired, &from, to, before.Volumes), newPathAdvice(to.Source, nodes, filled))))
-				}
-			}
+		advice := "that data is kept"
+		if s.To.HostPath != "" {
+			advice = newPathAdvice(s.To.HostPath, nodes, filled)
+		} else if s.To.Volume != "" {
+			advice = conversionAdvice(a.Desired, a.Desired.Volume(s.Mount.Volume), s.From.HostPath, before.Volumes)
 		}
+		warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; %s (docs/data/host-paths.md)",
+			a.Name, s.Service.Name, s.From.Storage, s.From.Target, advice))
 	}
 	return warnings
 }
 
-// isStillMounted reports whether a service of the view uses the host path or the volume behind a mount of d.
-func isStillMounted(view *verified.View, d *desired.Deployment, m desired.Mount) bool {
-	if m.Kind == desired.BindMount {
-		for _, a := range view.Deployments {
-			if a.Desired != nil && slices.ContainsFunc(a.Desired.Services, func(s desired.Service) bool {
-				return slices.ContainsFunc(s.Container.Mounts, func(o desired.Mount) bool { return o.Source == m.Source })
-			}) {
-				return true
-			}
-		}
-	}
-	return m.Volume != "" && declaresEngine(view, d.EngineVolume(m.Volume))
-}
-
-// dataIn names the host path or volume behind a deployment's mount. It returns "" if that holds no data.
-func dataIn(m desired.Mount, d *desired.Deployment, volumes []cluster.Volume, paths []cluster.HostPath) string {
+// conversionAdvice returns the advice for a volume v of d that replaces a host path without a copy.
+func conversionAdvice(d *desired.Deployment, v *desired.Volume, hostPath string, volumes []cluster.Volume) string {
 	switch {
-	case m.ReadOnly:
-	case m.Kind == desired.BindMount && slices.ContainsFunc(paths, func(h cluster.HostPath) bool { return h.Path == m.Source }):
-		return "host path " + m.Source
-	case m.Kind == desired.VolumeMount && m.Volume == "":
-		return "an unnamed volume"
-	case m.Kind == desired.VolumeMount && cluster.LiveCopy(volumes, d.EngineVolume(m.Volume)) != nil:
-		return "volume " + d.EngineVolume(m.Volume)
+	case v.Restores():
+		return "the volume gets a backup instead, and the path stays unchanged"
+	case v.Engine != "" || v.Driver != "" || len(v.Options) > 0 || cluster.LiveCopy(volumes, v.EngineName(d.Name)) != nil:
+		return fmt.Sprintf("to keep it, mount a new volume with `x-jaco-from: %s`", hostPath)
 	}
-	return ""
+	return fmt.Sprintf("to copy it into the volume, write `x-jaco-from: %s` %s", hostPath, d.VolumePlace(v.Name))
 }

@@ -74,17 +74,18 @@ func TestSwitchBetweenHostPathAndVolume(t *testing.T) {
 	f.push()
 	const hidesPath = "will no longer see the data in host path /srv/db at /d"
 	for _, c := range []struct {
-		mounts, warning string
-		push            bool
+		mounts, leave, warning string
+		push                   bool
 	}{
 		{mounts: "/srv/db:/d", push: true},
 		{mounts: "/srv/new:/d", warning: hidesPath},
-		{mounts: "data:/d", warning: hidesPath},
+		{mounts: "data:/d", warning: "volume data would start empty in place of the host path /srv/db"},
 		{mounts: "/srv/db:/d, data:/new", push: true},
-		{mounts: "data:/d", warning: hidesPath, push: true},
-		{mounts: "/srv/new:/d", warning: "will no longer see the data in volume jaco_blog_data"},
+		{mounts: "data:/d", warning: "would start on volume jaco_blog_data at /d, in place of the data in host path /srv/db"},
+		{mounts: "data:/d", leave: "/d, /new", warning: hidesPath, push: true},
+		{mounts: "/srv/new:/d", warning: "would start on host path /srv/new at /d, in place of the data in jaco_blog_data"},
 	} {
-		f.write("deployments/blog/compose.yaml", "services: {db: {image: \"db:1\", volumes: ["+c.mounts+"]}}\nvolumes: {data: {}}\n")
+		f.write("deployments/blog/compose.yaml", "services: {db: {image: \"db:1\", volumes: ["+c.mounts+"], x-jaco-leave-data: ["+c.leave+"]}}\nvolumes: {data: {}}\n")
 		got := strings.Join(slices.DeleteFunc(f.plan().Warnings, func(w string) bool { return strings.Contains(w, "was not checked") }), "\n")
 		if !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
 			t.Errorf("%s: the warnings are %q, want %q", c.mounts, got, c.warning)

@@ -286,6 +286,7 @@ func (p *planner) compile() error {
 		}
 	}
 	slices.Sort(names)
+	invalid := map[string]error{}
 	for _, name := range slices.Compact(names) {
 		tree := p.after.Units[name].Tree
 		switch final := p.finalRefusal(name); {
@@ -295,18 +296,39 @@ func (p *planner) compile() error {
 				return err
 			}
 		case final != nil:
-			p.refuseIfInvalid(name, final)
+			invalid[name] = final
 		case !tree.IsZero():
 			d, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name))
 			if err == nil {
 				err = p.lapsed(name)
 			}
-			if !p.refuseIfInvalid(name, err) && !p.neverApproved[name] {
+			if err != nil {
+				invalid[name] = err
+			} else if !p.neverApproved[name] {
 				p.next[name] = d
 			}
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(invalid)) {
+		p.refuseIfInvalid(name, p.withoutSecondWriterAdvice(name, invalid[name]))
+	}
 	return nil
+}
+
+// withoutSecondWriterAdvice corrects the refusal of a deployment. As the verifier does, it advises no privilege for a second writer.
+func (p *planner) withoutSecondWriterAdvice(name string, refusal error) error {
+	if problems, _ := errors.AsType[desired.Problems](refusal); !problems.Grantable() {
+		return refusal
+	}
+	d, err := p.compileUnit(name, p.after.Units[name], desired.Options{Ungated: true})
+	if err != nil {
+		return refusal
+	}
+	writers := claimcheck.SecondWriters{Environments: p.Environments, Others: p.deploymentsAfter()}
+	if corrected := writers.Problems(d, p.privileges(p.policy, name)); corrected != nil {
+		return corrected
+	}
+	return refusal
 }
 
 // lapsed returns an error if a deployment keeps changes that have never run and whose approvals no longer count.

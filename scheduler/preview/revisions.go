@@ -12,16 +12,12 @@ import (
 )
 
 // baseline returns the view with which the change is compared. If the change replaces a revision that waits
-// for a backup or a host path, that revision never runs, so the view has the running revision instead.
+// for a backup, that revision never runs, so the view has the running revision instead.
 func (p *planner) baseline() *verified.View {
 	if p.current == nil {
 		holds := scheduler.BackupHolds(*p.State)
 		maps.DeleteFunc(holds, func(name string, _ *verified.BackupHold) bool { return p.next[name] == nil })
-		inForce := *p.State
-		inForce.View = inForce.View.InForce(inForce.Deployments).WithoutHeld(holds)
-		paths := scheduler.PathHolds(inForce)
-		maps.DeleteFunc(paths, func(name string, _ *verified.PathHold) bool { return p.next[name] == nil })
-		p.current = p.State.View.WithoutHeld(holds).WithoutPathHolds(paths)
+		p.current = p.State.View.WithoutHeld(holds)
 	}
 	return p.current
 }
@@ -51,7 +47,7 @@ func (p *planner) inForce(name string) (_ *desired.Deployment, commit signing.Ha
 		return p.old[name], commit
 	}
 	a := p.baseline().Deployments[name]
-	if s := p.statusOf(name); a.RolledBack(s) {
+	if s := p.statusOf(name); a.RunsEarlierRevision(s) {
 		a = a.RollbackTarget(s)
 	}
 	if len(a.Kept) == 0 {
@@ -68,10 +64,10 @@ func (p *planner) warnOfHold(name string) (held bool) {
 		return false
 	}
 	switch s, next := p.statusOf(name), p.nextRevision(name); {
-	case next.RolledBack(s):
+	case next.RunsEarlierRevision(s):
 		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
 		return true
-	case s.OnRequest && a.RolledBack(s):
+	case s.OnRequest && a.RunsEarlierRevision(s):
 		p.plan.Warnf(status.CodeRolledBackOnRequest, "this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), s.RolledBack.Short())
 	}
 	return false
@@ -86,6 +82,7 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 		RequestedAt: p.Now, Privileges: p.privileges(p.policy, name), PathDates: verified.NewPathDates(d, p.Now, view.PathDates),
 	}
 	if old := view.Deployments[name]; old != nil && old.Desired != nil {
+		a.StaleRestores = old.StaleRestores
 		a.Previous = new(*old)
 		a.Previous.Invalid, a.Previous.Leaving, a.Previous.Removed = nil, false, false
 	}

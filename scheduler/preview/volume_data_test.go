@@ -93,7 +93,8 @@ func TestPlanNamesData(t *testing.T) {
 			[]string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)", "keep jaco_shop_db.1_x on node-1 (in use)"}, nil,
 		},
 		"the volume is removed": {
-			[]string{shop, database(1, "")}, []string{shop, strings.Replace(one, "web:", "db:", 1)}, []string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)"}, nil,
+			[]string{shop, database(1, "")}, []string{shop, strings.Replace(one, "web:", "db:", 1)}, []string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)"},
+			[]string{"shop/db will no longer see the data in volume jaco_shop_data at /data"},
 		},
 		"the node is removed": {
 			[]string{shop, database(1, "")}, []string{shop, database(1, ""), "cluster.yaml", "nodes: {node-1: {availability: removed}}\n"},

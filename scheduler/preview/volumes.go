@@ -188,6 +188,11 @@ func (p *planner) holdsData(engine string) bool {
 	return p.State != nil && cluster.LiveCopy(p.State.Volumes, engine) != nil
 }
 
+// hasRecord reports whether any node has a volume, or is about to create it.
+func (p *planner) hasRecord(engine string) bool {
+	return slices.ContainsFunc(p.State.Volumes, func(v cluster.Volume) bool { return v.DockerName == engine })
+}
+
 // hasCopy reports whether a node has data in a volume, even if that copy is not the live one.
 func (p *planner) hasCopy(node, engine string) bool {
 	return p.State != nil && slices.ContainsFunc(p.State.Volumes, func(v cluster.Volume) bool {
@@ -251,6 +256,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 	for _, engine := range slices.Sorted(maps.Keys(had)) {
 		switch v := had[engine]; {
 		case p.takenOver(name, engine):
+		case p.view() != nil && p.State.Format >= cluster.FormatRelease2 && !p.hasRecord(engine): // it was never created
 		case v.Prune && !v.External && !p.renaming.Keeps(p.knownLeft(), name, v.Name):
 			add(v, engine, VolumePrune)
 		default:

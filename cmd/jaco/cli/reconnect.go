@@ -39,6 +39,7 @@ func (r *Reconnector) ShouldRetry(ctx context.Context, err error) bool {
 		return false
 	case errors.Is(err, context.Canceled): // ctx is alive, so the server has canceled the call
 		err = errInterrupted
+	case errors.Is(err, rpc.ErrNotLeader): // the server has responded, during an election
 	case !r.answered && (!r.ViaIngress || !errors.Is(err, rpc.ErrUnreachable)):
 		return false
 	}

@@ -13,25 +13,31 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// replacePath mounts a volume in place of each mount of the host path that the volume backs up, and declares the
-// volume. A mount that the file lacks is added, and then overrides the mount of an earlier file.
-func (d *document) replacePath(before *desired.Deployment, v *desired.Volume) {
-	d.mapping(d.mapping(d.root, "volumes"), v.Name)
+// replacePath mounts a volume in place of each mount of a host path, and declares the volume. A mount that the file
+// lacks is added, and then overrides the mount of an earlier file.
+func (d *document) replacePath(before *desired.Deployment, hostPath, volume string) {
+	d.mapping(d.mapping(d.root, "volumes"), volume)
 	for i := range before.Services {
-		s, section := &before.Services[i], "services"
-		if s.Triggered() {
-			section = "jobs"
-		}
+		s := &before.Services[i]
 		for _, m := range s.Container.Mounts {
-			if !v.IsMountedBy(m) {
+			if m.Kind != desired.BindMount || m.Source != hostPath {
 				continue
 			}
-			mount := d.mount(d.mapping(d.mapping(d.root, section), s.Name), m)
+			mount := d.mount(d.service(s), m)
 			d.set(mount, "type", scalar("volume"))
-			d.set(mount, "source", scalar(v.Name))
+			d.set(mount, "source", scalar(volume))
 			d.remove(mount, "bind")
 		}
 	}
+}
+
+// service returns the mapping of a service or job, and adds it if the file lacks it.
+func (d *document) service(s *desired.Service) *yaml.Node {
+	section := "services"
+	if s.Triggered() {
+		section = "jobs"
+	}
+	return d.mapping(d.mapping(d.root, section), s.Name)
 }
 
 // mount returns a service's mount as a mapping that no other part of the document shares.
@@ -107,7 +113,7 @@ func (r *Restore) replacePaths(files Files) (Files, error) {
 		if err != nil {
 			return nil, err
 		}
-		if files[file], err = edit(files[file], func(d *document) { d.replacePath(before, v) }); err != nil {
+		if files[file], err = edit(files[file], func(d *document) { d.replacePath(before, v.HostPath.Path, v.Name) }); err != nil {
 			return nil, fmt.Errorf("edit %s: %w", path.Join(r.Prefix, file), err)
 		}
 		if after, err := r.compile(files); err != nil || !keepsBackups(after, v) {

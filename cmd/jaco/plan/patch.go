@@ -61,6 +61,8 @@ type patchProblems struct {
 	approvedNeeds map[string][]string
 	// foreignNeeds holds the privileges of each refused deployment that other people have added; see patchScope.
 	foreignNeeds map[string][]string
+	// withheld holds the privileges that would make each refused deployment a second writer; see addSecondWriters.
+	withheld map[string][]string
 }
 
 // addApprovedNeeds sets p.approvedNeeds from the clone in dir. It omits the revisions that the clone lacks.
@@ -265,6 +267,9 @@ type patchJob struct {
 
 // printHint prints the job's command if a patch exists.
 func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
+	if j.addSecondWriters() != nil {
+		return
+	}
 	if _, err := j.limit(ctx); err != nil {
 		return
 	}
@@ -285,6 +290,9 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		if err := j.tree.requireCommits(ctx, p.needs); err != nil {
 			return err
 		}
+	}
+	if err := j.addSecondWriters(); err != nil {
+		return err
 	}
 	leftOut, err := j.limit(ctx)
 	if err != nil {

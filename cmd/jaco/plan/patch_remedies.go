@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -74,7 +75,7 @@ func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []previ
 				}
 				q.options = append(q.options, o)
 			}
-			if hasDefault(wait, slices.Concat(p.waits, otherWaits)) && !q.options[0].hidesData() {
+			if hasDefault(wait, slices.Concat(p.waits, otherWaits)) && (!q.options[0].hidesData() || isNewWriter(wait, p)) {
 				q.fallback = q.options[0]
 			}
 			menu, seen[q.problem] = append(menu, q), true
@@ -118,11 +119,16 @@ func hasDefault(wait preview.DataWait, all []preview.DataWait) bool {
 	})
 }
 
+// isNewWriter reports whether the clone itself has shown that a deployment would write to another deployment's host path.
+func isNewWriter(wait preview.DataWait, p patchProblems) bool {
+	return wait.Code == verified.WouldShareData && len(p.withheld[wait.Deployment]) > 0
+}
+
 // hidesData reports whether the service may stop seeing some of its data. It does not rely on the node's flag only.
 func (o *remedyOption) hidesData() bool {
 	_, restores := o.edit.Set[verified.KeyRestore]
 	_, picksCopy := o.edit.Set[verified.KeyHome]
-	startsEmpty := o.edit.Set[verified.KeyFrom] == "none"
+	startsEmpty := o.edit.Set[verified.KeyFrom] == "none" || o.remedy.LeaveData != ""
 	return o.remedy.HidesWrites || restores || picksCopy || startsEmpty || slices.Contains(o.edit.Remove, "driver_opts")
 }
 
@@ -174,6 +180,12 @@ func (o *remedyOption) describe() string {
 	for _, key := range o.edit.Remove {
 		lines = append(lines, "removes "+key)
 	}
+	if o.remedy.Replaces != "" {
+		lines = append(lines, "mounts the volume "+o.remedy.Volume+" in place of "+o.remedy.Replaces)
+	}
+	if o.remedy.LeaveData != "" {
+		lines = append(lines, "adds "+o.remedy.LeaveData+" to "+desired.LeaveDataField)
+	}
 	text := fmt.Sprintf("To %s: %s.", o.remedy.Purpose, strings.Join(lines, ", "))
 	if o.hidesData() {
 		text += " The service may no longer see data that it has written."
@@ -186,14 +198,30 @@ func (o *remedyOption) describe() string {
 
 // apply edits the tree, and returns a description of the edit.
 func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
-	files, err := o.edit.Apply(tree.folder(o.edit.Prefix))
+	services := composeedit.ServiceEdit{
+		Deployment:  o.edit.Deployment,
+		Prefix:      o.edit.Prefix,
+		Environment: o.edit.Environment,
+		HostPath:    o.remedy.Replaces,
+		Volume:      o.remedy.Volume,
+		Service:     o.remedy.Service,
+		LeaveData:   o.remedy.LeaveData,
+	}
+	files, err := services.Apply(tree.folder(o.edit.Prefix))
+	if err == nil && len(o.edit.Set)+len(o.edit.Remove) > 0 {
+		files, err = o.edit.Apply(files)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("no patch for %s: %w", o.unit, err)
 	}
 	for name, data := range files {
 		tree.write(o.edit.Prefix+"/"+name, data)
 	}
-	steps := []string{fmt.Sprintf("Edits volume %s of %s (remedy %d). %s", o.edit.Volume, o.unit, o.number, o.describe())}
+	subject := "volume " + o.edit.Volume
+	if o.remedy.LeaveData != "" {
+		subject = "service " + o.remedy.Service
+	}
+	steps := []string{fmt.Sprintf("Edits %s of %s (remedy %d). %s", subject, o.unit, o.number, o.describe())}
 	units, err := tree.drafts(o.environments)
 	if err != nil {
 		return nil, err

@@ -92,7 +92,7 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 func (p *patchProblems) grantable(d fleet.Draft) []string {
 	return slices.DeleteFunc(d.MissingPrivileges(), func(privilege string) bool {
 		isUnapproved := p.approvedNeeds != nil && !slices.Contains(p.approvedNeeds[d.Name], privilege)
-		return isUnapproved || slices.Contains(p.foreignNeeds[d.Name], privilege)
+		return isUnapproved || slices.Contains(p.foreignNeeds[d.Name], privilege) || slices.Contains(p.withheld[d.Name], privilege)
 	})
 }
 

@@ -36,7 +36,7 @@ func findLostVolumes(st *status.Status) []lostVolume {
 		backedUp := map[string]bool{}
 		for j := range st.Backups {
 			if b := &st.Backups[j]; b.Deployment == d.Name {
-				if backedUp[b.Volume] = true; b.Lost != nil {
+				if backedUp[b.Volume] = true; b.Lost != nil && !isBeingRestored(st, b) {
 					all = append(all, chooseRestore(d, b))
 				}
 			}
@@ -50,6 +50,14 @@ func findLostVolumes(st *status.Status) []lostVolume {
 	}
 	slices.SortFunc(all, func(a, b lostVolume) int { return cmp.Compare(a.label, b.label) })
 	return all
+}
+
+// isBeingRestored reports whether a member is restoring the volume of a backup now.
+func isBeingRestored(st *status.Status, b *status.Backup) bool {
+	return slices.ContainsFunc(st.Volumes, func(v status.Volume) bool {
+		isOwn := v.Deployment == b.Deployment && v.Name == b.Volume
+		return isOwn && v.State == cluster.VolumePlanned && v.Origin == cluster.OriginBackup && v.AsOf != nil && len(v.UsedBy) > 0 && !v.NodeLeft
+	})
 }
 
 // lostPathsWithoutBackup returns the host paths of a deployment whose data is gone, and that have no backups.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -39,8 +40,8 @@ type sftpFields struct {
 	HostKey string `yaml:"host_key"`
 }
 
-// printTargetFile prints the target file for a target in a cluster.yaml. The storage's own key stays empty,
-// because only the cluster can decrypt it; a note asks the user to fill it in.
+// printTargetFile prints the target file for a target in a cluster.yaml. Only the cluster can decrypt the storage's own
+// key. Without a cluster, a note asks the user to fill it in.
 func printTargetFile(out, notes io.Writer, clusterFile string, key *rpc.BackupKey) error {
 	data, err := os.ReadFile(clusterFile)
 	if err != nil {
@@ -57,13 +58,15 @@ func printTargetFile(out, notes io.Writer, clusterFile string, key *rpc.BackupKe
 	file := targetFile{Path: t.Path, Password: key.Password, PreviousPasswords: key.Previous}
 	if t.S3 != nil {
 		file.S3 = new(s3Fields(*t.S3))
-		file.S3.SecretKey = ""
-		fmt.Fprintln(notes, "Fill in s3.secret_key, in plaintext. A key that can only read is enough.")
+		if file.S3.SecretKey = strings.TrimSpace(key.StorageKey); key.StorageKey == "" {
+			fmt.Fprintln(notes, "Fill in s3.secret_key, in plaintext. A key that can only read is enough.")
+		}
 	}
 	if t.SFTP != nil {
 		file.SFTP = new(sftpFields(*t.SFTP))
-		file.SFTP.Key = ""
-		fmt.Fprintln(notes, "Fill in sftp.key with the private key, in plaintext.")
+		if file.SFTP.Key = key.StorageKey; key.StorageKey == "" {
+			fmt.Fprintln(notes, "Fill in sftp.key with the private key, in plaintext.")
+		}
 	}
 	text, err := yaml.Marshal(file)
 	if err == nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
@@ -128,6 +129,10 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	if err != nil {
 		return fmt.Errorf("cannot restore %s: %w", r.label(), err)
 	}
+	release := compareRelease(ctx, dir, r.status, r.deployment, drafts[r.deployment.Name])
+	if err := release.check(r.deployment, drafts[r.deployment.Name]); err != nil {
+		return err
+	}
 	folder, notes, err := r.edit(edit, folder)
 	if err != nil {
 		return fmt.Errorf("cannot restore %s, so nothing was changed: %w", r.label(), err)
@@ -140,7 +145,7 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	if err := cli.WriteChanges(dir, changes); err != nil {
 		return err
 	}
-	for _, line := range slices.Concat(r.describeBackup(), r.describeLoss(), []string{""}, notes) {
+	for _, line := range slices.Concat(r.describeBackup(), r.describeLoss(), release.notes(), []string{""}, notes) {
 		fmt.Fprintln(out, terminal.Sanitize(line))
 	}
 	for _, c := range changes {
@@ -181,6 +186,10 @@ func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files
 	if slices.Contains(remove, composeedit.OptionsSetting) {
 		notes = append(notes, "Without driver_opts, the restored volume is on a node's own disk.")
 	}
+	unconfirmed := ""
+	if slices.ContainsFunc(r.deployment.DataWaits, func(w verified.Verdict) bool { return w.Code == verified.RestoreUnconfirmed }) {
+		unconfirmed = v.Engine // only another line confirms the restore
+	}
 	for _, value := range r.choice.Values {
 		edit.Volumes = []composeedit.Volume{{Name: name, Value: value, Remove: remove}}
 		edited, err := edit.Apply(folder)
@@ -193,7 +202,7 @@ func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files
 		// The volume's backups show whether the cluster has used its advice for a lost volume.
 		isAdvised := r.backups.Lost != nil && value == r.backups.Lost.Restore
 		isUsed := slices.ContainsFunc(r.status.Volumes, func(o status.Volume) bool { return o.Engine == v.Engine && o.State != cluster.VolumePlanned })
-		if isAdvised || !isUsed {
+		if (isAdvised || !isUsed) && v.Engine != unconfirmed {
 			return edited, notes, nil
 		}
 	}

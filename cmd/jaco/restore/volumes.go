@@ -108,8 +108,18 @@ func hasVerified(s *status.Sync, head string) bool {
 		slices.ContainsFunc(s.Refused, func(r status.Refusal) bool { return r.Head == head })
 }
 
-// unlistedVolume describes the first lost volume whose backups are not known yet, or returns "".
+// unlistedVolume describes the first lost volume whose backups are not known yet, or returns "". A new cluster does not
+// know which volumes are lost before it has read their backups.
 func unlistedVolume(st *status.Status) string {
+	for i := range st.Backups {
+		b := &st.Backups[i]
+		isNew := slices.ContainsFunc(st.Deployments, func(d status.Deployment) bool {
+			return d.Name == b.Deployment && d.Revision == "" && d.Health != status.HealthDegraded && d.Health != status.HealthSuspended
+		})
+		if isNew && b.Lost == nil && b.Node == "" && b.State != status.BackupFailed && !isBeingRestored(st, b) {
+			return fmt.Sprintf("the first start of %s/%s", b.Deployment, b.Volume)
+		}
+	}
 	for i := range st.Backups {
 		if b := &st.Backups[i]; b.Lost != nil && !b.Lost.Listed {
 			return fmt.Sprintf("the backups of %s/%s: %s", b.Deployment, b.Volume, b.Lost.Advice)
@@ -137,6 +147,14 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 	drafts, err := readDrafts(files, st.Cluster.Environments)
 	if err != nil {
 		return err
+	}
+	for i := range volumes {
+		v := &volumes[i]
+		if draft, found := drafts[v.deployment.Name]; found && v.problem == "" && hasFailed(v.deployment) {
+			if err := compareRelease(ctx, dir, st, v.deployment, draft).check(v.deployment, draft); err != nil {
+				v.problem = err.Error() + "; to see what to revert, run: jaco bootstrap restore volume " + v.label
+			}
+		}
 	}
 	changes := editLostVolumes(files, drafts, volumes)
 	if err := cli.WriteChanges(dir, changes); err != nil {

@@ -201,6 +201,9 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
 		terminal.OrDash(terminal.ShortID(d.Revision)), terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
+	for _, w := range d.Warnings {
+		newProblemWriter(out, false).text("Warning  ", strings.Repeat(" ", labelWidth), w.Message)
+	}
 	newProblemWriter(out, wide).deployment(d, d.Explain())
 	if err := renderReplicas(out, d, service, wide); err != nil {
 		return err

@@ -75,7 +75,7 @@ func waitConverged(ctx context.Context, client *rpc.Client, t cli.Target, flags 
 // and its outcome. If the watch breaks, it starts a new watch.
 //
 // During an upgrade, and while a route fails, it polls instead. A watch would miss the nodes'
-// progress, which arrives in heartbeats. It also polls until blockedDelay has passed.
+// progress, which arrives in heartbeats. It also polls until blockedDelay has passed, and after a stale status.
 func watchOutcome(
 	ctx context.Context, client *rpc.Client, head, revision string, t cli.Target, retry *cli.Reconnector, progress *waitProgress,
 ) (last *status.Status, outcome waitOutcome, err error) {
@@ -108,7 +108,7 @@ func watchOutcome(
 				progress.report(cmp.Or(outcome.waiting, "Waiting for the cluster: "+outcome.message))
 			}
 			routeFails := slices.ContainsFunc(st.Deployments, func(d status.Deployment) bool { return hasFailedRoute(st, &d, t) })
-			if outcome.done || outcome.blocked || upgrading || routeFails {
+			if outcome.done || outcome.blocked || outcome.stale || upgrading || routeFails {
 				return cli.ErrStopWatch
 			}
 			return nil
@@ -177,10 +177,9 @@ func (a *awaitedHead) check(ctx context.Context, st *status.Status, t cli.Target
 	if outcome.done || st.Sync.Accepted == a.commit || isHeldBack {
 		return outcome, nil
 	}
-	select {
-	case <-ctx.Done():
-		return outcome, ctx.Err()
-	case <-time.After(time.Until(a.lastRefresh.Add(cli.RefreshInterval))):
+	if time.Since(a.lastRefresh) < cli.RefreshInterval { // sleeping here would let later statuses pile up
+		outcome.stale = true
+		return outcome, nil
 	}
 	head, contains, err := a.client.Refresh(ctx, a.commit)
 	a.lastRefresh = time.Now()
@@ -199,6 +198,7 @@ type waitOutcome struct {
 	done      bool
 	converged bool
 	blocked   bool   // a deployment cannot converge until a user acts
+	stale     bool   // the status does not show the awaited commit, and the branch must be polled again
 	waiting   string // the lines for waitProgress
 	message   string // why the commit has not converged
 	summary   string // replaces the message if the printed status already has the reason
@@ -253,7 +253,11 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 			pending.add(name+" is being retried or rolled back", name+" to be retried or rolled back")
 		case d.Sync == status.AxisHeld && d.RolledBackOnRequest && healthy: // as requested
 		case d.Sync == status.AxisHeld && !d.RolledBackOnRequest:
-			return heldOutcome(d)
+			outcome := heldOutcome(d)
+			if d.Blocker() != nil { // a node may be about to notice the content of a host path
+				outcome.done, outcome.blocked = false, true
+			}
+			return outcome
 		case pausedService(d) != "":
 			summary := "deployment " + name + ": the rollout is paused"
 			return waitOutcome{done: true, message: summary + ": " + pausedService(d), summary: summary}

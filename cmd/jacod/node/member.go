@@ -269,6 +269,7 @@ func (m *member) openAgent() (err error) {
 			Files:             checkout.New(filepath.Join(dataDir, "files")),
 			LastLines:         m.machine.Memory(m.runtimeDirectory("lines")),
 			SavedLogs:         m.savedLogs(),
+			AwaitedProjects:   agentstore.AwaitedProjects{DataDir: dataDir},
 			HostNames:         agentstore.HostNames{DataDir: dataDir},
 			StoppedAtShutdown: m.stoppedAtShutdown,
 			Isolation:         &m.isolation,

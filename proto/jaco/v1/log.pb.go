@@ -1586,8 +1586,10 @@ type VolumeReport struct {
 	// From format 8 on: the start time of the backup that a failover restored into the volume.
 	Restored *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"`
 	// From format 9 on: the name and time of the backup that the volume was restored from.
-	Parent        string                 `protobuf:"bytes,11,opt,name=parent,proto3" json:"parent,omitempty"`
-	AsOf          *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	Parent string                 `protobuf:"bytes,11,opt,name=parent,proto3" json:"parent,omitempty"`
+	AsOf   *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	// From format 16 on.
+	Backing       *VolumeBacking `protobuf:"bytes,13,opt,name=backing,proto3" json:"backing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1702,6 +1704,13 @@ func (x *VolumeReport) GetParent() string {
 func (x *VolumeReport) GetAsOf() *timestamppb.Timestamp {
 	if x != nil {
 		return x.AsOf
+	}
+	return nil
+}
+
+func (x *VolumeReport) GetBacking() *VolumeBacking {
+	if x != nil {
+		return x.Backing
 	}
 	return nil
 }
@@ -4294,7 +4303,9 @@ type Volume struct {
 	Written bool                   `protobuf:"varint,30,opt,name=written,proto3" json:"written,omitempty"`
 	Path    string                 `protobuf:"bytes,31,opt,name=path,proto3" json:"path,omitempty"`
 	// From format 15 on.
-	Binding       *VolumeBinding `protobuf:"bytes,32,opt,name=binding,proto3" json:"binding,omitempty"`
+	Binding *VolumeBinding `protobuf:"bytes,32,opt,name=binding,proto3" json:"binding,omitempty"`
+	// From format 16 on.
+	Backing       *VolumeBacking `protobuf:"bytes,33,opt,name=backing,proto3" json:"backing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4553,6 +4564,13 @@ func (x *Volume) GetBinding() *VolumeBinding {
 	return nil
 }
 
+func (x *Volume) GetBacking() *VolumeBacking {
+	if x != nil {
+		return x.Backing
+	}
+	return nil
+}
+
 // VolumeBinding records whether a volume has its deployment's current data.
 type VolumeBinding struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4562,7 +4580,9 @@ type VolumeBinding struct {
 	// The value of x-jaco-from at the volume's last use.
 	From string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
 	// Set if the volume had "x-jaco-restore: none" at its last use.
-	RestoreNone   bool `protobuf:"varint,5,opt,name=restore_none,json=restoreNone,proto3" json:"restore_none,omitempty"`
+	RestoreNone bool `protobuf:"varint,5,opt,name=restore_none,json=restoreNone,proto3" json:"restore_none,omitempty"`
+	// From format 16 on.
+	Writer        *DataWriter `protobuf:"bytes,6,opt,name=writer,proto3" json:"writer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4632,6 +4652,122 @@ func (x *VolumeBinding) GetRestoreNone() bool {
 	return false
 }
 
+func (x *VolumeBinding) GetWriter() *DataWriter {
+	if x != nil {
+		return x.Writer
+	}
+	return nil
+}
+
+// DataWriter describes the container that has last written to a volume or a host path.
+type DataWriter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The image's repository.
+	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// The mount path in the container.
+	Target        string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataWriter) Reset() {
+	*x = DataWriter{}
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataWriter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataWriter) ProtoMessage() {}
+
+func (x *DataWriter) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataWriter.ProtoReflect.Descriptor instead.
+func (*DataWriter) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *DataWriter) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *DataWriter) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+// VolumeBacking describes where the engine keeps the files of a volume.
+type VolumeBacking struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Driver string                 `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
+	// The driver option "device".
+	Device        string `protobuf:"bytes,2,opt,name=device,proto3" json:"device,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeBacking) Reset() {
+	*x = VolumeBacking{}
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeBacking) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeBacking) ProtoMessage() {}
+
+func (x *VolumeBacking) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeBacking.ProtoReflect.Descriptor instead.
+func (*VolumeBacking) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *VolumeBacking) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *VolumeBacking) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
 type Token struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4661,7 +4797,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4809,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4822,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Token) GetId() string {
@@ -4826,7 +4962,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4838,7 +4974,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4851,7 +4987,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -4929,7 +5065,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5077,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5090,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Pending) GetUnit() string {
@@ -5042,7 +5178,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5054,7 +5190,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5067,7 +5203,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -5134,7 +5270,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5146,7 +5282,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5159,7 +5295,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Sync) GetState() string {
@@ -5259,7 +5395,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5271,7 +5407,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5284,7 +5420,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Replica) GetId() string {
@@ -5529,7 +5665,7 @@ type PortState struct {
 
 func (x *PortState) Reset() {
 	*x = PortState{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5677,7 @@ func (x *PortState) String() string {
 func (*PortState) ProtoMessage() {}
 
 func (x *PortState) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5690,7 @@ func (x *PortState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortState.ProtoReflect.Descriptor instead.
 func (*PortState) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PortState) GetReported() bool {
@@ -5619,7 +5755,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5631,7 +5767,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5644,7 +5780,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -5733,7 +5869,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5745,7 +5881,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5758,7 +5894,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -5878,7 +6014,7 @@ type ActionDetails struct {
 
 func (x *ActionDetails) Reset() {
 	*x = ActionDetails{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6026,7 @@ func (x *ActionDetails) String() string {
 func (*ActionDetails) ProtoMessage() {}
 
 func (x *ActionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6039,7 @@ func (x *ActionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionDetails.ProtoReflect.Descriptor instead.
 func (*ActionDetails) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ActionDetails) GetService() string {
@@ -5974,7 +6110,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5986,7 +6122,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5999,7 +6135,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -6038,7 +6174,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6050,7 +6186,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6063,7 +6199,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -6142,7 +6278,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6290,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6303,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -6232,7 +6368,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6244,7 +6380,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6257,7 +6393,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -6431,7 +6567,7 @@ type BackupListing struct {
 
 func (x *BackupListing) Reset() {
 	*x = BackupListing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6443,7 +6579,7 @@ func (x *BackupListing) String() string {
 func (*BackupListing) ProtoMessage() {}
 
 func (x *BackupListing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6456,7 +6592,7 @@ func (x *BackupListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupListing.ProtoReflect.Descriptor instead.
 func (*BackupListing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BackupListing) GetAt() *timestamppb.Timestamp {
@@ -6512,7 +6648,7 @@ type ReportBackupList struct {
 
 func (x *ReportBackupList) Reset() {
 	*x = ReportBackupList{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6524,7 +6660,7 @@ func (x *ReportBackupList) String() string {
 func (*ReportBackupList) ProtoMessage() {}
 
 func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6537,7 +6673,7 @@ func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupList.ProtoReflect.Descriptor instead.
 func (*ReportBackupList) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReportBackupList) GetNode() string {
@@ -6603,7 +6739,7 @@ type ReportBackupChoice struct {
 
 func (x *ReportBackupChoice) Reset() {
 	*x = ReportBackupChoice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6615,7 +6751,7 @@ func (x *ReportBackupChoice) String() string {
 func (*ReportBackupChoice) ProtoMessage() {}
 
 func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6628,7 +6764,7 @@ func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
 func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReportBackupChoice) GetNode() string {
@@ -6674,7 +6810,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6822,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6835,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -6760,7 +6896,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6772,7 +6908,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6785,7 +6921,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -6896,7 +7032,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6908,7 +7044,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6921,7 +7057,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Service) GetDeployment() string {
@@ -7060,7 +7196,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7072,7 +7208,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7085,7 +7221,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -7112,7 +7248,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7124,7 +7260,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7137,7 +7273,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -7171,7 +7307,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7183,7 +7319,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7196,7 +7332,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Rollout) GetState() string {
@@ -7269,7 +7405,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7281,7 +7417,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7294,7 +7430,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SlotMove) GetState() string {
@@ -7349,7 +7485,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7361,7 +7497,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7374,7 +7510,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -7425,7 +7561,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7437,7 +7573,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7450,7 +7586,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -7576,7 +7712,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7588,7 +7724,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7601,7 +7737,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *KeptService) GetService() string {
@@ -7636,7 +7772,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7648,7 +7784,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7661,7 +7797,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -7711,7 +7847,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7723,7 +7859,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7736,7 +7872,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -7857,7 +7993,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7869,7 +8005,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7882,7 +8018,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Event) GetType() string {
@@ -7968,7 +8104,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7980,7 +8116,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7993,7 +8129,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -8029,7 +8165,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8041,7 +8177,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8054,7 +8190,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -8090,7 +8226,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8102,7 +8238,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8115,7 +8251,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SealedItem) GetName() string {
@@ -8165,7 +8301,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8177,7 +8313,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8190,7 +8326,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -8273,7 +8409,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8285,7 +8421,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8298,7 +8434,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -8357,7 +8493,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8369,7 +8505,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8382,7 +8518,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -8440,7 +8576,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8452,7 +8588,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8465,7 +8601,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -8494,7 +8630,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8506,7 +8642,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8519,7 +8655,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Inventory) GetNode() string {
@@ -8561,7 +8697,7 @@ type HostPath struct {
 
 func (x *HostPath) Reset() {
 	*x = HostPath{}
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8573,7 +8709,7 @@ func (x *HostPath) String() string {
 func (*HostPath) ProtoMessage() {}
 
 func (x *HostPath) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8586,7 +8722,7 @@ func (x *HostPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
 func (*HostPath) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HostPath) GetNode() string {
@@ -8652,14 +8788,17 @@ type PathWriter struct {
 	Service    string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
 	Slot       int64                  `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
 	// Exceeds the create_index of the replicas that are older than the slot's arrival on the node.
-	Since         uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	Since uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	// From format 16 on.
+	Writer        *DataWriter            `protobuf:"bytes,5,opt,name=writer,proto3" json:"writer,omitempty"`
+	ReleasedAt    *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=released_at,json=releasedAt,proto3" json:"released_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PathWriter) Reset() {
 	*x = PathWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8671,7 +8810,7 @@ func (x *PathWriter) String() string {
 func (*PathWriter) ProtoMessage() {}
 
 func (x *PathWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8684,7 +8823,7 @@ func (x *PathWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
 func (*PathWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PathWriter) GetDeployment() string {
@@ -8715,6 +8854,20 @@ func (x *PathWriter) GetSince() uint64 {
 	return 0
 }
 
+func (x *PathWriter) GetWriter() *DataWriter {
+	if x != nil {
+		return x.Writer
+	}
+	return nil
+}
+
+func (x *PathWriter) GetReleasedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ReleasedAt
+	}
+	return nil
+}
+
 // SnapshotHead is the first record of a snapshot.
 type SnapshotHead struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8728,7 +8881,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8740,7 +8893,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8753,7 +8906,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -8804,7 +8957,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8816,7 +8969,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8829,7 +8982,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -8983,7 +9136,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"PathReport\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12\x14\n" +
-	"\x05claim\x18\x03 \x01(\x04R\x05claim\"\xef\x02\n" +
+	"\x05claim\x18\x03 \x01(\x04R\x05claim\"\xa1\x03\n" +
 	"\fVolumeReport\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x1e\n" +
 	"\n" +
@@ -9001,7 +9154,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\brestored\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\brestored\x12\x16\n" +
 	"\x06parent\x18\v \x01(\tR\x06parent\x12/\n" +
-	"\x05as_of\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\"\xb2\x01\n" +
+	"\x05as_of\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x120\n" +
+	"\abacking\x18\r \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\"\xb2\x01\n" +
 	"\n" +
 	"ReportCopy\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
@@ -9220,7 +9374,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06serial\x18\x03 \x01(\x03R\x06serial\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12!\n" +
 	"\fcreate_index\x18\x05 \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xe9\a\n" +
+	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\x9b\b\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x1e\n" +
@@ -9260,14 +9414,23 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06branch\x18\x1d \x01(\x04R\x06branch\x12\x18\n" +
 	"\awritten\x18\x1e \x01(\bR\awritten\x12\x12\n" +
 	"\x04path\x18\x1f \x01(\tR\x04path\x120\n" +
-	"\abinding\x18  \x01(\v2\x16.jaco.v1.VolumeBindingR\abinding\"\xcb\x01\n" +
+	"\abinding\x18  \x01(\v2\x16.jaco.v1.VolumeBindingR\abinding\x120\n" +
+	"\abacking\x18! \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\"\xf8\x01\n" +
 	"\rVolumeBinding\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
 	"\vreleased_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"releasedAt\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12!\n" +
-	"\frestore_none\x18\x05 \x01(\bR\vrestoreNone\"\xb4\x04\n" +
+	"\frestore_none\x18\x05 \x01(\bR\vrestoreNone\x12+\n" +
+	"\x06writer\x18\x06 \x01(\v2\x13.jaco.v1.DataWriterR\x06writer\":\n" +
+	"\n" +
+	"DataWriter\x12\x14\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\"?\n" +
+	"\rVolumeBacking\x12\x16\n" +
+	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x16\n" +
+	"\x06device\x18\x02 \x01(\tR\x06device\"\xb4\x04\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -9684,7 +9847,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x03era\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x03era\x12\x18\n" +
 	"\amissing\x18\x06 \x01(\bR\amissing\x12-\n" +
 	"\awriters\x18\a \x03(\v2\x13.jaco.v1.PathWriterR\awriters\x12!\n" +
-	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\"p\n" +
+	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\"\xda\x01\n" +
 	"\n" +
 	"PathWriter\x12\x1e\n" +
 	"\n" +
@@ -9692,7 +9855,10 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"deployment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
 	"\x04slot\x18\x03 \x01(\x03R\x04slot\x12\x14\n" +
-	"\x05since\x18\x04 \x01(\x04R\x05since\"\x96\x01\n" +
+	"\x05since\x18\x04 \x01(\x04R\x05since\x12+\n" +
+	"\x06writer\x18\x05 \x01(\v2\x13.jaco.v1.DataWriterR\x06writer\x12;\n" +
+	"\vreleased_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"releasedAt\"\x96\x01\n" +
 	"\fSnapshotHead\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12!\n" +
@@ -9754,7 +9920,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -9810,52 +9976,54 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*Slice)(nil),                 // 51: jaco.v1.Slice
 	(*Volume)(nil),                // 52: jaco.v1.Volume
 	(*VolumeBinding)(nil),         // 53: jaco.v1.VolumeBinding
-	(*Token)(nil),                 // 54: jaco.v1.Token
-	(*Claim)(nil),                 // 55: jaco.v1.Claim
-	(*Pending)(nil),               // 56: jaco.v1.Pending
-	(*Refusal)(nil),               // 57: jaco.v1.Refusal
-	(*Sync)(nil),                  // 58: jaco.v1.Sync
-	(*Replica)(nil),               // 59: jaco.v1.Replica
-	(*PortState)(nil),             // 60: jaco.v1.PortState
-	(*Restarts)(nil),              // 61: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 62: jaco.v1.RunRequest
-	(*ActionDetails)(nil),         // 63: jaco.v1.ActionDetails
-	(*ReportBackupResult)(nil),    // 64: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 65: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 66: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 67: jaco.v1.Backup
-	(*BackupListing)(nil),         // 68: jaco.v1.BackupListing
-	(*ReportBackupList)(nil),      // 69: jaco.v1.ReportBackupList
-	(*ReportBackupChoice)(nil),    // 70: jaco.v1.ReportBackupChoice
-	(*BackupWarning)(nil),         // 71: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 72: jaco.v1.BackupEntry
-	(*Service)(nil),               // 73: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 74: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 75: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 76: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 77: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 78: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 79: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 80: jaco.v1.KeptService
-	(*Expectation)(nil),           // 81: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 82: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 83: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 84: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 85: jaco.v1.Notification
-	(*SealedItem)(nil),            // 86: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 87: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 88: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 89: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 90: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 91: jaco.v1.Inventory
-	(*HostPath)(nil),              // 92: jaco.v1.HostPath
-	(*PathWriter)(nil),            // 93: jaco.v1.PathWriter
-	(*SnapshotHead)(nil),          // 94: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 95: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 96: google.protobuf.Timestamp
+	(*DataWriter)(nil),            // 54: jaco.v1.DataWriter
+	(*VolumeBacking)(nil),         // 55: jaco.v1.VolumeBacking
+	(*Token)(nil),                 // 56: jaco.v1.Token
+	(*Claim)(nil),                 // 57: jaco.v1.Claim
+	(*Pending)(nil),               // 58: jaco.v1.Pending
+	(*Refusal)(nil),               // 59: jaco.v1.Refusal
+	(*Sync)(nil),                  // 60: jaco.v1.Sync
+	(*Replica)(nil),               // 61: jaco.v1.Replica
+	(*PortState)(nil),             // 62: jaco.v1.PortState
+	(*Restarts)(nil),              // 63: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 64: jaco.v1.RunRequest
+	(*ActionDetails)(nil),         // 65: jaco.v1.ActionDetails
+	(*ReportBackupResult)(nil),    // 66: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 67: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 68: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 69: jaco.v1.Backup
+	(*BackupListing)(nil),         // 70: jaco.v1.BackupListing
+	(*ReportBackupList)(nil),      // 71: jaco.v1.ReportBackupList
+	(*ReportBackupChoice)(nil),    // 72: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 73: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 74: jaco.v1.BackupEntry
+	(*Service)(nil),               // 75: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 76: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 77: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 78: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 79: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 80: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 81: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 82: jaco.v1.KeptService
+	(*Expectation)(nil),           // 83: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 84: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 85: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 86: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 87: jaco.v1.Notification
+	(*SealedItem)(nil),            // 88: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 89: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 90: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 91: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 92: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 93: jaco.v1.Inventory
+	(*HostPath)(nil),              // 94: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 95: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 96: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 97: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 98: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	96,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	98,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -9877,155 +10045,160 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	15,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	13,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	14,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	66,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	68,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	18,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	19,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	64,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	66,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
 	44,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
 	45,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
 	46,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
 	47,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
-	69,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
-	70,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	71,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
+	72,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
 	36,  // 34: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
 	24,  // 35: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
 	39,  // 36: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
 	49,  // 37: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
 	49,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	54,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	56,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	49,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	86,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	62,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	88,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	64,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	17,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
 	16,  // 44: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
-	96,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	96,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	23,  // 47: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	87,  // 48: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	23,  // 49: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	23,  // 50: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	23,  // 51: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	25,  // 52: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	88,  // 53: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	38,  // 54: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	55,  // 55: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	57,  // 56: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	56,  // 57: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	56,  // 58: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	81,  // 59: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	59,  // 60: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	73,  // 61: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	78,  // 62: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	79,  // 63: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	31,  // 64: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	51,  // 65: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	32,  // 66: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	52,  // 67: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	92,  // 68: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
-	82,  // 69: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	83,  // 70: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	86,  // 71: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	37,  // 72: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 73: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 74: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	48,  // 75: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	96,  // 76: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	40,  // 77: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	96,  // 78: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	41,  // 79: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	41,  // 80: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	42,  // 81: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	43,  // 82: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	41,  // 83: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	86,  // 84: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	42,  // 85: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	86,  // 86: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	96,  // 87: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	96,  // 88: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	96,  // 89: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	96,  // 90: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	96,  // 91: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	96,  // 92: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	96,  // 93: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	53,  // 94: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
-	96,  // 95: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
-	96,  // 96: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
-	96,  // 97: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	96,  // 98: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	96,  // 99: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	96,  // 100: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	96,  // 101: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	96,  // 102: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	56,  // 103: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	56,  // 104: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	96,  // 105: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 106: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	96,  // 107: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	96,  // 108: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	96,  // 109: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	96,  // 110: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	61,  // 111: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	60,  // 112: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	96,  // 113: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	96,  // 114: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	96,  // 115: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	96,  // 116: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	96,  // 117: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	96,  // 118: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 119: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	96,  // 120: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	65,  // 121: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	96,  // 122: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	96,  // 123: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	67,  // 124: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	96,  // 125: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	96,  // 126: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	96,  // 127: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	96,  // 128: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	96,  // 129: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	72,  // 130: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	71,  // 131: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	68,  // 132: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	96,  // 133: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	96,  // 134: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	72,  // 135: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	68,  // 136: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	96,  // 137: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	96,  // 138: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	96,  // 139: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	96,  // 140: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	76,  // 141: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	96,  // 142: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	75,  // 143: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	74,  // 144: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	96,  // 145: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	96,  // 146: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	77,  // 147: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	96,  // 148: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	80,  // 149: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 150: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 151: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	96,  // 152: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	60,  // 153: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	84,  // 154: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	85,  // 155: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	96,  // 156: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	88,  // 157: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	96,  // 158: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	96,  // 159: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	96,  // 160: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	96,  // 161: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	96,  // 162: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	96,  // 163: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	93,  // 164: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	96,  // 165: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	166, // [166:166] is the sub-list for method output_type
-	166, // [166:166] is the sub-list for method input_type
-	166, // [166:166] is the sub-list for extension type_name
-	166, // [166:166] is the sub-list for extension extendee
-	0,   // [0:166] is the sub-list for field type_name
+	98,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	98,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	55,  // 47: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
+	23,  // 48: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	89,  // 49: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	23,  // 50: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	23,  // 51: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	23,  // 52: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	25,  // 53: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	90,  // 54: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	38,  // 55: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	57,  // 56: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	59,  // 57: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	58,  // 58: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	58,  // 59: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	83,  // 60: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	61,  // 61: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	75,  // 62: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	80,  // 63: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	81,  // 64: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	31,  // 65: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	51,  // 66: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	32,  // 67: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	52,  // 68: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	94,  // 69: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	84,  // 70: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	85,  // 71: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	88,  // 72: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	37,  // 73: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 74: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 75: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	48,  // 76: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	98,  // 77: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	40,  // 78: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	98,  // 79: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	41,  // 80: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	41,  // 81: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	42,  // 82: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	43,  // 83: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	41,  // 84: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	88,  // 85: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	42,  // 86: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	88,  // 87: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	98,  // 88: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	98,  // 89: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	98,  // 90: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	98,  // 91: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	98,  // 92: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	98,  // 93: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	98,  // 94: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	53,  // 95: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
+	55,  // 96: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
+	98,  // 97: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	98,  // 98: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	54,  // 99: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
+	98,  // 100: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	98,  // 101: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	98,  // 102: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	98,  // 103: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	98,  // 104: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	98,  // 105: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	58,  // 106: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	58,  // 107: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	98,  // 108: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 109: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	98,  // 110: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	98,  // 111: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	98,  // 112: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	98,  // 113: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	63,  // 114: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	62,  // 115: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	98,  // 116: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	98,  // 117: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	98,  // 118: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	98,  // 119: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	98,  // 120: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	98,  // 121: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 122: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	98,  // 123: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	67,  // 124: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	98,  // 125: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	98,  // 126: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	69,  // 127: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	98,  // 128: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	98,  // 129: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	98,  // 130: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	98,  // 131: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	98,  // 132: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	74,  // 133: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	73,  // 134: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	70,  // 135: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	98,  // 136: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	98,  // 137: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	74,  // 138: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	70,  // 139: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	98,  // 140: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	98,  // 141: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	98,  // 142: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	98,  // 143: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	78,  // 144: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	98,  // 145: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	77,  // 146: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	76,  // 147: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	98,  // 148: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	98,  // 149: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	79,  // 150: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	98,  // 151: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	82,  // 152: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 153: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 154: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	98,  // 155: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	62,  // 156: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	86,  // 157: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	87,  // 158: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	98,  // 159: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	90,  // 160: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	98,  // 161: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	98,  // 162: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	98,  // 163: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	98,  // 164: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	98,  // 165: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	98,  // 166: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	95,  // 167: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	54,  // 168: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	98,  // 169: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	98,  // 170: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	171, // [171:171] is the sub-list for method output_type
+	171, // [171:171] is the sub-list for method input_type
+	171, // [171:171] is the sub-list for extension type_name
+	171, // [171:171] is the sub-list for extension extendee
+	0,   // [0:171] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -10075,7 +10248,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   93,
+			NumMessages:   95,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -5542,8 +5542,10 @@ type BackupKey struct {
 	Password string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// Earlier passwords, which older backups may need.
 	PreviousPasswords []string `protobuf:"bytes,3,rep,name=previous_passwords,json=previousPasswords,proto3" json:"previous_passwords,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The S3 secret key or the SFTP private key, if the target has one.
+	StorageKey    string `protobuf:"bytes,4,opt,name=storage_key,json=storageKey,proto3" json:"storage_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupKey) Reset() {
@@ -5595,6 +5597,13 @@ func (x *BackupKey) GetPreviousPasswords() []string {
 		return x.PreviousPasswords
 	}
 	return nil
+}
+
+func (x *BackupKey) GetStorageKey() string {
+	if x != nil {
+		return x.StorageKey
+	}
+	return ""
 }
 
 type LogEndRequest struct {
@@ -6284,11 +6293,13 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x06failed\x18\x02 \x03(\v2\x19.jaco.v1.BackupKeyFailureR\x06failed\"D\n" +
 	"\x10BackupKeyFailure\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"n\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\x8f\x01\n" +
 	"\tBackupKey\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12-\n" +
-	"\x12previous_passwords\x18\x03 \x03(\tR\x11previousPasswords\"\x0f\n" +
+	"\x12previous_passwords\x18\x03 \x03(\tR\x11previousPasswords\x12\x1f\n" +
+	"\vstorage_key\x18\x04 \x01(\tR\n" +
+	"storageKey\"\x0f\n" +
 	"\rLogEndRequest\"\xae\x01\n" +
 	"\x0eLogEndResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +

@@ -77,3 +77,25 @@ func (h HostNames) Load() ([]agent.HostName, error) {
 func (h HostNames) Save(names []agent.HostName) error {
 	return datadir.SaveNote(h.DataDir, hostNamesFile, hostNameList{names})
 }
+
+// awaitedProjectsFile lists the Compose projects whose cutover this node waits for.
+const awaitedProjectsFile = "awaited-projects.json"
+
+// AwaitedProjects reads and writes awaitedProjectsFile.
+type AwaitedProjects struct{ DataDir string }
+
+// awaitedProjectList is the content of awaitedProjectsFile.
+type awaitedProjectList struct {
+	Projects []string `json:"projects"`
+}
+
+// Load implements agent.AwaitedProjects.
+func (a AwaitedProjects) Load() ([]string, error) {
+	list, err := datadir.LoadNote[awaitedProjectList](a.DataDir, awaitedProjectsFile)
+	return list.Projects, err
+}
+
+// Save implements agent.AwaitedProjects.
+func (a AwaitedProjects) Save(projects []string) error {
+	return datadir.SaveNote(a.DataDir, awaitedProjectsFile, awaitedProjectList{projects})
+}

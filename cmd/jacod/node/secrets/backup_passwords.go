@@ -100,6 +100,26 @@ func (s *Keeper) RepositoryPasswords(ctx context.Context, t *desired.BackupTarge
 	return passwords, nil
 }
 
+// storageKey returns the S3 secret key or the SFTP private key of a target. It returns "" if there is none, or if it cannot
+// be decrypted, which must not hide the passwords.
+func (s *Keeper) storageKey(ctx context.Context, t *desired.BackupTarget) string {
+	var encrypted string
+	switch {
+	case t.S3 != nil:
+		encrypted = t.S3.SecretKey
+	case t.SFTP != nil:
+		encrypted = t.SFTP.Key
+	default:
+		return ""
+	}
+	key, err := s.key(ctx)
+	if err != nil {
+		return ""
+	}
+	plaintext, _ := decryptWith(key, encrypted)
+	return string(plaintext)
+}
+
 // BackupKeys returns the passwords of each backup target for an operator. It fails on a non-voter.
 func (s *Keeper) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
 	view := s.Verifier.View()
@@ -119,7 +139,7 @@ func (s *Keeper) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupK
 			keys = append(keys, rpc.BackupKey{Target: t.Name, Problem: err.Error()})
 			continue
 		}
-		keys = append(keys, rpc.BackupKey{Target: t.Name, Password: passwords[0], Previous: passwords[1:]})
+		keys = append(keys, rpc.BackupKey{Target: t.Name, Password: passwords[0], Previous: passwords[1:], StorageKey: s.storageKey(ctx, t)})
 	}
 	if !slices.ContainsFunc(keys, func(k rpc.BackupKey) bool { return k.Problem != "" }) {
 		s.reportBackupKeyRead(ctx, before)

@@ -51,7 +51,7 @@ func (f *DifferenceFinder) Find(
 	found, count := map[string][]liveness.FileWarning{}, 0
 	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
 		running := view.Deployments[name]
-		if status, _ := s.DeploymentStatus(name); running.RolledBack(status) {
+		if status, _ := s.DeploymentStatus(name); running.RunsEarlierRevision(status) {
 			running = running.RollbackTarget(status)
 		}
 		notes := f.check(name, running.Desired, derive)

@@ -1,0 +1,61 @@
+package verified
+
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// RevisionState is whether the newest revision of a deployment runs, and if not, why.
+type RevisionState int
+
+// The states of a revision. In every state but Current, the revision's RollbackTarget runs in its place.
+const (
+	Current   RevisionState = iota
+	Held                    // the DataGate has not let it start
+	Failed                  // its rollout has failed
+	Withdrawn               // a tag has requested a rollback
+)
+
+// State returns the state of the newest revision a, which may be nil. The log stores a hold as a rollback that awaits data.
+func (a *Accepted) State(s cluster.DeploymentStatus) RevisionState {
+	switch {
+	case !a.RunsEarlierRevision(s):
+		return Current
+	case s.OnRequest:
+		return Withdrawn
+	case len(s.Awaits) > 0:
+		return Held
+	}
+	return Failed
+}
+
+// HoldState is the part of the shared state that decides whether a revision is held, by the DataGate or for a backup.
+type HoldState struct {
+	Format    uint32
+	Era       cluster.Era
+	Now       time.Time
+	Nodes     []cluster.Node
+	Statuses  []cluster.DeploymentStatus
+	Services  []cluster.Service
+	Replicas  []cluster.Replica
+	Volumes   []cluster.Volume
+	HostPaths []cluster.HostPath
+	Results   []cluster.BackupResult
+}
+
+// NewHoldState returns the HoldState of a snapshot.
+func NewHoldState(s *cluster.Snapshot, now time.Time) HoldState {
+	return HoldState{
+		Format:    s.Format(),
+		Era:       s.Era(),
+		Now:       now,
+		Nodes:     s.Nodes(),
+		Statuses:  s.DeploymentStatuses(),
+		Services:  s.Services(),
+		Replicas:  s.Replicas(),
+		Volumes:   s.Volumes(),
+		HostPaths: s.HostPaths(),
+		Results:   s.BackupResults(),
+	}
+}

@@ -1,0 +1,190 @@
+package verified
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// WriteConflict is a host path to which services of two deployments write, although they are in different environments or
+// run the same image. For example, two PostgreSQL servers on one directory destroy its data. Different applications may share
+// a path within an environment, and x-jaco-share-writes of either service allows any sharing.
+type WriteConflict struct {
+	Own, Other DataMount
+}
+
+// Spec is a service with its revision.
+type Spec struct {
+	Deployment *desired.Deployment
+	Service    *desired.Service
+}
+
+// WriteConflicts returns the conflicts between two services, if both ran on one node. The list environments holds the
+// cluster's environments.
+func WriteConflicts(environments []string, own, other Spec) (found []WriteConflict) {
+	if own.Deployment.Name == other.Deployment.Name {
+		return nil
+	}
+	_, environment := signing.SplitUnitName(environments, own.Deployment.Name)
+	_, itsEnvironment := signing.SplitUnitName(environments, other.Deployment.Name)
+	for _, a := range DataMounts(own.Deployment, own.Service) {
+		for _, b := range DataMounts(other.Deployment, other.Service) {
+			if a.HostPath == "" || b.HostPath == "" || !desired.PathsOverlap(a.HostPath, b.HostPath) {
+				continue
+			}
+			shared := max(a.HostPath, b.HostPath) // the inner path
+			isAllowed := own.Service.SharesWrites(shared) || other.Service.SharesWrites(shared)
+			if !isAllowed && (environment != itsEnvironment || a.Image == b.Image) {
+				found = append(found, WriteConflict{Own: a, Other: b})
+			}
+		}
+	}
+	return found
+}
+
+// DeploymentConflicts returns the conflicts between the services of two deployments. It omits stopped services, and
+// services that name different nodes, unless settings lists the path as shared storage.
+func DeploymentConflicts(environments []string, settings *desired.Cluster, d, other *desired.Deployment) (found []WriteConflict) {
+	mayRun := func(s *desired.Service) bool { return s.Mode == desired.Global || s.Replicas > 0 || s.Triggered() }
+	for i := range d.Services {
+		for k := range other.Services {
+			s, o := &d.Services[i], &other.Services[k]
+			if !mayRun(s) || !mayRun(o) {
+				continue
+			}
+			for _, c := range WriteConflicts(environments, Spec{d, s}, Spec{other, o}) {
+				node, itsNode := NamedNode(d, s), NamedNode(other, o)
+				areApart := node != "" && itsNode != "" && node != itsNode && settings.MayHoldData(c.Own.HostPath)
+				if !areApart {
+					found = append(found, c)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// AlreadyWrites reports whether both the last converged and the newest revision of a deployment write to a mount's host
+// path. Such a deployment keeps running despite a conflict. The receiver may be nil.
+func (a *Accepted) AlreadyWrites(status cluster.DeploymentStatus, m *DataMount) bool {
+	writes := func(r *Accepted) bool {
+		if r == nil || r.Desired == nil {
+			return false
+		}
+		return slices.ContainsFunc(r.Desired.Services, func(s desired.Service) bool {
+			return slices.ContainsFunc(DataMounts(r.Desired, &s), func(o DataMount) bool { return o.Storage == m.Storage })
+		})
+	}
+	return writes(a) && writes(a.Find(status.Converged))
+}
+
+// checkSecondWriters adds a cause for each conflict in which revision a comes second.
+func (g *DataGate) checkSecondWriters(hold *DataHold, a *Accepted) {
+	var paths, others []string
+	for i := range a.Desired.Services {
+		for _, m := range DataMounts(a.Desired, &a.Desired.Services[i]) {
+			if m.HostPath != "" && !a.AlreadyWrites(g.status(a.Name), &m) {
+				paths = append(paths, m.HostPath)
+			}
+		}
+	}
+	if len(paths) == 0 {
+		return
+	}
+	for _, m := range g.mounts() {
+		if m.HostPath != "" && slices.ContainsFunc(paths, func(own string) bool { return desired.PathsOverlap(own, m.HostPath) }) {
+			others = append(others, m.Deployment)
+		}
+	}
+	settings := desired.Cluster{SharedPaths: slices.Clone(g.view.Cluster.SharedPaths)}
+	for _, h := range g.state.HostPaths {
+		if h.Content == cluster.PathNetwork {
+			settings.SharedPaths = append(settings.SharedPaths, h.Path)
+		}
+	}
+	for _, name := range slices.Compact(others) {
+		for _, c := range DeploymentConflicts(g.view.Environments, &settings, a.Desired, g.view.Deployments[name].Desired) {
+			if slices.Contains(paths, c.Own.HostPath) && g.comesFirst(&c.Other, &c.Own) {
+				hold.add(HoldCause{Service: c.Own.Service, Verdict: c.Verdict(g.view.Environments, a.Desired)}, c.Own.HostPath)
+			}
+		}
+	}
+}
+
+// comesFirst reports whether the service of x has a better right to a host path than the service of y. That is the service
+// that already writes there, then the service of the cluster's first environment, then the service that was not held before,
+// and then the service that was pushed first.
+func (g *DataGate) comesFirst(x, y *DataMount) bool {
+	rank := func(m *DataMount) int {
+		folder, _ := signing.SplitUnitName(g.view.Environments, m.Deployment)
+		alreadyWrites := g.view.Deployments[m.Deployment].AlreadyWrites(g.status(m.Deployment), m)
+		return rankOf(alreadyWrites, g.hasReplicaOn(m), folder == m.Deployment, !slices.Contains(g.status(m.Deployment).Awaits, m.HostPath))
+	}
+	return cmp.Or(
+		cmp.Compare(rank(x), rank(y)),
+		cmp.Compare(g.view.Deployments[y.Deployment].Claim, g.view.Deployments[x.Deployment].Claim),
+		cmp.Compare(y.Deployment, x.Deployment),
+	) > 0
+}
+
+// hasReplicaOn reports whether a replica of a mount's service has been given the mount's host path.
+func (g *DataGate) hasReplicaOn(m *DataMount) bool {
+	return slices.ContainsFunc(g.state.Replicas, func(r cluster.Replica) bool {
+		if r.Deployment != m.Deployment || r.Service != m.Service || r.Stop {
+			return false
+		}
+		spec, a := g.view.Spec(r.Deployment, r.Service, r.SpecHash)
+		return spec != nil && a.Desired.WritesPath(spec, m.HostPath)
+	})
+}
+
+// OtherName returns the name of the other service, as users write it.
+func (c *WriteConflict) OtherName(environments []string) string {
+	return signing.QualifiedName(signing.SplitUnitName(environments, c.Other.Deployment)) + "/" + c.Other.Service
+}
+
+// ShareAdvice describes the line that allows the conflict.
+func (c *WriteConflict) ShareAdvice() string {
+	return fmt.Sprintf("if both are meant to write there, add `%s: [%s]` to service %s", desired.ShareWritesField, c.Own.HostPath, c.Own.Service)
+}
+
+// Verdict describes why the service of d may not start.
+func (c *WriteConflict) Verdict(environments []string, d *desired.Deployment) Verdict {
+	remedy := Remedy{Purpose: "give the service its own data"}
+	if m := mountAt(d.Service(c.Own.Service), c.Own.Target); m.Volume != "" {
+		remedy = remedy.Edit(d, m.Volume, nil, []string{"driver_opts"})
+	} else {
+		remedy = remedy.replacing(d, c.Own.HostPath, unusedVolumeName(d, &c.Own))
+	}
+	return Verdict{
+		Code:     WouldShareData,
+		Problem:  fmt.Sprintf("service %s would write to host path %s, where %s keeps its data", c.Own.Service, c.Own.HostPath, c.OtherName(environments)),
+		Remedies: []Remedy{remedy, {Purpose: "if the service only reads the path, add `:ro` to the mount"}, {Purpose: c.ShareAdvice()}},
+	}
+}
+
+// unusedVolumeName returns a name for a volume that replaces a host path, such as db-postgres for /srv/postgres in service db.
+func unusedVolumeName(d *desired.Deployment, m *DataMount) string {
+	const maxLength = 48
+	words := strings.TrimPrefix(desired.HostPathName("/"+path.Base(m.HostPath)), "host")
+	base := strings.ToLower(m.Service + words)
+	base = strings.TrimRight(base[:min(len(base), maxLength)], "-_.")
+	// Two paths of one service may have the same base name.
+	for i, other := range DataMounts(d, d.Service(m.Service)) {
+		if other.Target < m.Target && other.HostPath != m.HostPath && path.Base(other.HostPath) == path.Base(m.HostPath) {
+			base += "-" + strconv.Itoa(i+2)
+		}
+	}
+	name := base
+	for n := 2; d.Volume(name) != nil; n++ {
+		name = base + "-" + strconv.Itoa(n)
+	}
+	return name
+}
