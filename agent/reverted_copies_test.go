@@ -131,6 +131,23 @@ func TestRevertedClusterWaits(t *testing.T) {
 	})
 }
 
+// TestSlowTargetCausesOneBackup reboots a node whose target is too slow for the check before a start.
+func TestSlowTargetCausesOneBackup(t *testing.T) {
+	withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
+		w.kill()
+		w.archive.takes = 20 * time.Second
+		before := w.archive.serial
+		w.start()
+		w.replaceReplica("b", "c")
+		w.advance(15 * time.Minute)
+		w.kill()
+		if extra := w.archive.serial - before; extra > 1 {
+			t.Errorf("%d backups followed the reboot", extra)
+		}
+		w.start()
+	})
+}
+
 // withSyncMarks runs a scenario on a backed-up volume whose replica is b.
 func withSyncMarks(t *testing.T, scenario func(w *world, disk *memorySyncMarks)) {
 	withBackupDetails(t, backedUp(nil), func(w *world) {

@@ -139,7 +139,7 @@ func processFields() []field {
 		{path: s + "." + LeaveDataField, verdict: honoured,
 			note: "paths in the container whose earlier data the service no longer needs; see [Volumes](../data/volumes.md#remove-or-change-a-mount)"},
 		{path: s + "." + ShareWritesField, verdict: honoured,
-			note: "host paths to which other deployments may write too; see [Host paths](../data/host-paths.md#one-writer)"},
+			note: "host paths, or targets of external volumes, to which other deployments may write too; see [Host paths](../data/host-paths.md#one-writer)"},
 		{path: s + ".x-jaco-timeout", verdict: honoured,
 			note: "the [time limit](../deploy/jobs.md#limit-the-time-of-a-run) for each run of a job or one-shot service, such as `10m`"},
 		{path: s + ".x-jaco-update", verdict: honoured,

@@ -79,15 +79,16 @@ func (d *Deployment) HostRoots(privileges []string) map[string]string {
 	return roots
 }
 
-// MissingBind returns the need for a bind mount of a host path or of its parent, if the granted privileges lack it. Otherwise
-// it returns nil.
-func (d *Deployment) MissingBind(hostPath string, granted []string) *Need {
+// MissingMount returns the need for a Docker volume, or for a bind mount of a host path or of its parent, if the granted
+// privileges lack it. Otherwise it returns nil. Either volume or hostPath is "".
+func (d *Deployment) MissingMount(volume, hostPath string, granted []string) *Need {
 	options := Options{Privileges: granted}
 	var found *Need
 	for i := range d.Needs {
 		n := &d.Needs[i]
 		source, isBind := strings.CutPrefix(n.Privilege, privilegeBind)
-		if isBind && PathWithin(hostPath, source) && !options.grants(*n) && (found == nil || len(n.Privilege) > len(found.Privilege)) {
+		covers := isBind && PathWithin(hostPath, source) || n.Privilege == privilegeVolume+volume
+		if covers && !options.grants(*n) && (found == nil || len(n.Privilege) > len(found.Privilege)) {
 			found = n
 		}
 	}

@@ -182,6 +182,7 @@ func TestNoFailover(t *testing.T) {
 		"the backup failed verification":     {func(m *sim, _ string) { m.backups[0].Unproved = "its check failed" }, "has no usable backup"},
 		"the node has not confirmed fencing": {func(m *sim, lost string) { m.record(lost, "jaco_shop_data").Fenced = false }, "went down before it confirmed x-jaco-failover"},
 		"a node runs an older version":       {func(m *sim, _ string) { m.lowerFormat() }, "not all nodes run a version of jacod that supports it"},
+		"the node is drained":                {func(m *sim, lost string) { m.setAvailability(lost, desired.NodeDrain) }, "failover is suspended while node"},
 		"mass-loss pause":                    {func(m *sim, _ string) { m.pause = m.now.Add(time.Hour) }, "before moving replicas"},
 		"no node fits": {func(m *sim, _ string) {
 			m.node("n1", cluster.NodeDown)

@@ -353,7 +353,7 @@ func (h *hostPaths) awaitsWriter(u *pathUser) reason {
 			continue
 		}
 		for _, c := range verified.WriteConflicts(view.Environments, own, verified.Spec{Deployment: a.Desired, Service: spec}) {
-			if u.writes(c.Own.HostPath) && !u.accepted.AlreadyWrites(h.in.statusOf(u.key.Deployment), &c.Own) {
+			if c.Own.HostPath != "" && u.writes(c.Own.HostPath) && !u.accepted.AlreadyWrites(h.in.statusOf(u.key.Deployment), &c.Own) {
 				return reasonf(cluster.ServiceVolumeUnavailable,
 					"host path %s is still in use by %s; see `jaco status`", c.Own.HostPath, c.OtherName(view.Environments))
 			}

@@ -106,7 +106,7 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 		old := cmp.Or(before.Service(s.Name), &desired.Service{})
 		for _, path := range s.ShareWrites {
 			if !old.SharesWrites(path) {
-				list = append(list, fmt.Sprintf("service %s may write to host path %s together with other environments (%s)", s.Name, path, desired.ShareWritesField))
+				list = append(list, fmt.Sprintf("service %s may write to %s together with other environments (%s)", s.Name, path, desired.ShareWritesField))
 			}
 		}
 		if old.Container.Image != s.Container.Image && !s.Job && slices.ContainsFunc(old.Container.Mounts, func(m desired.Mount) bool {

@@ -101,9 +101,9 @@ func addDataWarnings(in Input, status *Status) {
 }
 
 func conflictWarning(view *verified.View, c *verified.WriteConflict) string {
-	return fmt.Sprintf("%s/%s and %s both write to host path %s, which can destroy its data\n"+
+	return fmt.Sprintf("%s/%s and %s both write to %s, which can destroy its data\n"+
 		"In %[1]s, mount a new volume with `x-jaco-from: none` instead; %[5]s.",
-		view.DisplayName(c.Own.Deployment), c.Own.Service, c.OtherName(view.Environments), c.Own.HostPath, c.ShareAdvice())
+		view.DisplayName(c.Own.Deployment), c.Own.Service, c.OtherName(view.Environments), c.Own.Storage, c.ShareAdvice())
 }
 
 // runningConflicts returns the conflicts between replicas that run.
@@ -120,7 +120,7 @@ func runningConflicts(view *verified.View, replicas []cluster.Replica) (found []
 			if !view.Cluster.MayHoldData(m.HostPath) {
 				node = ""
 			}
-			if m.HostPath != "" && !slices.Contains(writers[node], writer) {
+			if !slices.Contains(writers[node], writer) {
 				writers[node] = append(writers[node], writer)
 			}
 		}

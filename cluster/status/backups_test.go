@@ -195,3 +195,21 @@ func TestQueuedBackupNamesTheBackupAhead(t *testing.T) {
 		t.Errorf("a is %s (%s), and b is %s", got[0].State, got[0].Reason, got[1].State)
 	}
 }
+
+func TestBackupsOfHostPathFollowConversion(t *testing.T) {
+	s := clustertest.Initialized(t)
+	s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
+	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "jaco_shop_host-srv-a"}}, Complete: true})
+	report := backupReport(s, "node-1", "jaco_shop_host-srv-a", "shop")
+	report.Backup.Volume = desired.HostPathName("/srv/a")
+	s.Must(report)
+	volume := desired.Volume{Name: "data", From: "/srv/a", Backup: &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "15 3 * * *", Timezone: "UTC"}}}
+	view := &verified.View{Deployments: map[string]*verified.Accepted{
+		"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{volume}}},
+	}}
+	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}
+	entries := backupStatuses(Input{Snapshot: s.State.Read(), View: view, Now: s.Now})[0].Entries
+	if len(entries) != 1 || entries[0].FormerName != "shop/host-srv-a" {
+		t.Errorf("the volume has the backups %+v", entries)
+	}
+}

@@ -110,7 +110,7 @@ func RunningView(s *cluster.Snapshot, accepted *View) *View {
 }
 
 // ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted
-// view, and replaces each revision that was rolled back, or that waits for a backup.
+// view, and replaces each revision that was rolled back, or that waits for a backup or a host path.
 func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 	if accepted == nil {
 		return nil
@@ -122,7 +122,7 @@ func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
 			statuses = append(statuses, *d)
 		}
 	}
-	view := accepted.InForce(statuses)
+	view := accepted.InForce(statuses).withoutFrozen(accepted, statuses)
 	if !mayHold {
 		return view
 	}

@@ -22,7 +22,7 @@ const releasePeriod = 24 * time.Hour
 //     volume is released (DataGate.released). It is also held if a service no longer writes to its data (Switch).
 //   - A request acts once. A line that the running revision or a released volume already had is no request.
 //   - A restore only restores. See DataGate.restoreObjection.
-//   - A host path has one writer. See WriteConflict.
+//   - A host path or an external volume has one writer. See WriteConflict.
 //
 // The gate can only veto the storage that the signed files select.
 type DataGate struct {

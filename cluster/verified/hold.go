@@ -1,6 +1,9 @@
 package verified
 
 import (
+	"maps"
+	"path"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -58,4 +61,21 @@ func NewHoldState(s *cluster.Snapshot, now time.Time) HoldState {
 		HostPaths: s.HostPaths(),
 		Results:   s.BackupResults(),
 	}
+}
+
+// withoutFrozen replaces each revision that waits for a host path, but is not recorded as rolled back, with the revision
+// whose replicas still run. The receiver is a result of accepted.InForce.
+func (v *View) withoutFrozen(accepted *View, statuses []cluster.DeploymentStatus) *View {
+	out := *v
+	for _, s := range statuses {
+		a := v.Deployments[s.Name]
+		if a == nil || !slices.ContainsFunc(s.Awaits, path.IsAbs) || accepted.Deployments[s.Name].State(s) != Current {
+			continue
+		}
+		if running := a.Fallback(); running != nil && running.Desired != nil && running.NoReturn == "" {
+			out.Deployments = maps.Clone(out.Deployments)
+			out.Deployments[s.Name] = running
+		}
+	}
+	return &out
 }

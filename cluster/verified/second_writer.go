@@ -13,9 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// WriteConflict is a host path to which services of two deployments write, although they are in different environments or
-// run the same image. For example, two PostgreSQL servers on one directory destroy its data. Different applications may share
-// a path within an environment, and x-jaco-share-writes of either service allows any sharing.
+// WriteConflict is a host path or an external volume to which services of two deployments write, although they are in different
+// environments or run the same image. For example, two PostgreSQL servers on one directory destroy its data. Different
+// applications may share data within an environment, and x-jaco-share-writes of either service allows any sharing.
 type WriteConflict struct {
 	Own, Other DataMount
 }
@@ -24,6 +24,18 @@ type WriteConflict struct {
 type Spec struct {
 	Deployment *desired.Deployment
 	Service    *desired.Service
+}
+
+// isExternal reports whether a data mount of the service is an external volume.
+func (s Spec) isExternal(m *DataMount) bool {
+	v := s.Deployment.Volume(mountAt(s.Service, m.Target).Volume)
+	return m.Volume != "" && v != nil && v.External
+}
+
+// overlap reports whether two mounts have files in common, if they are on one node.
+func overlap(a, b *DataMount) bool {
+	isSameKind := a.HostPath != "" && b.HostPath != "" || a.Volume != "" && b.Volume != ""
+	return isSameKind && desired.PathsOverlap(a.Location(), b.Location())
 }
 
 // WriteConflicts returns the conflicts between two services, if both ran on one node. The list environments holds the
@@ -36,11 +48,13 @@ func WriteConflicts(environments []string, own, other Spec) (found []WriteConfli
 	_, itsEnvironment := signing.SplitUnitName(environments, other.Deployment.Name)
 	for _, a := range DataMounts(own.Deployment, own.Service) {
 		for _, b := range DataMounts(other.Deployment, other.Service) {
-			if a.HostPath == "" || b.HostPath == "" || !desired.PathsOverlap(a.HostPath, b.HostPath) {
+			// The verifier refuses two declarations of any other volume.
+			canShare := a.HostPath != "" || own.isExternal(&a) || other.isExternal(&b)
+			if !canShare || !overlap(&a, &b) {
 				continue
 			}
 			shared := max(a.HostPath, b.HostPath) // the inner path
-			isAllowed := own.Service.SharesWrites(shared) || other.Service.SharesWrites(shared)
+			isAllowed := own.Service.SharesWrites(cmp.Or(shared, a.Target)) || other.Service.SharesWrites(cmp.Or(shared, b.Target))
 			if !isAllowed && (environment != itsEnvironment || a.Image == b.Image) {
 				found = append(found, WriteConflict{Own: a, Other: b})
 			}
@@ -71,8 +85,8 @@ func DeploymentConflicts(environments []string, settings *desired.Cluster, d, ot
 	return found
 }
 
-// AlreadyWrites reports whether both the last converged and the newest revision of a deployment write to a mount's host
-// path. Such a deployment keeps running despite a conflict. The receiver may be nil.
+// AlreadyWrites reports whether both the last converged and the newest revision of a deployment write to a mount's
+// storage. Such a deployment keeps running despite a conflict. The receiver may be nil.
 func (a *Accepted) AlreadyWrites(status cluster.DeploymentStatus, m *DataMount) bool {
 	writes := func(r *Accepted) bool {
 		if r == nil || r.Desired == nil {
@@ -87,19 +101,20 @@ func (a *Accepted) AlreadyWrites(status cluster.DeploymentStatus, m *DataMount) 
 
 // checkSecondWriters adds a cause for each conflict in which revision a comes second.
 func (g *DataGate) checkSecondWriters(hold *DataHold, a *Accepted) {
-	var paths, others []string
+	var added []DataMount
 	for i := range a.Desired.Services {
 		for _, m := range DataMounts(a.Desired, &a.Desired.Services[i]) {
-			if m.HostPath != "" && !a.AlreadyWrites(g.status(a.Name), &m) {
-				paths = append(paths, m.HostPath)
+			if !a.AlreadyWrites(g.status(a.Name), &m) {
+				added = append(added, m)
 			}
 		}
 	}
-	if len(paths) == 0 {
+	if len(added) == 0 {
 		return
 	}
+	var others []string
 	for _, m := range g.mounts() {
-		if m.HostPath != "" && slices.ContainsFunc(paths, func(own string) bool { return desired.PathsOverlap(own, m.HostPath) }) {
+		if m.Deployment != a.Name && slices.ContainsFunc(added, func(own DataMount) bool { return overlap(&own, &m) }) {
 			others = append(others, m.Deployment)
 		}
 	}
@@ -111,21 +126,24 @@ func (g *DataGate) checkSecondWriters(hold *DataHold, a *Accepted) {
 	}
 	for _, name := range slices.Compact(others) {
 		for _, c := range DeploymentConflicts(g.view.Environments, &settings, a.Desired, g.view.Deployments[name].Desired) {
-			if slices.Contains(paths, c.Own.HostPath) && g.comesFirst(&c.Other, &c.Own) {
-				hold.add(HoldCause{Service: c.Own.Service, Verdict: c.Verdict(g.view.Environments, a.Desired)}, c.Own.HostPath)
+			if slices.Contains(added, c.Own) && g.comesFirst(&c.Other, &c.Own) {
+				hold.add(HoldCause{Service: c.Own.Service, Verdict: c.Verdict(g.view.Environments, a.Desired)}, c.Own.awaited())
 			}
 		}
 	}
 }
 
-// comesFirst reports whether the service of x has a better right to a host path than the service of y. That is the service
+// awaited returns the entry of DataHold.Awaits for a mount.
+func (m *DataMount) awaited() string { return cmp.Or(m.HostPath, m.Volume) }
+
+// comesFirst reports whether the service of x has a better right to its data than the service of y. That is the service
 // that already writes there, then the service of the cluster's first environment, then the service that was not held before,
 // and then the service that was pushed first.
 func (g *DataGate) comesFirst(x, y *DataMount) bool {
 	rank := func(m *DataMount) int {
 		folder, _ := signing.SplitUnitName(g.view.Environments, m.Deployment)
 		alreadyWrites := g.view.Deployments[m.Deployment].AlreadyWrites(g.status(m.Deployment), m)
-		return rankOf(alreadyWrites, g.hasReplicaOn(m), folder == m.Deployment, !slices.Contains(g.status(m.Deployment).Awaits, m.HostPath))
+		return rankOf(alreadyWrites, g.hasReplicaOn(m), folder == m.Deployment, !slices.Contains(g.status(m.Deployment).Awaits, m.awaited()))
 	}
 	return cmp.Or(
 		cmp.Compare(rank(x), rank(y)),
@@ -134,14 +152,14 @@ func (g *DataGate) comesFirst(x, y *DataMount) bool {
 	) > 0
 }
 
-// hasReplicaOn reports whether a replica of a mount's service has been given the mount's host path.
+// hasReplicaOn reports whether a replica of a mount's service has been given the mount's storage.
 func (g *DataGate) hasReplicaOn(m *DataMount) bool {
 	return slices.ContainsFunc(g.state.Replicas, func(r cluster.Replica) bool {
 		if r.Deployment != m.Deployment || r.Service != m.Service || r.Stop {
 			return false
 		}
 		spec, a := g.view.Spec(r.Deployment, r.Service, r.SpecHash)
-		return spec != nil && a.Desired.WritesPath(spec, m.HostPath)
+		return spec != nil && slices.ContainsFunc(DataMounts(a.Desired, spec), func(o DataMount) bool { return o.Storage == m.Storage })
 	})
 }
 
@@ -152,22 +170,34 @@ func (c *WriteConflict) OtherName(environments []string) string {
 
 // ShareAdvice describes the line that allows the conflict.
 func (c *WriteConflict) ShareAdvice() string {
-	return fmt.Sprintf("if both are meant to write there, add `%s: [%s]` to service %s", desired.ShareWritesField, c.Own.HostPath, c.Own.Service)
+	return fmt.Sprintf("if both are meant to write there, add `%s: [%s]` to service %s", desired.ShareWritesField, cmp.Or(c.Own.HostPath, c.Own.Target), c.Own.Service)
 }
 
 // Verdict describes why the service of d may not start.
 func (c *WriteConflict) Verdict(environments []string, d *desired.Deployment) Verdict {
 	remedy := Remedy{Purpose: "give the service its own data"}
 	if m := mountAt(d.Service(c.Own.Service), c.Own.Target); m.Volume != "" {
-		remedy = remedy.Edit(d, m.Volume, nil, []string{"driver_opts"})
+		remedy = remedy.Edit(d, m.Volume, nil, sharingKeys(d.Volume(m.Volume)))
 	} else {
 		remedy = remedy.replacing(d, c.Own.HostPath, unusedVolumeName(d, &c.Own))
 	}
 	return Verdict{
 		Code:     WouldShareData,
-		Problem:  fmt.Sprintf("service %s would write to host path %s, where %s keeps its data", c.Own.Service, c.Own.HostPath, c.OtherName(environments)),
-		Remedies: []Remedy{remedy, {Purpose: "if the service only reads the path, add `:ro` to the mount"}, {Purpose: c.ShareAdvice()}},
+		Problem:  fmt.Sprintf("service %s would write to %s, where %s keeps its data", c.Own.Service, c.Own.Storage, c.OtherName(environments)),
+		Remedies: []Remedy{remedy, {Purpose: "if the service only reads the data, add `:ro` to the mount"}, {Purpose: c.ShareAdvice()}},
 	}
+}
+
+// sharingKeys returns the settings with which a volume selects existing data.
+func sharingKeys(v *desired.Volume) []string {
+	if v.Options["device"] != "" {
+		return []string{"driver_opts"}
+	}
+	keys := []string{"external", "name"}
+	if v.Home != "" {
+		keys = append(keys, KeyHome)
+	}
+	return keys
 }
 
 // unusedVolumeName returns a name for a volume that replaces a host path, such as db-postgres for /srv/postgres in service db.

@@ -33,6 +33,9 @@ func (s Storage) String() string {
 	return "the container"
 }
 
+// Location returns the host path, or the Docker volume with its subpath. It is "" for other storage.
+func (s Storage) Location() string { return path.Join(s.HostPath, s.Volume, s.Subpath) }
+
 // storageOf returns the storage behind a mount of the service s of d.
 func storageOf(d *desired.Deployment, s *desired.Service, m *desired.Mount) Storage {
 	switch source := d.HostSource(m); {

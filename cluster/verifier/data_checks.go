@@ -53,7 +53,7 @@ func (e *Evaluation) lastSignature(src signing.Source, unit signing.Unit) (last 
 	return last
 }
 
-// refuseSecondWriters corrects the advice for the revisions that lack the privilege for another deployment's host path.
+// refuseSecondWriters corrects the advice for the revisions that lack the privilege for another deployment's data.
 func (e *Evaluation) refuseSecondWriters(
 	src signing.Source, record *Record, results map[string]*compiled, known func(string, *Pin) *desired.Deployment,
 ) error {

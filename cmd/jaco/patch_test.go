@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -185,6 +186,40 @@ func TestPatchAsksWhichDataBelongsToAVolume(t *testing.T) {
 	m.wantNoPatch("status plan --offline --patch", "  1. To continue", "  2. To continue", "  3. To start empty", "--patch --choose NUMBER", "!the default")
 	m.applyPatch("status plan --offline --patch --choose 2,4,5") // both earlier paths lose their mounts
 	m.wantCleanPlan()
+}
+
+func TestPatchLeavesDataOnlyOnRequest(t *testing.T) {
+	for name, l := range patchLayouts {
+		t.Run(name, func(t *testing.T) {
+			m := newPatchTeam(t, l)
+			m.sh("sed -i 's|postgresql/data|postgresql|' deployments/shop/" + strings.Replace(l.edited, ".jaco", "", 1))
+			m.wantNoPatch("status plan --offline --patch", "would no longer find the data")
+			patch, _ := m.applyPatch("status plan --offline --patch --choose 1")
+			wantParts(t, patch, "x-jaco-leave-data")
+			m.wantCleanPlan()
+		})
+	}
+}
+
+// TestPatchGivesStagingItsOwnVolume adds staging to an imported database.
+func TestPatchGivesStagingItsOwnVolume(t *testing.T) {
+	const oneCluster = "clusters: {main: {id: 0123456789abcdef, environments: [prod, staging]}}\n"
+	const db = "services:\n  db:\n    image: postgres:17\n    volumes: [\"%s:/data\"]\n"
+	for privilege, compose := range map[string]string{
+		"bind:/srv/shop":   fmt.Sprintf(db, "/srv/shop"),
+		"volume:shop_data": fmt.Sprintf(db, "data") + "volumes:\n  data: {external: true, name: shop_data}\n",
+	} {
+		m := newTeam(t, teamRules(1)+oneCluster+"allow:\n  - {deployment: shop, privileges: ['"+privilege+"']}\n", "prod", "staging")
+		m.sh("git rm -rq deployments/shop/env/staging")
+		m.commit(t, m.keys["alice"], map[string]string{"deployments/shop/compose.yaml": compose})
+		m.push()
+		m.sh("cp -r deployments/shop/env/prod deployments/shop/env/staging")
+		out, notes := m.streams("status plan --offline")
+		wantParts(t, out+notes, "shop@prod/db keeps its data in", "!can grant it")
+		patch, _ := m.applyPatch("status plan --offline --patch")
+		wantParts(t, patch, "env/staging/override.yaml", "!trust.yaml", "!shop/compose.yaml")
+		m.wantCleanPlan()
+	}
 }
 
 func TestPatchGrantsMissingPrivileges(t *testing.T) {

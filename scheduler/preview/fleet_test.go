@@ -252,6 +252,9 @@ func (f *fleet) settle() {
 	f.t.Fatal("the cluster did not become idle")
 }
 
+// brokenImage is an image whose containers exit at once.
+const brokenImage = "pg:broken"
+
 // report advances one replica on each node by one phase.
 func (f *fleet) report() bool {
 	next := map[cluster.Phase]cluster.Phase{
@@ -272,6 +275,8 @@ func (f *fleet) report() bool {
 			report.Phase = cluster.Stopped
 		case r.Stop:
 			report.Phase = cluster.Stopping
+		case r.Phase == cluster.Starting && s != nil && s.Container.Image == brokenImage:
+			report.Phase, report.ExitCode, report.StartedAt = cluster.Failed, 1, f.now
 		case r.Phase == cluster.Running && checked:
 			report.Phase = cluster.Healthy
 		case report.Phase == cluster.Running:

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// addSecondWriters finds the refused deployments that lack the privilege for another deployment's host path. The patch gives
-// them a volume instead of the privilege.
+// addSecondWriters finds the refused deployments that lack the privilege for another deployment's data. The patch gives
+// them a volume of their own instead of the privilege.
 func (j *patchJob) addSecondWriters() error {
 	for i := 0; j.tree != nil && i < len(j.clusters); i++ {
 		p := &j.clusters[i]
@@ -58,7 +58,7 @@ func (p *patchProblems) addSecondWriters(drafts map[string]fleet.Draft) {
 			continue
 		}
 		for _, c := range writers.Conflicts(d, drafts[name].Granted) {
-			p.withheld[name] = append(p.withheld[name], d.MissingBind(c.Own.HostPath, drafts[name].Granted).Privilege)
+			p.withheld[name] = append(p.withheld[name], d.MissingMount(c.Own.Volume, c.Own.HostPath, drafts[name].Granted).Privilege)
 			p.waits = append(p.waits, preview.DataWait{Deployment: name, Verdict: c.Verdict(p.environments, d)})
 		}
 		if len(p.withheld[name]) == 0 {

@@ -3,6 +3,7 @@ package show
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -79,6 +80,16 @@ func TestWaitWithLaggingHead(t *testing.T) {
 	st.Sync.Accepted, st.Sync.Head = commitC, commitB
 	awaited := awaitedHead{client: branch{commitC, true}, commit: commitB}
 	if got, err := awaited.check(t.Context(), st, cli.Target{}); err != nil || !got.converged {
+		t.Errorf("the outcome is %+v, and the error is %v", got, err)
+	}
+}
+
+// TestStaleStatusDoesNotDelayWait checks that a status that arrives soon after a poll neither sleeps nor polls.
+func TestStaleStatusDoesNotDelayWait(t *testing.T) {
+	st := convergedStatus()
+	st.Sync.Accepted, st.Sync.Head = commitA, commitA
+	awaited := awaitedHead{commit: commitB, lastRefresh: time.Now().Add(time.Hour)}
+	if got, err := awaited.check(t.Context(), st, cli.Target{}); err != nil || !got.stale || got.done {
 		t.Errorf("the outcome is %+v, and the error is %v", got, err)
 	}
 }

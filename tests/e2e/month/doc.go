@@ -3,7 +3,7 @@
 // the import guide, and undoes a broken cutover. It adds staging to the shop, while the blog keeps its folder
 // without env/, and CI promotes images from staging. The team grows the cluster to three nodes, and lives
 // through releases, rollbacks and faults. It backs up the database's folder,
-// converts it into a volume, moves and restores it, gives it its own deployment, and replaces its server.
+// converts it into a volume, moves it, restores it after a failed migration, gives it its own deployment, and replaces its server.
 // Finally it exports the deployments, and runs them under Docker Compose again.
 // The team uses only git, the CLI, and the commands that JACO or the manual prints.
 //

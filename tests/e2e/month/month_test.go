@@ -45,7 +45,8 @@ var steps = []step{
 	{"back-up", backUpFolder, after{"staging"}},
 	{"convert", convertFolder, after{"back-up", "third-node"}},
 	{"restore", restoreDatabase, after{"convert"}},
-	{"split", splitStack, after{"convert"}},
+	{"migration", failMigration, after{"convert"}},
+	{"split", splitStack, after{"migration"}},
 	{"replace-server", replaceServer, after{"convert"}},
 	{leaveStep, leave, after{"staging"}},
 }

@@ -137,6 +137,32 @@ func restoreTable(m *month) {
 	checkOrders(m)
 }
 
+// failMigration releases a migration that deletes half of the orders, and then fails. The restore must not run the migration
+// again, and the fixed release must find every order of the backup.
+func failMigration(m *month) {
+	saved := backUpNow(m)
+	m.customer.pauseDuring(func(int) {
+		countOrders := func() string { return m.SQL(m.shop.name, "SELECT count(*) FROM rows") }
+		before := countOrders()
+		m.shop.configure("migrated", "migration")
+		m.shop.pushApproved("Migrate the orders")
+		waitForAutomaticRollback(m.shop)
+		if countOrders() == before {
+			m.t.Fatalf("the migration has left all %s orders", before)
+		}
+
+		restore := m.mustPrint("jaco status backups "+m.shop.qualifiedName(), `jaco bootstrap restore volume .*`)[0]
+		m.alice.Run(m.mustPrint("! "+restore, `git restore .*`)[0])
+		m.mustPrint(restore, `(?m)^Wrote deployments/`)
+		m.shop.committed.message = m.shop.expected.message
+		m.shop.pushApproved("Restore the database")
+		m.shop.waitForRollout()
+		m.customer.dropOrdersAfter(saved)
+	})
+	checkOrders(m)
+	m.shop.deploy("migrated")
+}
+
 // splitStack moves the database into its own deployment, and forgets x-jaco-from. The old database must serve
 // every order until the first remedy is pushed.
 func splitStack(m *month) {

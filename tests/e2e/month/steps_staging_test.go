@@ -3,6 +3,9 @@ package month
 import (
 	"fmt"
 	"maps"
+	"net/http"
+	"regexp"
+	"strings"
 
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
@@ -37,17 +40,51 @@ func addStaging(m *month) {
 
 	first := release{build: m.shop.committed.build, message: "staging"}
 	m.staging = &site{deployment: deployment{m: m, name: "shop--staging", environment: "staging"}, committed: first, expected: first}
+	copyProductionToStaging(m)
+
+	m.alice.Run("git rm -rq " + m.staging.ownFile(""))
 	m.Check(m.Repo.Write(map[string]string{
 		m.staging.ownFile("override.yaml"): stagingOverride,
 		m.staging.ownFile("jaco.yaml"):     fmt.Sprintf(stagingSettings, m.Member(0).Name()),
 		m.staging.ownFile(".env"):          "REGISTRY=" + m.Registry.Addr + "\nWEB_TAG=" + first.build + "\n",
 	}))
-	m.push("Add staging")
-	m.Deliver(m.Any())
-	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status", `jaco audit review shop@staging --sign`)[0])
+	m.staging.committed = first
+	m.staging.pushApproved("Run staging without a database")
 	m.staging.waitForRollout()
 
 	promoteBuild(m)
+}
+
+// copyProductionToStaging starts staging from a copy of the import's files, which mount production's data. Alice then does
+// only what JACO prints. Staging must get an empty database, while production keeps running.
+func copyProductionToStaging(m *month) {
+	running := m.Started(m.shop.name)
+	_, failures := m.customer.waitForOrders()
+	m.alice.Run("cd deployments/shop/env && cp -r prod staging && rm staging/secrets.sops.env")
+	m.edit(m.staging.ownFile("jaco.yaml"), `shop\.test`, "shop--staging.test")
+	m.edit(m.staging.ownFile("jaco.yaml"), `(?m)^environment:.*\n( +- .*\n)*`, "")
+	m.edit(m.staging.ownFile(".env"), `(?m)^REGISTRY=`, "DB_PASSWORD=staging\n$0")
+	patch := m.mustPrint("jaco status plan; test $? = 4", `(?s)shop@prod/db keeps its data in .*(jaco status plan --patch)`)[1]
+	advice := m.alice.Run(patch + " | git apply")
+	if policy := m.alice.Run("git diff -U0 trust.yaml | grep '^+'"); strings.Contains(policy, "bind:") || strings.Contains(policy, "volume:") {
+		m.t.Fatalf("the patch grants production's data:\n%s", policy)
+	}
+	for _, command := range regexp.MustCompile(`git add .*`).FindAllString(advice, -1) {
+		m.alice.Run(command)
+	}
+	m.Deliver(m.Any())
+	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status", `jaco audit review shop@staging --sign`)[0])
+	m.staging.committed = m.shop.committed
+	m.staging.waitForRollout()
+
+	if orders := m.staging.mustRequest(http.MethodGet, "/orders"); orders != "" {
+		m.t.Errorf("staging has the orders %.100q, want none", orders)
+	}
+	checkNoOrderFailed(m, failures, "the start of staging")
+	if now := m.Started(m.shop.name); !maps.Equal(now, running) {
+		m.t.Errorf("staging restarted production: %v became %v", running, now)
+	}
+	checkOrders(m)
 }
 
 // declareEnvironments assigns both environments to the cluster, and lets the bot approve tags in both.

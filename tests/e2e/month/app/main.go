@@ -2,7 +2,7 @@
 //
 //	BUILD     set by the image
 //	MESSAGE   a setting that releases change
-//	FAULT     "crash" exits at the start, and "unhealthy" fails every request
+//	FAULT     "crash" exits at the start, "migration" first deletes orders, and "unhealthy" fails every request
 //	DATABASE  a PostgreSQL URL; if set, the application takes orders, and needs a volume at /data
 //
 // GET / returns the build, the message, the host name and a random ID of the process. POST /crash ends the
@@ -39,6 +39,9 @@ func main() {
 func serve(ctx context.Context) error {
 	if os.Getenv("FAULT") == "crash" {
 		return errors.New("this release crashes")
+	}
+	if os.Getenv("FAULT") == "migration" {
+		return failMigration(ctx, os.Getenv("DATABASE"))
 	}
 	host, err := os.Hostname()
 	if err != nil {

@@ -46,6 +46,16 @@ func handleOrders(mux *http.ServeMux, url string) error {
 	return nil
 }
 
+// failMigration deletes every second order, and returns an error.
+func failMigration(ctx context.Context, url string) error {
+	o := &orders{url: url}
+	deleted, err := o.query(ctx, "WITH d AS (DELETE FROM rows WHERE n % 2 = 0 RETURNING n) SELECT count(*)::text FROM d")
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("the migration has failed after %s rows", deleted)
+}
+
 // place writes the receipt first, so that an order that arrives twice has two receipts.
 func (o *orders) place(w http.ResponseWriter, r *http.Request) {
 	number := r.PathValue("number")
