@@ -214,7 +214,8 @@ func Decrypt(key Key, deployment string, file *desired.EncryptedFile) (*sops.Pla
 	}
 	dataKey, err := unwrap(key, parsed)
 	if err != nil {
-		return nil, fmt.Errorf("%w of deployment %s: on a machine that can decrypt it, run `sops rotate --in-place --add-age %s %s`, then commit the file",
+		return nil, fmt.Errorf("%w of deployment %s: set the secret again; or, unless someone has copied another deployment's secret there, "+
+			"run `sops rotate --in-place --add-age %s %s`, then commit the file",
 			err, deployment, key.Recipient(), file.Path)
 	}
 	plain, err := parsed.Decrypt(dataKey)

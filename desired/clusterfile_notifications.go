@@ -225,7 +225,7 @@ func readSecret(v *value, name string, rep *report) string {
 			return v.text
 		}
 	}
-	rep.addf(v.line, name, "%s", `must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), `+
+	rep.addf(v.line, name, "%s", `must be an armored age file (the output of jaco bootstrap secret cluster), `+
 		"or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); "+
 		"if you committed a plaintext secret, rotate it, because it stays in the git history")
 	return ""

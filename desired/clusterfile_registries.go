@@ -109,7 +109,7 @@ func readPassword(v *value, name string, rep *report) string {
 		return v.text
 	}
 	if v.shape != scalar || len(v.text) > maxPassword || !strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
-		rep.addf(v.line, name, "%s", `must be an armored age file: printf %s "$PASSWORD" | age -a -r "$(jaco status recipient cluster)"; `+
+		rep.addf(v.line, name, "%s", `must be an armored age file, such as the output of jaco bootstrap secret cluster (or backup, in that section); `+
 			"if you committed a plaintext secret, rotate it, because it stays in the git history")
 		return ""
 	}

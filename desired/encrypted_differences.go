@@ -43,7 +43,7 @@ func (d *Deployment) EncryptedDifferences(decrypt func(*EncryptedFile) *sops.Pla
 		var names []string
 		message := "the container gets another value than from a plain env file, because comments, $, escapes, spaces and CRLF line ends are read differently; " +
 			"in `sops edit`, write the intended value in single quotes with nothing around them, " +
-			`or move it to a *.sops.yaml file if it contains ', \n or a line break (docs/deploy/secrets.md#quote-values)`
+			`or move it to a *.sops.yaml file if it contains ', \n or a line break (docs/reference/sops.md#quote-values)`
 		if mounted[path] {
 			names = plain.Reformatted(isSecretName)
 			message = "sops reformats numbers and dates, so the mounted value may differ from the plain file; in `sops edit`, write the intended value in quotes, " +

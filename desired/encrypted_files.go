@@ -46,7 +46,7 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	case errors.Is(err, sops.ErrNotEncrypted):
 		c.fileReport(name).addf(0, "",
 			"%s, so anyone with access to the repository can read it: %s; if you have committed it, change its secrets, because the plaintext stays in the history",
-			err, c.encryptAdvice(file.Path))
+			err, encryptAdvice(file.Path))
 		return none, nil, false
 	case err != nil:
 		c.fileReport(name).addf(0, "", "%s", err)
@@ -94,12 +94,13 @@ func (c *compilation) parseEncrypted(layer string, data []byte) (*sops.File, err
 	return parsed.file, parsed.err
 }
 
-// encryptAdvice explains how to encrypt a file for this deployment. It relies on .sops.yaml, because a file that is
-// encrypted only for the deployment can never be edited again. A broader rule could share the file with another environment.
-func (c *compilation) encryptAdvice(file string) string {
-	return fmt.Sprintf("check that its first matching rule in .sops.yaml lists only the output of `jaco status recipient %s` and your team's keys, "+
-		"and run `sops encrypt --in-place %s`",
-		deploymentReference(c.name, c.folder, c.environmentName), file)
+// encryptAdvice describes how to encrypt a file of the deployment.
+func encryptAdvice(file string) string {
+	command := "jaco bootstrap secret " + file
+	if format, _ := sops.FormatOf(file); format != sops.Binary {
+		return "delete the file, and set each variable with `" + command + " NAME`, or encrypt it with sops (docs/reference/sops.md)"
+	}
+	return "run `" + command + " < " + file + "`"
 }
 
 // readEncryptedEnv is like readEncrypted for a file of variables. SOPS does not encrypt their names, so no
@@ -147,3 +148,6 @@ func invalidNameMessage(key string) string {
 	return "a line does not start with a valid variable name; in `sops edit`, write each variable as NAME=value on one line, " +
 		"and move values of several lines to a *.sops.yaml file"
 }
+
+// IsVariableName reports whether an encrypted file may use a name for a variable.
+func IsVariableName(name string) bool { return variableName.MatchString(name) }

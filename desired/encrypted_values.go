@@ -3,6 +3,7 @@ package desired
 import (
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // EncryptedValue is a value in cluster.yaml that is encrypted to the cluster's recipient.
@@ -10,6 +11,9 @@ type EncryptedValue struct {
 	Field   string // such as backup.targets.nas.password
 	Armored string
 }
+
+// IsForBackups reports whether the value is in the section "backup", which has its own key besides that of the whole file.
+func (v EncryptedValue) IsForBackups() bool { return strings.HasPrefix(v.Field, "backup.") }
 
 // EncryptedValues returns every encrypted value of a cluster.yaml, in the order of the file. It
 // returns nil if the file is not valid YAML.

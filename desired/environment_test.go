@@ -189,7 +189,7 @@ func TestEnvironmentAdviceCanBePasted(t *testing.T) {
 	for _, want := range []string{
 		"- {deployment: shop, environments: [staging], privileges: [clear-secrets, privileged]}",
 		"its first matching rule in .sops.yaml lists only the output of `jaco status recipient shop@staging`",
-		"`sops encrypt --in-place deployments/shop/env/staging/key.sops.txt`",
+		"`jaco bootstrap secret deployments/shop/env/staging/key.sops.txt < ",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("missing %s in:\n%v", want, err)

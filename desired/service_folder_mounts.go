@@ -54,6 +54,9 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 			return m, err
 		case !onlyPlaceholders(files):
 			m.Kind, m.Source, m.Files = FilesMount, name, files
+			if files[0].Path == "" && isEncrypted(name) {
+				b.warnf(place, "%s is mounted as it is, still encrypted; to decrypt it, list it under `secrets` with this path as its target", quoted(v.Source))
+			}
 			if !m.ReadOnly {
 				uid, gid := numericUser(b.project.Services[place[1]].User)
 				for i := range files {

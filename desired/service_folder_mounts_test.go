@@ -66,6 +66,17 @@ volumes:
 	}
 }
 
+func TestMountedEncryptedFileIsReported(t *testing.T) {
+	fsys := files("compose.yaml", "services: {web: {image: nginx, volumes: ['./app.sops.yaml:/app.yaml:ro']}}\n", "app.sops.yaml", "a: ENC[]\n")
+	d, err := Compile(fsys, "shop", "deployments/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(d.Ignored) != 1 || !d.Ignored[0].Warning || !strings.Contains(d.Ignored[0].Message, "list it under `secrets`") {
+		t.Errorf("the notes are %+v", d.Ignored)
+	}
+}
+
 // TestFolderContentIsSpec checks that changing a mounted file replaces the replicas that mount it,
 // and that Diff names the file.
 func TestFolderContentIsSpec(t *testing.T) {

@@ -142,7 +142,7 @@ func TestSecretsAreRefused(t *testing.T) {
 		"not declared": {head + "    secrets: [db]\n", []string{"compose.yaml:4: services.web.secrets[0]: secret \"db\" is not declared under secrets"}},
 		"in clear": {head + "    secrets: [db]\nsecrets:\n  db: {file: clear.sops.env}\n", []string{
 			"deployments/shop/clear.sops.env: the file is not encrypted with SOPS, so anyone with access to the repository can read it",
-			"`jaco status recipient shop`", "`sops encrypt --in-place deployments/shop/clear.sops.env`", "stays in the history",
+			"`jaco bootstrap secret deployments/shop/clear.sops.env NAME`", "stays in the history",
 		}},
 		"a plain name":   {head + "    secrets: [db]\nsecrets:\n  db: {file: plain.env}\n", []string{"compose.yaml:6: secrets.db.file: refused", "rename it to *.sops.env"}},
 		"no such file":   {head + "    secrets: [db]\nsecrets:\n  db: {file: none.sops.env}\n", []string{"compose.yaml:6: secrets.db.file: \"none.sops.env\": no such file"}},

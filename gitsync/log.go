@@ -20,6 +20,8 @@ type Judge interface {
 	// IgnoredTags returns the approval tags that concern a waiting change, but do not count. It is called
 	// after the last evaluation of a tip has been accepted. The tags in "signed" were passed to Evaluate.
 	IgnoredTags(src signing.Source, e *Evaluation, signed []signing.Hash, invalid []InvalidTag) ([]IgnoredTag, error)
+	// HeadWarnings returns the warnings about a head's files that need no approval. It is called together with IgnoredTags.
+	HeadWarnings(ctx context.Context, src signing.Source, e *Evaluation, head signing.Hash) []string
 }
 
 // TagPolicy identifies the signers of tags under one trust policy.

@@ -249,6 +249,11 @@ func (j *fakeJudge) IgnoredTags(signing.Source, *Evaluation, []signing.Hash, []I
 	return nil, nil
 }
 
+// HeadWarnings implements Judge.
+func (j *fakeJudge) HeadWarnings(context.Context, signing.Source, *Evaluation, signing.Hash) []string {
+	return nil
+}
+
 var _ Judge = (*fakeJudge)(nil)
 
 func (j *fakeJudge) Evaluate(_ context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error) {

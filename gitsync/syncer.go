@@ -33,6 +33,8 @@ type Soft struct {
 	// of further tags.
 	IgnoredTags []IgnoredTag
 	OmittedTags int
+	// HeadWarnings is the result of Judge.HeadWarnings.
+	HeadWarnings []string
 }
 
 // repository is the part of Mirror that a Syncer uses.

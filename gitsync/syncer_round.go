@@ -135,6 +135,8 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 		}
 		if isLast := e.Refusal != nil || e.Unsigned != nil || e.To == head; isLast {
 			s.updateIgnoredTags(src, &state.selected, e)
+			warnings := s.judge.HeadWarnings(ctx, src, e, head)
+			s.update(func() { s.soft.HeadWarnings = warnings })
 		}
 		if e.Refusal != nil {
 			return s.refuse(ctx, state, Refusal{Head: head, Refusal: *e.Refusal}, e.WaitsFor)

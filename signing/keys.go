@@ -25,6 +25,9 @@ var (
 	ErrKeyRevoked     = signature.ErrKeyRevoked
 )
 
+// SSHPublicKey returns an SSH key as in authorized_keys, without a comment. It returns "" for an OpenPGP key.
+func (k Key) SSHPublicKey() string { return signature.Key(k).SSHPublicKey() }
+
 // ParseKeys parses armored OpenPGP public key blocks and SSH public key lines.
 func ParseKeys(material []byte) ([]Key, error) { return asKeys(signature.ParseKeys(material)) }
 

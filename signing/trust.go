@@ -40,6 +40,8 @@ type Signer struct {
 	Name  string
 	Class Class
 	Keys  []Key
+	// AgeKeys lists the age recipients that the signer's key files record in comments. They cannot sign.
+	AgeKeys []string
 	// ValidUntil is the time from which new signatures by the signer are refused. Zero means no
 	// expiry.
 	ValidUntil time.Time

@@ -197,8 +197,31 @@ func (r *trustReader) signer(name, n *yaml.Node) error {
 	if s.Keys, err = r.signerKeys(f["keys"], name.Value); err != nil {
 		return err
 	}
+	s.AgeKeys = r.ageKeys(f["keys"])
 	r.trust.Signers = append(r.trust.Signers, s)
 	return nil
+}
+
+// AgeKeyComment starts a line of a key file that records its owner's age recipient.
+const AgeKeyComment = "# age: "
+
+// ageKeys returns the recorded age recipients of a list that signerKeys has accepted.
+func (r *trustReader) ageKeys(n *yaml.Node) (recipients []string) {
+	nodes, _ := items(n, "")
+	for _, node := range nodes {
+		name, _ := text(node, "")
+		if !strings.HasPrefix(name, keysDir+"/") || strings.Contains(name, "#") || isAllowedSigners(name) {
+			continue
+		}
+		data, _ := r.keyFile(node, name)
+		for line := range strings.Lines(string(data)) {
+			rest, found := strings.CutPrefix(line, AgeKeyComment)
+			if words := strings.Fields(rest); found && len(words) > 0 {
+				recipients = append(recipients, strings.Join(words[:min(len(words), 2)], " ")) // without the comment of an SSH key
+			}
+		}
+	}
+	return recipients
 }
 
 // signerKeys reads a signer's list of keys. Each item is the path of a key file, or an inline key.

@@ -3,6 +3,8 @@ package fleet
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -27,6 +29,24 @@ func (c Cluster) Approved(sync *status.Sync, name string) (Approved, error) {
 	}
 	found, err := c.read(name, revision)
 	return Approved{found}, err
+}
+
+// ApprovedFile returns the approved content of a file of a deployment, by its path in the repository. It needs the node's
+// state. The error wraps fs.ErrNotExist if the deployment's approved files do not include that file.
+func (c Cluster) ApprovedFile(name, path string) ([]byte, error) {
+	unit := c.Node.Units[name]
+	if unit.Tree.IsZero() {
+		return nil, fs.ErrNotExist
+	}
+	found, err := c.read(name, unit.Revision.String())
+	if err != nil {
+		return nil, err
+	}
+	relative, isInside := strings.CutPrefix(path, found.Path()+"/")
+	if !isInside {
+		return nil, fs.ErrNotExist
+	}
+	return fs.ReadFile(found.files, relative)
 }
 
 // Running returns a revision that the cluster reports for a deployment or for one of its replicas.

@@ -23,6 +23,10 @@ import (
 // ClusterUnit stands for cluster.yaml wherever a deployment's name selects an encryption key.
 const ClusterUnit = "cluster"
 
+// BackupUnit selects the key for the section "backup" of cluster.yaml, whose values no other section may decrypt. No
+// deployment can have this name.
+const BackupUnit = "cluster/backup"
+
 // UnitSecretBytes is the size of the cluster secret, from which every UnitKey is derived.
 const UnitSecretBytes = 32
 
@@ -31,9 +35,9 @@ const UnitSecretBytes = 32
 // secrets are encrypted to the derived keys.
 const unitDomain = "jaco unit identity 1\x00"
 
-// maxUnitPlaintext limits the size in bytes of a plaintext that a unit key decrypts, such as a SOPS
+// MaxUnitPlaintext limits the size in bytes of a plaintext that a unit key decrypts, such as a SOPS
 // data key or a credential.
-const maxUnitPlaintext = 64 << 10
+const MaxUnitPlaintext = 64 << 10
 
 // secretPrefix is the bech32 prefix of age identities.
 const secretPrefix = "AGE-SECRET-KEY-"
@@ -109,6 +113,11 @@ func (k *UnitKey) WithoutEarlier() *UnitKey {
 	return &UnitKey{identities: k.identities[:1], Generation: k.Generation}
 }
 
+// With returns a key that opens the files of both keys, and has the recipient of k. Its method Earlier has no meaning.
+func (k *UnitKey) With(other *UnitKey) *UnitKey {
+	return &UnitKey{identities: slices.Concat(k.identities, other.identities), Generation: k.Generation}
+}
+
 // Accepts reports whether the key can decrypt data that is encrypted to recipient.
 func (k *UnitKey) Accepts(recipient string) bool {
 	return slices.ContainsFunc(k.identities, func(id *age.X25519Identity) bool { return id.Recipient().String() == recipient })
@@ -134,8 +143,8 @@ func (k *UnitKey) Derive(purpose string) string {
 // Open decrypts an ASCII-armored age file with at most 64 KiB of plaintext. Errors wrap
 // ErrWrongRecipient or ErrBadArmor, and never quote the content.
 func (k *UnitKey) Open(armored string) ([]byte, error) {
-	if len(armored) > 2*maxUnitPlaintext {
-		return nil, fmt.Errorf("%w: larger than %d bytes", ErrBadArmor, maxUnitPlaintext)
+	if len(armored) > 2*MaxUnitPlaintext {
+		return nil, fmt.Errorf("%w: larger than %d bytes", ErrBadArmor, MaxUnitPlaintext)
 	}
 	r, err := age.Decrypt(armor.NewReader(strings.NewReader(strings.TrimSpace(armored)+"\n")), ageIdentities(k.identities)...)
 	var noMatch *age.NoIdentityMatchError
@@ -146,8 +155,8 @@ func (k *UnitKey) Open(armored string) ([]byte, error) {
 		return nil, ErrBadArmor
 	}
 	var out bytes.Buffer
-	if n, err := io.Copy(&out, io.LimitReader(r, maxUnitPlaintext+1)); err != nil || n > maxUnitPlaintext {
-		return nil, fmt.Errorf("%w: damaged, or larger than %d bytes", ErrBadArmor, maxUnitPlaintext)
+	if n, err := io.Copy(&out, io.LimitReader(r, MaxUnitPlaintext+1)); err != nil || n > MaxUnitPlaintext {
+		return nil, fmt.Errorf("%w: damaged, or larger than %d bytes", ErrBadArmor, MaxUnitPlaintext)
 	}
 	return out.Bytes(), nil
 }

@@ -94,6 +94,8 @@ type Heartbeat struct {
 	// IgnoredTags is set if the node polls the repository and is not the leader. It has only the tags
 	// that concern a waiting change.
 	IgnoredTags IgnoredTags `json:"ignored_tags,omitzero"`
+	// SOPSWarnings is set under the same condition. It describes the unknown keys in .sops.yaml.
+	SOPSWarnings []string `json:"sops_warnings,omitempty"`
 	// Format is the newest log format that the node can read. It is 0 for versions that read only
 	// FormatRelease1.
 	Format uint32 `json:"format,omitempty"`
@@ -149,6 +151,8 @@ type LeaderStatus struct {
 	// IgnoredTags is set if the leader polls the repository. Older versions send a text under the key
 	// "ignored_tags".
 	IgnoredTags IgnoredTags `json:"ignored_tag_list,omitzero"`
+	// SOPSWarnings is set under the same condition; see Heartbeat.
+	SOPSWarnings []string `json:"sops_warnings,omitempty"`
 	// EncryptedFiles holds, by deployment, the warnings that require decrypting its files.
 	EncryptedFiles map[string][]FileWarning `json:"encrypted_files,omitempty"`
 }

@@ -1,13 +1,13 @@
 package review
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -19,15 +19,18 @@ func (r *Review) addSecretsSummary(c *signing.Comparison, trust *signing.Trust) 
 	var values []string
 	for _, change := range c.Files {
 		before, after := parseEncrypted(c.Source, change.Path, change.Old), parseEncrypted(c.Source, change.Path, change.New)
+		if before == nil && after != nil {
+			r.addNewSecret(change.Path, after, trust)
+		}
 		if before == nil || after == nil {
 			continue
 		}
 		for _, key := range onlyIn(after, before) {
-			gained[readerName(key, trust)] += len(after.Keys())
+			gained[readers.Name(key, trust)] += len(after.Keys())
 		}
 		for _, key := range onlyIn(before, after) {
 			former, _ := signing.LoadTrust(c.Source, c.Base) // nil if it is invalid
-			lost[readerName(key, trust, former)] += len(before.Keys())
+			lost[readers.Name(key, trust, former)] += len(before.Keys())
 		}
 		if text := describeValues(before, after); text != "" {
 			values = append(values, change.Path+": "+text)
@@ -61,34 +64,42 @@ func onlyIn(a, b *sops.File) (recipients []string) {
 	return recipients
 }
 
-// readerName returns the signer who has a recipient's SSH key in one of the policies, or else describes the key.
-func readerName(recipient string, policies ...*signing.Trust) string {
-	keys, err := signing.ParseKeys([]byte(recipient))
-	if err != nil {
-		return "the key " + recipient
-	}
-	for _, trust := range policies {
-		for _, s := range cmp.Or(trust, &signing.Trust{}).Signers {
-			if slices.ContainsFunc(s.Keys, func(k signing.Key) bool { return k.Fingerprint == keys[0].Fingerprint }) {
-				return s.Name
-			}
+// addNewSecret names the readers of a new file. A review does not know the recipients of deployments, so it assumes one for each
+// environment that can use the file.
+func (r *Review) addNewSecret(name string, file *sops.File, trust *signing.Trust) {
+	var names []string
+	ageKeys, hasStranger := 0, false
+	for _, key := range readers.Listed(file) {
+		names = append(names, readers.Name(key, trust))
+		if readers.Owner(trust, key) == nil && strings.HasPrefix(key, "age1") {
+			ageKeys++
+		} else if readers.Owner(trust, key) == nil {
+			hasStranger = true
 		}
 	}
-	return "the key " + keys[0].Fingerprint + " (not a signer's)"
+	slices.Sort(names)
+	r.Summary = append(r.Summary, fmt.Sprintf("%s can read the new file %s", joinWithAnd(slices.Compact(names)), name))
+	deployments := 1
+	if trust != nil && !strings.Contains(name, "/env/") {
+		deployments = max(1, len(trust.Environments))
+	}
+	if hasStranger || ageKeys > deployments {
+		r.Dangers = append(r.Dangers, name+" can be read with a key that is neither a signer's nor the deployment's")
+	}
 }
 
 // accessSentences returns one sentence for the readers with the same number of secrets.
 func accessSentences(secretsByReader map[string]int, verb string) (sentences []string) {
-	readers := map[int][]string{}
+	byCount := map[int][]string{}
 	for _, name := range slices.Sorted(maps.Keys(secretsByReader)) {
-		readers[secretsByReader[name]] = append(readers[secretsByReader[name]], name)
+		byCount[secretsByReader[name]] = append(byCount[secretsByReader[name]], name)
 	}
-	for _, n := range slices.Sorted(maps.Keys(readers)) {
+	for _, n := range slices.Sorted(maps.Keys(byCount)) {
 		noun := "secrets"
 		if n == 1 {
 			noun = "secret"
 		}
-		sentences = append(sentences, fmt.Sprintf("%s %s %d %s", joinWithAnd(readers[n]), verb, n, noun))
+		sentences = append(sentences, fmt.Sprintf("%s %s %d %s", joinWithAnd(byCount[n]), verb, n, noun))
 	}
 	return sentences
 }

@@ -95,16 +95,6 @@ func (c *Client) MoveRepository(ctx context.Context, request *MoveRequest) ([]st
 	return out.GetLines(), nil
 }
 
-// Recipient returns the age public key to which a deployment's secrets are encrypted. The
-// deployment need not exist yet. Pass identity.ClusterUnit for the secrets of cluster.yaml.
-func (c *Client) Recipient(ctx context.Context, unit string) (string, error) {
-	out, err := c.api.Recipient(ctx, &jacov1.RecipientRequest{Unit: unit})
-	if err != nil {
-		return "", c.explain(err)
-	}
-	return out.GetRecipient(), nil
-}
-
 // errStop ends a stream after its first message.
 var errStop = errors.New("stop")
 

@@ -98,11 +98,12 @@ func (f *fakeNode) Join(_ context.Context, node string, request *JoinRequest) (*
 }
 
 // Recipient implements PeerSecrets.
-func (f *fakeNode) Recipient(_ context.Context, unit string) (string, error) {
+func (f *fakeNode) Recipient(_ context.Context, query RecipientQuery) (Recipient, error) {
 	if f.recipient == nil {
-		return "", errUnset
+		return Recipient{}, errUnset
 	}
-	return f.recipient(unit)
+	key, err := f.recipient(query.Unit)
+	return Recipient{Key: key}, err
 }
 
 // UnitKey implements PeerSecrets.

@@ -18,7 +18,7 @@ import (
 // does not list for the caller returns an error that wraps ErrForbidden.
 type PeerGrants interface {
 	// Decrypt decrypts one value of cluster.yaml.
-	Decrypt(ctx context.Context, node, encrypted string) ([]byte, error)
+	Decrypt(ctx context.Context, node string, value ClusterValue) ([]byte, error)
 	// RepositoryPasswords returns the passwords of a deployment's repositories, newest first.
 	RepositoryPasswords(ctx context.Context, node string, of verified.BackupRepository) ([]string, error)
 	// AccessBackups runs a backup request on the calling node's behalf, and writes the result to w.
@@ -64,12 +64,19 @@ func (e *DamagedBackupError) Error() string { return e.Message }
 // errNoGrants is returned by a server whose Network has no Grants.
 var errNoGrants = fmt.Errorf("%w: this node serves no secrets", ErrNotFound)
 
+// ClusterValue is an encrypted value of cluster.yaml, with its purpose.
+type ClusterValue struct {
+	Encrypted string
+	// ForBackups is set if the value is used as the credential of a backup target.
+	ForBackups bool
+}
+
 // Decrypt implements the Peer service.
 func (s *peerServer) Decrypt(ctx context.Context, in *jacov1.DecryptRequest) (*jacov1.DecryptResponse, error) {
 	if s.network.Grants == nil {
 		return nil, toStatus(errNoGrants)
 	}
-	plaintext, err := s.network.Grants.Decrypt(ctx, callerOf(ctx), in.GetEncrypted())
+	plaintext, err := s.network.Grants.Decrypt(ctx, callerOf(ctx), ClusterValue{Encrypted: in.GetEncrypted(), ForBackups: in.GetForBackups()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -77,10 +84,10 @@ func (s *peerServer) Decrypt(ctx context.Context, in *jacov1.DecryptRequest) (*j
 }
 
 // Decrypt asks a voter to decrypt a value of cluster.yaml that this node needs.
-func (p *Peers) Decrypt(ctx context.Context, node, encrypted string) ([]byte, error) {
+func (p *Peers) Decrypt(ctx context.Context, node string, value ClusterValue) ([]byte, error) {
 	var out *jacov1.DecryptResponse
 	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
-		out, err = api.Decrypt(ctx, &jacov1.DecryptRequest{Encrypted: encrypted})
+		out, err = api.Decrypt(ctx, &jacov1.DecryptRequest{Encrypted: value.Encrypted, ForBackups: value.ForBackups})
 		return err
 	})
 	return out.GetPlaintext(), err

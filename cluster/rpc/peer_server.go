@@ -88,9 +88,7 @@ type PeerData interface {
 // deployment's name, or "cluster" for cluster.yaml. The parameter node is the caller's name, taken
 // from its certificate.
 type PeerSecrets interface {
-	// Recipient returns the age public key to which the secrets of a deployment or of cluster.yaml
-	// are encrypted.
-	Recipient(ctx context.Context, unit string) (string, error)
+	Recipients
 	// UnitKey returns the age private key that decrypts the secrets of a deployment or of
 	// cluster.yaml. It returns an error that wraps ErrForbidden unless identity.UnitKeysOf lists
 	// that key for the calling node.
@@ -379,18 +377,6 @@ func (s *peerServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.
 		return nil, toStatus(withJoinAdvice(err))
 	}
 	return admission.message(), nil
-}
-
-// Recipient implements the Peer service.
-func (s *peerServer) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*jacov1.RecipientResponse, error) {
-	if err := CheckUnit(in.GetUnit()); err != nil {
-		return nil, toStatus(err)
-	}
-	recipient, err := s.network.Secrets.Recipient(ctx, in.GetUnit())
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return &jacov1.RecipientResponse{Recipient: recipient}, nil
 }
 
 // UnitKey implements the Peer service.

@@ -204,17 +204,6 @@ func (p *Peers) Join(ctx context.Context, node string, request *JoinRequest) (*A
 	return admissionOf(out)
 }
 
-// Recipient asks a voter for the age public key that encrypts the secrets of a deployment or of
-// cluster.yaml.
-func (p *Peers) Recipient(ctx context.Context, node, unit string) (string, error) {
-	var out *jacov1.RecipientResponse
-	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
-		out, err = api.Recipient(ctx, &jacov1.RecipientRequest{Unit: unit})
-		return err
-	})
-	return out.GetRecipient(), err
-}
-
 // UnitKey asks a voter for the age private key that decrypts the secrets of a deployment or of
 // cluster.yaml. The voter returns only keys that this node needs; see identity.UnitKeysOf.
 func (p *Peers) UnitKey(ctx context.Context, node, unit string) (*identity.UnitKey, error) {

@@ -34,13 +34,6 @@ type Joiner interface {
 	JoinCluster(ctx context.Context, request *JoinClusterRequest) (*JoinClusterResult, error)
 }
 
-// Recipients provides the public keys to which secrets are encrypted.
-type Recipients interface {
-	// Recipient returns the age public key of a deployment, or of cluster.yaml
-	// (identity.ClusterUnit). The name has been validated.
-	Recipient(ctx context.Context, unit string) (string, error)
-}
-
 // Member handles the calls that require the node to belong to a cluster. Its methods may be called
 // concurrently. An operator argument identifies the calling user, such as "uid:1000".
 type Member interface {
@@ -237,22 +230,6 @@ func parseOptionalJoinToken(text string) (Token, error) {
 		return Token{}, err
 	}
 	return token, token.WantKind(cluster.TokenJoin)
-}
-
-// Recipient implements the Control service.
-func (s *Server) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*jacov1.RecipientResponse, error) {
-	member, err := s.attachedFor(ctx, in.GetUnit())
-	if err != nil {
-		return nil, err
-	}
-	if err := CheckUnit(in.GetUnit()); err != nil {
-		return nil, toStatus(err)
-	}
-	recipient, err := member.Recipient(ctx, in.GetUnit())
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return &jacov1.RecipientResponse{Recipient: recipient}, nil
 }
 
 // watchPausePerByte limits a status watch to 2 MB/s. Each update fetches all nodes' heartbeats from

@@ -181,8 +181,8 @@ func (m *fakeMember) IssueToken(_ context.Context, operator string, request Toke
 }
 
 // Recipient implements Recipients.
-func (m *fakeMember) Recipient(_ context.Context, unit string) (string, error) {
-	return "age1of-" + unit, nil
+func (m *fakeMember) Recipient(_ context.Context, query RecipientQuery) (Recipient, error) {
+	return Recipient{Key: "age1of-" + query.Unit}, nil
 }
 
 // joinFunc is a Joiner.

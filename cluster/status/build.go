@@ -56,9 +56,10 @@ type Soft struct {
 	// Head is the newest known tip of the branch. If it is zero, the head in the log is shown.
 	Head      signing.Hash
 	FetchedAt time.Time // zero if unknown
-	// NearLimits and IgnoredTags come from the answering node's own git syncer, if it has one.
-	NearLimits  limit.Warnings
-	IgnoredTags liveness.IgnoredTags
+	// NearLimits, IgnoredTags and SOPSWarnings come from the answering node's own git syncer, if it has one.
+	NearLimits   limit.Warnings
+	IgnoredTags  liveness.IgnoredTags
+	SOPSWarnings []string
 	// AddressChange is set if the answering node's address has changed.
 	AddressChange *liveness.AddressChange
 	// Unchecked is true if the answering node has had no leader since jacod started, and does not work without a

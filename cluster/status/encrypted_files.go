@@ -10,3 +10,15 @@ func encryptedFileWarnings(in Input, deployment string) (warnings []IgnoredField
 	}
 	return warnings
 }
+
+// sopsWarnings returns the warnings about .sops.yaml, from the node that polls the repository.
+func sopsWarnings(in Input) []string {
+	leader, meta := in.Soft.FromLeader, in.Snapshot.Meta()
+	switch {
+	case leader == nil || meta == nil || !in.Soft.Head.IsZero():
+		return in.Soft.SOPSWarnings
+	case meta.Repo.Owner == "" || meta.Repo.Owner == leader.Leader:
+		return leader.SOPSWarnings
+	}
+	return leader.Nodes[meta.Repo.Owner].SOPSWarnings
+}

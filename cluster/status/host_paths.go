@@ -144,6 +144,8 @@ func addHostPaths(in Input, status *Status) {
 			p.State, p.Code, p.Reason = HostPathLive, CodeDataPinned, "its services run only on this node"
 		case p.State == HostPathUnused && p.Code == CodeDataUnused && isRead:
 			p.State, p.Code, p.Reason = HostPathLive, CodeDataRisk, "services read it, but no service writes to it, so its files may be outdated"
+			status.Cluster.Warn(CodeDataRisk, fmt.Sprintf("host path %s on node %s has readers (%s), but no writer any more\n"+
+				"If its data has moved, change the readers' mounts too.", h.Path, h.Node, strings.Join(p.UsedBy, ", ")))
 		case isBypassed && !isRead:
 			p.State, p.Code, p.Reason = HostPathUnused, CodeDataRisk, "a volume declares it, but Docker keeps that volume's files elsewhere; see the warning in jaco status"
 		}

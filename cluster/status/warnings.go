@@ -37,6 +37,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	out.add(CodeIgnoredSetting, metricsWarnings(in.View)...)
 	out.add(CodeIgnoredSetting, webhookWarnings(in)...)
 	out.add(CodeIgnoredSetting, giveUpWarnings(in)...)
+	out.add(CodeSecretRisk, sopsWarnings(in)...)
 	out = append(out, ignoredTagWarnings(in)...)
 	out = append(out, runTagWarnings(in)...)
 	out = append(out, backupTagWarnings(in)...)

@@ -108,14 +108,16 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 		return
 	}
 	left := slices.DeleteFunc(slices.Clone(switches), func(s Switch) bool { return s.To.Volume != m.DockerName || s.Covers })
-	path := slices.IndexFunc(left, func(s Switch) bool { return s.From.HostPath != "" })
+	released := g.released(a, m, own, left)
+	path := slices.IndexFunc(left, func(s Switch) bool {
+		return s.From.HostPath != "" && (s.From.Deployment == a.Name || !hasMoved(released))
+	})
 	if path >= 0 && own == nil && v.Engine == "" && v.From == "" {
 		cause.Verdict = g.pathVerdict(a, v, &left[path])
 		hold.add(cause, left[path].From.HostPath)
 		g.addSource(hold, a, left[path].From.Deployment)
 		return
 	}
-	released := g.released(a, m, own, left)
 	if len(released) == 0 || g.isRequest(a, v, own, released) {
 		if verdict := g.restoreObjection(a, v, len(released)+len(left) > 0); verdict != nil {
 			cause.Verdict = *verdict
@@ -194,8 +196,15 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 		sameImage := c.Binding.Writer.Image == "" || c.Binding.Writer.Image == writer.Image
 		c.moved = c.sameChange && sameImage && (c.Service == m.service || c.Binding.Writer.Target == m.Path && c.Name == m.Name)
 	}
+	if hasMoved(found) { // what other deployments have released earlier is then unrelated
+		found = slices.DeleteFunc(found, func(c candidate) bool { return !c.sameChange && !c.undecided && c.Deployment != a.Name })
+	}
 	slices.SortStableFunc(found, func(x, y candidate) int { return g.compare(a, m, y, x) })
 	return found
+}
+
+func hasMoved(candidates []candidate) bool {
+	return slices.ContainsFunc(candidates, func(c candidate) bool { return c.moved })
 }
 
 // bindsHostPath reports whether a volume only binds a host path, whose own record protects the data.

@@ -351,7 +351,7 @@ func (g *DataGate) readerVerdict(a *Accepted, s *Switch, reader *desired.Service
 func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 	name, target, data := s.Service.Name, s.From.Target, g.describeData(&s.From)
 	verdict := Verdict{Code: WouldStartEmpty, Source: g.sourceName(a, s.From.Deployment)}
-	keep := Remedy{Purpose: fmt.Sprintf("to keep the data, mount %s at %s", s.From.Storage, target)}
+	keep := Remedy{Purpose: "to keep the data, " + g.earlierMount(a, &s.From)}
 	if unnamed := g.dataName(&s.From); s.From.UnnamedOf != (cluster.ServiceKey{}) {
 		keep.Purpose = fmt.Sprintf("to keep the data, mount a new volume with `%s` at %s", a.Desired.TakeOverLine(unnamed), target)
 	} else if verdict.Source != "" && s.From.Volume != "" && !g.written[s.From.Volume] {
@@ -374,11 +374,24 @@ func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 	}
 	leave := g.leaveData(a, s.Service, target, purpose)
 	verdict.Remedies = []Remedy{keep, leave}
-	if s.To.HostPath != "" && !s.Covers && !s.OnlyReadOnly() && verdict.Source == "" {
+	isTaken := slices.ContainsFunc(g.mounts(), func(m DataMount) bool { return m.Deployment != a.Name && overlap(&m, &DataMount{Storage: s.To}) })
+	if s.To.HostPath != "" && !s.Covers && !s.OnlyReadOnly() && verdict.Source == "" && !isTaken {
 		manual := Remedy{Purpose: "to take the data along, first push the service with its volume and `replicas: 0`, and copy the data to the path"}
 		verdict.Remedies = []Remedy{keep, manual, leave}
 	}
 	return verdict
+}
+
+// earlierMount advises revision a to return to a mount, in the syntax of a compose file where that is possible.
+func (g *DataGate) earlierMount(a *Accepted, m *DataMount) string {
+	source := m.HostPath
+	if v := g.earlierVolume(m); v != nil && m.Deployment == a.Name && m.Subpath == "" {
+		source = v.Name
+	}
+	if source == "" {
+		return fmt.Sprintf("mount %s at %s", m.Storage, m.Target)
+	}
+	return fmt.Sprintf("mount `%s:%s` as before", source, m.Target)
 }
 
 // leaveData returns the remedy that adds a path to x-jaco-leave-data of a service of revision a.

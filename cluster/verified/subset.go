@@ -15,7 +15,7 @@ const maxSubset = 32
 
 // Subset returns copies of a state and a view that have only the named deployments and their relatives.
 // The health and the routes of the named deployments are the same as in the originals. If there are too
-// many relatives, Subset returns the originals.
+// many relatives, or if the DataGate may hold one of them, Subset returns the originals.
 //
 // The relatives of a deployment are those that use one of its volumes or host paths, declare a network
 // that it uses, or check its logins. Their relatives count too.
@@ -28,6 +28,9 @@ func Subset(s *cluster.Snapshot, v *View, names []string) (*cluster.Snapshot, *V
 	members, networks := slices.Clone(names), map[string]bool{}
 	for i := 0; i < len(members); i++ {
 		if len(members) > maxSubset {
+			return s, v
+		}
+		if status, _ := s.DeploymentStatus(members[i]); mayBeHeld(v.Deployments[members[i]], status) {
 			return s, v
 		}
 		if a := v.Deployments[members[i]]; a != nil {
@@ -46,6 +49,16 @@ func Subset(s *cluster.Snapshot, v *View, names []string) (*cluster.Snapshot, *V
 		}
 	}
 	return s.Subset(members, slices.Collect(maps.Keys(networks))), &part
+}
+
+// mayBeHeld reports whether the DataGate decides about a revision, which may be nil. The gate needs the whole view, because
+// it takes the data of a missing deployment for released data.
+func mayBeHeld(a *Accepted, status cluster.DeploymentStatus) bool {
+	if a == nil || a.Desired == nil || status.Converged == a.Revision {
+		return false
+	}
+	hasData := func(s desired.Service) bool { return len(DataMounts(a.Desired, &s)) > 0 }
+	return len(status.Awaits) > 0 || slices.ContainsFunc(a.Desired.Services, hasData)
 }
 
 // resources holds what any revision or replica of a deployment may share with other deployments.

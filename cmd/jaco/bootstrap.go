@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 	"github.com/jaco-sh/jaco/cmd/jaco/restore"
+	"github.com/jaco-sh/jaco/cmd/jaco/secret"
 	"github.com/jaco-sh/jaco/cmd/jaco/signer"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
@@ -63,6 +64,7 @@ func newBootstrap(global *cli.Flags) *cobra.Command {
 		adopt.ImportCommand(global),
 		adopt.ExportCommand(global),
 		adopt.ProbeCommand(global),
+		secret.Command(global),
 		signer.Command(global),
 	)
 	return cmd

@@ -34,9 +34,11 @@ func newSecretsTeam(t *testing.T, root string) *team {
 		"allow: [{deployment: shop, privileges: [env-secrets]}]\n")
 	m.keys["dave"] = rig.Must[*rig.Key](t)(m.git.NewSSHKey(t.Context(), "dave", "ed25519"))
 	t.Setenv("SOPS_AGE_SSH_PRIVATE_KEY_FILE", m.keys["alice"].Private)
-	own := rig.Must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String()
+	rule := func(folder string) string {
+		return "  - {path_regex: " + folder + "/, age: '" + unitKey(t, folder).Recipient() + "," + sshRecipient(m.keys["alice"].Public) + "'}\n"
+	}
 	check(t, m.Write(map[string]string{
-		".sops.yaml":                    "creation_rules:\n  - {path_regex: other/, age: " + own + "}\n  # Everything else\n  - age: " + own + "," + sshRecipient(m.keys["alice"].Public) + "\n",
+		".sops.yaml":                    "creation_rules:\n  - {path_regex: other/, age: " + unitKey(t, "other").Recipient() + "}\n  # Everything else\n" + rule("shop") + rule("vault"),
 		"deployments/shop/compose.yaml": signerShop, "deployments/shop/jaco.yaml": "environment: [app.sops.env]\n",
 		"deployments/shop/app.sops.env": "DB=s3cr3t\nOTHER=1\n", "deployments/shop/root.sops.txt": "s3cr3t",
 		"deployments/shop/mongo.sops.env": "MONGO_INITDB_ROOT_PASSWORD=s3cr3t\n", "deployments/shop/extra.sops.yaml": "a: {b: s3cr3t} # note\n",
@@ -88,7 +90,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	policy := m.sh("cat trust.yaml")
 	added := m.run("", "bootstrap signer add dave "+m.publicKeyFile("dave"))
 	t.Log(added)
-	wantParts(t, added, "dave can now read 4 more encrypted files", "may not approve them:\n     - deployments/vault/x.sops.env",
+	wantParts(t, added, "dave can now read 4 more encrypted files", "may not approve it:\n     - deployments/vault/x.sops.env",
 		"run this command too:\n     - deployments/other/x.sops.env", "change:\n     - shop/maria\n     - shop/mongo\n", "!shop/db", "!review trust", "!error")
 	wantParts(t, m.readableBy("dave"), "app.sops.env", "root.sops.txt", "mongo.sops.env", "extra.sops.yaml", "!vault", "!other")
 	m.runGitStep(added, 0)
@@ -107,7 +109,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	removed := m.run("", "bootstrap signer remove dave")
 	t.Log(removed)
 	wantParts(t, removed, "Deleted keys/dave.pub", "- shop/db\n", "PolicyOutdated until then:\n     - shop\n", "app.sops.env: DB\n", "root.sops.txt\n",
-		"encrypted-values):\n     - cluster.yaml: backup.targets.nas.password", review.PasswordGuide, "!vault", "!s3cr3t", "!error")
+		"for that section:\n     - cluster.yaml: backup.targets.nas.password", review.PasswordGuide, "!vault", "!s3cr3t", "!error")
 	for line := range strings.Lines(added + removed) {
 		if len(line) > 101 {
 			t.Errorf("the line is too long: %s", line)

@@ -16,12 +16,16 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -240,6 +244,37 @@ func (n *verifyingNode) Position() rpc.Position {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return rpc.Position{Position: n.at, Rules: cluster.RulesOf(cluster.FormatNewest), Branch: "main"}
+}
+
+// unitKey returns the key that a verifyingNode has for a unit.
+func unitKey(t *testing.T, unit string) *identity.UnitKey {
+	return rig.Must[*identity.UnitKey](t)(identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), unit))
+}
+
+func decryptWithKey(key *identity.UnitKey, file *sops.File) (*sops.Plaintext, error) {
+	own, err := age.ParseX25519Identity(key.Secret())
+	if err != nil {
+		return nil, err
+	}
+	return secretfile.Identities{own}.Decrypt(file)
+}
+
+// openAs decrypts a file with the key of a unit.
+func openAs(t *testing.T, unit string, file *sops.File) *sops.Plaintext {
+	t.Helper()
+	return rig.Must[*sops.Plaintext](t)(decryptWithKey(unitKey(t, unit), file))
+}
+
+func (n *verifyingNode) Recipient(_ context.Context, query rpc.RecipientQuery) (rpc.Recipient, error) {
+	key, err := identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), query.Unit)
+	if err != nil {
+		return rpc.Recipient{}, err
+	}
+	file, failure := sops.Parse(query.FileName, query.File)
+	if failure == nil {
+		_, failure = decryptWithKey(key, file)
+	}
+	return rpc.Recipient{Key: key.Recipient(), Checked: query.FileName != "", Opens: failure == nil}, nil
 }
 
 func (n *verifyingNode) StatusOf([]string) *status.Status { return n.Status() }

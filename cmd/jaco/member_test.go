@@ -132,11 +132,11 @@ func (m *fakeMember) RevokeToken(_ context.Context, _, nameOrID string) (*rpc.Re
 }
 
 // Recipient implements rpc.Recipients.
-func (m *fakeMember) Recipient(_ context.Context, unit string) (string, error) {
+func (m *fakeMember) Recipient(_ context.Context, query rpc.RecipientQuery) (rpc.Recipient, error) {
 	if m.currentState() == "leaderless" {
-		return "", errors.New("no voter answers")
+		return rpc.Recipient{}, errors.New("no voter answers")
 	}
-	return "age1recipientof" + unit, nil
+	return rpc.Recipient{Key: "age1recipientof" + query.Unit}, nil
 }
 
 // JoinCluster implements rpc.Joiner.

@@ -21,11 +21,11 @@ func TestAuthorCanEditSecretAfterAdvice(t *testing.T) {
 	const file = "deployments/shop/root.sops.txt"
 	check(t, m.Write(map[string]string{file: "n3w-s3cr3t"}))
 	plan := strings.Join(strings.Fields(m.run("", "status plan --offline")), " ")
-	command := regexp.MustCompile("sops [^`]*encrypt [^`]*" + file).FindString(plan)
-	if command == "" {
+	command := regexp.MustCompile("`jaco ([^`]*) < " + file).FindStringSubmatch(plan)
+	if command == nil {
 		t.Fatalf("the plan has no command that encrypts the file:\n%s", plan)
 	}
-	m.sh(command)
+	m.run("n3w-s3cr3t", command[1])
 	wantParts(t, m.run("", "status plan --offline"), "!not encrypted")
 	wantParts(t, m.readableBy("alice"), file)
 }

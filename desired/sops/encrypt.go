@@ -1,6 +1,7 @@
 package sops
 
 import (
+	"bytes"
 	"crypto/cipher"
 	"encoding/base64"
 	"fmt"
@@ -27,6 +28,10 @@ type Envelope struct {
 	Keys     []WrappedKey // DataKey, encrypted to each recipient
 	Modified time.Time
 	Random   io.Reader // a cryptographically secure source of nonces
+	// Nonces holds the entries of File.Nonces to keep, from a file with another data key. It may be nil.
+	Nonces map[string]string
+
+	usedNonces map[string]bool
 }
 
 // SingleValue returns the values of a Binary file with the given content.
@@ -44,6 +49,7 @@ func Encrypt(format Format, values map[string]string, envelope Envelope) ([]byte
 	if err != nil {
 		return nil, err
 	}
+	envelope.usedNonces = map[string]bool{}
 	var root branch
 	rule := item{"unencrypted_suffix", defaultClearRule}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -53,7 +59,7 @@ func Encrypt(format Format, values map[string]string, envelope Envelope) ([]byte
 		if strings.HasSuffix(key, defaultClearRule) {
 			rule = item{"encrypted_regex", ".*"}
 		}
-		encrypted, err := encryptValue(gcm, envelope.Random, values[key], key+":")
+		encrypted, err := encryptValue(gcm, envelope.nonceSource(key), values[key], key+":")
 		if err != nil {
 			return nil, err
 		}
@@ -66,6 +72,17 @@ func Encrypt(format Format, values map[string]string, envelope Envelope) ([]byte
 		return nil, err
 	}
 	return writeFile(format, root, envelope.Keys, branch{{"lastmodified", modified}, {"mac", mac}, rule, {"version", writtenVersion}})
+}
+
+// nonceSource returns the source of the nonce for a key. A nonce that two keys have is not kept, because GCM must never
+// reuse a nonce under one data key.
+func (e *Envelope) nonceSource(key string) io.Reader {
+	nonce, _ := base64.StdEncoding.DecodeString(e.Nonces[key]) // the length shows an error
+	if len(nonce) != ivBytes || e.usedNonces[string(nonce)] {
+		return e.Random
+	}
+	e.usedNonces[string(nonce)] = true
+	return bytes.NewReader(nonce)
 }
 
 // isReserved reports whether SOPS would read a top-level key as metadata.

@@ -2,6 +2,7 @@ package sops
 
 import (
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -66,6 +67,11 @@ func (f *File) NonStringKeys() (keys []string) {
 	}
 	return keys
 }
+
+var commentLine = regexp.MustCompile(`(?m)^\s*#|#ENC\[`)
+
+// HasComments reports whether an encrypted file has comments, which Parse drops.
+func HasComments(data []byte) bool { return commentLine.Match(data) }
 
 // maxExactInteger is the number from which a float64 no longer represents every integer.
 const maxExactInteger = 1 << 53

@@ -61,6 +61,17 @@ func (p *Plaintext) Variables() (map[string]string, error) {
 	return out, nil
 }
 
+// Strings returns the top-level values that are strings, as they are stored.
+func (p *Plaintext) Strings() map[string]string {
+	out := make(map[string]string, len(p.root))
+	for _, it := range p.root {
+		if text, isString := it.value.(string); isString {
+			out[it.key] = text
+		}
+	}
+	return out
+}
+
 // plainText formats a scalar for a dotenv file.
 func plainText(v any) (string, error) {
 	switch v := v.(type) {

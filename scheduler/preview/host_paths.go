@@ -39,7 +39,17 @@ func hostPathWarnings(before, after scheduler.Input, filled map[string]bool) []s
 		if a.Desired == nil || a.Claim <= before.View.Claim || gateAtEnd.Check(a.Name) != nil {
 			continue
 		}
-		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), switchWarnings(a, gate.Switches(a.Name), before, filled)) {
+		var was *desired.Deployment
+		if earlier := before.View.Deployments[a.Name]; earlier != nil {
+			was = earlier.Desired
+		}
+		switches := gate.Switches(a.Name)
+		for _, text := range slices.Concat(
+			uncheckedPaths(a, before, &after.View.Cluster),
+			switchWarnings(a, switches, before, filled),
+			leftBehind(after.View, was, a, switches),
+			addedWriters(after.View, was, a),
+		) {
 			warnings[text] = true
 		}
 	}

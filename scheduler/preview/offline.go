@@ -87,13 +87,14 @@ func mergePlans(plans []*Plan) *Plan {
 	all.Deployments = mergeLists(plans, func(p *Plan) []Deployment { return p.Deployments },
 		func(d *Deployment, name string) { d.Environment = cmp.Or(d.Environment, name) })
 	all.Volumes = mergeLists(plans, func(p *Plan) []Volume { return p.Volumes }, func(v *Volume, name string) { v.Environment = cmp.Or(v.Environment, name) })
+	all.Secrets = mergeLists(plans, func(p *Plan) []SecretReaders { return p.Secrets }, func(*SecretReaders, string) {})
 	all.SetWarnings(mergeLists(plans, (*Plan).CodedWarnings, func(w *status.Warning, name string) { w.Message = name + ": " + w.Message }))
 	return &all
 }
 
 // mergeLists concatenates one list of each plan. An item that all plans have appears once. Any other
 // item is labelled with the first environment of its plan.
-func mergeLists[T Refusal | Unit | Deployment | Volume | status.Warning](plans []*Plan, list func(*Plan) []T, label func(item *T, environment string)) []T {
+func mergeLists[T Refusal | Unit | Deployment | Volume | SecretReaders | status.Warning](plans []*Plan, list func(*Plan) []T, label func(item *T, environment string)) []T {
 	merged := []T{}
 	for i, p := range plans {
 		for _, item := range list(p) {

@@ -38,6 +38,8 @@ type Plan struct {
 	Volumes     []Volume     `json:"volumes"`
 	// DataWaits lists the verdicts because of which deployments would not start.
 	DataWaits []DataWait `json:"data_waits,omitempty"`
+	// Secrets lists the encrypted files that are new or gain a reader.
+	Secrets []SecretReaders `json:"secrets,omitempty"`
 	// HiddenWrites lists the writes that services will no longer see.
 	HiddenWrites []HiddenWrites `json:"hidden_writes"`
 	// Settled is set if the simulation reached the end of the rollout.

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -61,6 +63,7 @@ func (p *planner) checkSecrets(ctx context.Context) {
 	}
 	p.plan.Warn(status.CodeRecipient, shared.warnings()...)
 	p.checkClusterValues(ctx)
+	p.addSecretReaders(ctx)
 }
 
 // sharedRecipients maps a comma-separated list of recipients that several deployments use to the files with that list.
@@ -144,7 +147,8 @@ func (p *planner) refuseSecret(name, file, recipient string) {
 
 func wrongRecipient(name, file, recipient string) string {
 	return fmt.Sprintf("the file is not encrypted to the recipient of deployment %s, so the cluster cannot decrypt it\n"+
-		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s",
+		"Delete the file, and set the secret again with `jaco bootstrap secret`. If you have put the file there yourself, you can add the recipient "+
+		"instead. That reveals the file to the deployment's signers.\n  sops rotate --in-place --add-age %s %s",
 		name, recipient, status.ShellQuote(file))
 }
 
@@ -212,11 +216,18 @@ func (p *planner) checkClusterValues(ctx context.Context) {
 		return
 	}
 	for _, value := range p.clusterValues {
+		argument := "cluster"
+		if value.IsForBackups() && p.State != nil && p.State.Format >= cluster.FormatRelease6 {
+			argument = "backup"
+			if own, ok := p.key(ctx, identity.BackupUnit); ok && own.Opens != nil && own.Opens(value.Armored) {
+				continue
+			}
+		}
 		if !key.Opens(value.Armored) {
 			p.plan.Refused = append(p.plan.Refused, Refusal{
 				Unit: signing.ClusterUnit, File: p.clusterFile(), Field: value.Field, Reason: reasonRecipient,
-				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " +
-					key.Recipient,
+				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\n" +
+					"Encrypt it with: jaco bootstrap secret " + argument,
 			})
 		}
 	}

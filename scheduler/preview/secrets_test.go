@@ -31,7 +31,7 @@ func TestSecrets(t *testing.T) {
 		"rotation on a worker": {key: &Key{Recipient: "age1new", EarlierUnknown: true}, warning: "not encrypted to the recipient"},
 		"no voter":             {key: &Key{}, err: errors.New("no voter"), warning: "were not checked: no voter"},
 		"offline":              {warning: "has the same recipients as a secret of deployment shop"},
-		"plaintext":            {secret: "PASSWORD=hunter2\n", refused: "encrypt --in-place"},
+		"plaintext":            {secret: "PASSWORD=hunter2\n", refused: "jaco bootstrap secret"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if test.secret == "" {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -84,6 +86,11 @@ func (f *fleet) statusOf(name string) *status.Deployment {
 	if i < 0 {
 		f.t.Fatalf("status has no deployment %s", name)
 	}
+	part := scheduler.StatusOf(status.Input{Snapshot: f.state.Read(), View: f.verifier.View(), Now: f.now}, []string{name}).Deployments
+	k := slices.IndexFunc(part, func(d status.Deployment) bool { return d.Name == name })
+	if diff := cmp.Diff(all[i].DataWaits, part[k].DataWaits); diff != "" {
+		f.t.Errorf("the status of %s alone has other waits (-whole +part):\n%s", name, diff)
+	}
 	return &all[i]
 }
 
@@ -138,6 +145,10 @@ func TestWritersStayWithTheirData(t *testing.T) {
 		"another mount target": {
 			before: onVolume, change: composeFiles{"blog": otherTarget}, fixed: composeFiles{"blog": leaving(otherTarget)},
 			held: "blog", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"the mount returns": {
+			before: onVolume, change: composeFiles{"blog": otherTarget}, fixed: composeFiles{"blog": onVolume},
+			held: "blog", code: verified.WouldStartEmpty, advice: "mount `data:/pg/data` as before",
 		},
 		"the mount is deleted": {
 			before: onVolume, change: composeFiles{"blog": noMount}, fixed: composeFiles{"blog": leaving(noMount)},
@@ -236,6 +247,40 @@ func TestStatusShowsBothAnswers(t *testing.T) {
 	problem := f.statusOf("wiki").Problems[0]
 	if steps := fmt.Sprint(problem.Steps); !strings.Contains(steps, "blog/data") || !strings.Contains(steps, "x-jaco-from: none") || !problem.Blocked {
 		t.Errorf("the problem is %+v, want both answers, and an end of --wait", problem)
+	}
+}
+
+// TestRenameOffersOnlyItsOwnData renames a folder while other data at the same mount path is live, or was released earlier.
+func TestRenameOffersOnlyItsOwnData(t *testing.T) {
+	for _, earlier := range [][]composeFiles{{{"blog": onHostPath}}, {{"blog": onHostPath}, {"blog": ""}}, {{"blog": onVolume}, {"blog": ""}}} {
+		f := newWriterFleet(t, composeFiles{"shop": onVolume})
+		for _, files := range earlier {
+			f.deploy(files)
+		}
+		f.deploy(composeFiles{"shop": "", "store": onVolume})
+		if v := f.wantHeld("store", verified.WouldStartEmpty, "x-jaco-from: shop/data"); len(v.Remedies) != 2 || v.Remedies[0].Note != "" {
+			t.Errorf("after %v, the verdict is %q", earlier, v)
+		}
+	}
+}
+
+func TestPlanWarnsOfWhatStaysOnHostPath(t *testing.T) {
+	const backedUp = "services: {db: {image: pg:1, volumes: [{type: bind, source: /srv/a, target: /pg/data, x-jaco-backup: {schedule: '0 3 * * *'}}]}}"
+	f := newWriterFleet(t, composeFiles{"blog": backedUp, "wiki": "services: {dump: {image: dump, volumes: ['/srv/a:/in:ro']}}"})
+	wantWarning := func(text string) {
+		t.Helper()
+		if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, text) {
+			t.Errorf("the warnings lack %q:\n%s", text, warnings)
+		}
+	}
+	f.writeAll(composeFiles{"blog": strings.Replace(onHostPath, "pg:1", "pg:1, deploy: {replicas: 2}", 1)})
+	wantWarning("2 replicas will write to host path /srv/a at once")
+	f.writeAll(composeFiles{"blog": strings.Replace(onVolume, "{}", "{x-jaco-from: /srv/a}", 1)})
+	wantWarning("move x-jaco-backup to volume data")
+	wantWarning("wiki/dump will keep reading the old files")
+	f.deploy(nil)
+	if warnings := strings.Join(f.status().Cluster.Warnings, "\n"); !strings.Contains(warnings, "has readers (wiki/dump.1), but no writer") {
+		t.Errorf("status has the warnings %q", warnings)
 	}
 }
 

@@ -41,6 +41,14 @@ type Key struct {
 	notBefore, notAfter time.Time
 }
 
+// SSHPublicKey returns an SSH key as in authorized_keys, without a comment. It returns "" for an OpenPGP key.
+func (k Key) SSHPublicKey() string {
+	if k.ssh == nil {
+		return ""
+	}
+	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(k.ssh)))
+}
+
 // Names reports whether a fingerprint from the revoked list in trust.yaml refers to this key. For
 // OpenPGP, the fingerprint of a signing subkey also matches, and case and spaces are ignored.
 func (k Key) Names(fingerprint string) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackexport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
@@ -34,7 +35,7 @@ volumes that are live now. Run this in a clone of the fleet repository. It chang
 nothing in the cluster, and prints the steps for the switch.
 
 DIR must be new, and outside any git work tree, because it gets the secrets in
-plaintext. The program sops decrypts them with your own key.`,
+plaintext. The command decrypts them with your own key.`,
 		Example: "  jaco bootstrap export ~/stacks",
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,7 +49,7 @@ plaintext. The program sops decrypts them with your own key.`,
 					return err
 				}
 				node, _ := client.Position(cmd.Context()) // nil from a node of an earlier release
-				result, err := exportClone(cmd.Context(), ".", st, node)
+				result, err := exportClone(cmd.Context(), ".", st, node, client)
 				if err != nil {
 					return err
 				}
@@ -108,7 +109,7 @@ func checkExportFolder(dir string) (string, error) {
 }
 
 // exportClone converts the running deployments, with the files of a clone. The node's state may be nil.
-func exportClone(ctx context.Context, clone string, st *status.Status, node *rpc.Position) (*stackexport.Result, error) {
+func exportClone(ctx context.Context, clone string, st *status.Status, node *rpc.Position, keys secretfile.Node) (*stackexport.Result, error) {
 	if st.Partial {
 		return nil, cli.WithHint(errors.New("nothing was exported, because your token shows only some deployments, and no host paths"),
 			"Use a read token for the whole cluster, or run this command on a node.")
@@ -127,11 +128,13 @@ func exportClone(ctx context.Context, clone string, st *status.Status, node *rpc
 		return nil, err
 	}
 	in.SharedNetworks = settings.Networks
-	decrypter, err := newSOPSDecrypter()
+	decrypter, err := newDecrypter(keys, secretfile.FindIdentities(ctx, clone))
 	if err != nil {
 		return nil, err
 	}
-	in.Decrypt = func(file desired.EncryptedFile) (*sops.Plaintext, error) { return decrypter.decrypt(ctx, file) }
+	in.Decrypt = func(deployment string, file desired.EncryptedFile) (*sops.Plaintext, error) {
+		return decrypter.decryptFor(ctx, deployment, file)
+	}
 	return stackexport.Export(in), nil
 }
 

@@ -4,63 +4,77 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
-	"strings"
+	"slices"
 
 	"filippo.io/age"
-	"filippo.io/age/armor"
 
+	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// sopsDecrypter decrypts files with any key that the program sops can use. The program only encrypts a copy
-// to a temporary identity. Package sops decrypts that copy, so the values are exactly those of a node.
-type sopsDecrypter struct {
+// decrypter decrypts files with the user's age and SSH keys, or else with any key that the program sops can use. The program
+// only encrypts a copy to a temporary identity. Package sops decrypts that copy, so the values are exactly those of a node.
+type decrypter struct {
+	node     secretfile.Node
+	own      secretfile.Identities
 	identity *age.X25519Identity
 	known    map[desired.EncryptedFile]*sops.Plaintext // avoids repeated passphrase prompts
 }
 
-func newSOPSDecrypter() (*sopsDecrypter, error) {
+func newDecrypter(node secretfile.Node, own secretfile.Identities) (*decrypter, error) {
 	identity, err := age.GenerateX25519Identity()
-	return &sopsDecrypter{identity: identity, known: map[desired.EncryptedFile]*sops.Plaintext{}}, err
+	return &decrypter{node: node, own: own, identity: identity, known: map[desired.EncryptedFile]*sops.Plaintext{}}, err
 }
 
-func (d *sopsDecrypter) decrypt(ctx context.Context, file desired.EncryptedFile) (*sops.Plaintext, error) {
-	if plain := d.known[file]; plain != nil {
-		return plain, nil
+// decryptFor decrypts a file of a deployment's running revision, unless the deployment itself cannot decrypt it.
+func (d *decrypter) decryptFor(ctx context.Context, deployment string, file desired.EncryptedFile) (*sops.Plaintext, error) {
+	parsed, err := sops.Parse(file.Path, []byte(file.Data))
+	if err != nil {
+		return nil, fmt.Errorf("decrypt %s: %w", file.Path, err)
 	}
+	answer, err := d.node.QueryRecipient(ctx, rpc.RecipientQuery{Unit: deployment, FileName: file.Path, File: []byte(file.Data)})
+	if err != nil {
+		return nil, fmt.Errorf("check %s: %w", file.Path, err)
+	}
+	// Leaving must stay possible without an upgrade, although an older node can only name its recipient.
+	if opens := answer.Opens || !answer.Checked && slices.Contains(readers.Listed(parsed), answer.Key); !opens {
+		return nil, fmt.Errorf("%s is not decrypted, because %w", file.Path, secretfile.ErrOtherKey)
+	}
+	if d.known[file] == nil {
+		d.known[file], err = d.own.Decrypt(parsed)
+	}
+	if errors.Is(err, secretfile.ErrNoIdentity) {
+		d.known[file], err = d.decryptWithSOPS(ctx, file)
+	} else if err != nil {
+		err = fmt.Errorf("decrypt %s: %w", file.Path, err)
+	}
+	return d.known[file], err
+}
+
+func (d *decrypter) decryptWithSOPS(ctx context.Context, file desired.EncryptedFile) (*sops.Plaintext, error) {
+	const advice = "set SOPS_AGE_KEY_FILE to your key, or ask a colleague who has a key to export; if no person has one, see docs/operate/leave.md"
 	copied, err := d.addRecipient(ctx, file)
 	if errors.Is(err, exec.ErrNotFound) {
-		return nil, fmt.Errorf("cannot decrypt %s: install sops, or export on a computer that has sops and your key", file.Path)
+		return nil, fmt.Errorf("cannot decrypt %s: for an OpenPGP or cloud key, install sops; otherwise %s", file.Path, advice)
 	} else if err != nil {
-		return nil, fmt.Errorf("sops cannot decrypt %s (%w); set SOPS_AGE_KEY_FILE to your key, or ask a colleague "+
-			"who has a key to export; if no person has one, see docs/operate/leave.md", file.Path, err)
+		return nil, fmt.Errorf("sops cannot decrypt %s (%w); %s", file.Path, err, advice)
 	}
 	parsed, err := sops.Parse(file.Path, copied)
 	if err != nil {
 		return nil, fmt.Errorf("decrypt %s: %w", file.Path, err)
 	}
-	for _, wrapped := range parsed.WrappedKeys() {
-		reader, err := age.Decrypt(armor.NewReader(strings.NewReader(wrapped.Armored)), d.identity)
-		if err != nil { // for another recipient
-			continue
-		}
-		dataKey, err := io.ReadAll(reader)
-		if err == nil {
-			d.known[file], err = parsed.Decrypt(dataKey)
-		}
-		return d.known[file], err
-	}
-	return nil, fmt.Errorf("decrypt %s: sops did not add the temporary recipient", file.Path)
+	return secretfile.Identities{d.identity}.Decrypt(parsed)
 }
 
 // addRecipient returns a copy of the file that is also encrypted to d.identity.
-func (d *sopsDecrypter) addRecipient(ctx context.Context, file desired.EncryptedFile) ([]byte, error) {
+func (d *decrypter) addRecipient(ctx context.Context, file desired.EncryptedFile) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "jaco-export-")
 	if err != nil {
 		return nil, err

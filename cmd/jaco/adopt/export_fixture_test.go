@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -12,14 +13,18 @@ import (
 	"filippo.io/age"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackexport"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // exportFixture is a clone with the deployment shop, and the status of a cluster that runs it.
 type exportFixture struct {
+	keys        deploymentKey
 	t           *testing.T
 	clone       string
 	environment string
@@ -92,7 +97,7 @@ func (f *exportFixture) deploy(files map[string]string) *status.Deployment {
 // export writes an export, and returns its folder.
 func (f *exportFixture) export() (string, *stackexport.Result) {
 	f.t.Helper()
-	result := rig.Must[*stackexport.Result](f.t)(exportClone(f.t.Context(), f.clone, &f.status, nil))
+	result := rig.Must[*stackexport.Result](f.t)(exportClone(f.t.Context(), f.clone, &f.status, nil, &f.keys))
 	dir := filepath.Join(f.t.TempDir(), "stacks")
 	check(f.t, writeExport(dir, result.Files))
 	return dir, result
@@ -143,7 +148,8 @@ func (f *exportFixture) newEncrypter() func(file, plaintext string) string {
 	f.t.Setenv("PATH", filepath.Dir(rig.Tool(f.t, "sops"))+string(os.PathListSeparator)+os.Getenv("PATH"))
 	f.t.Setenv("HOME", f.t.TempDir())
 	f.t.Setenv("SOPS_AGE_KEY", identity.String())
-	e := &encrypter{recipients: []string{identity.Recipient().String()}}
+	f.keys.identity = rig.Must[*age.X25519Identity](f.t)(age.GenerateX25519Identity())
+	e := &encrypter{recipients: []string{identity.Recipient().String(), f.keys.identity.Recipient().String()}}
 	return func(file, plaintext string) string {
 		return string(rig.Must[[]byte](f.t)(e.encrypt(f.t.Context(), "shop", file, []byte(plaintext))))
 	}
@@ -157,4 +163,15 @@ func wantReportParts(t *testing.T, report string, parts ...string) {
 			t.Errorf("the report lacks %q:\n%s", part, report)
 		}
 	}
+}
+
+// deploymentKey implements secretfile.Node for a cluster with one deployment.
+type deploymentKey struct{ identity *age.X25519Identity }
+
+func (k *deploymentKey) QueryRecipient(_ context.Context, query rpc.RecipientQuery) (rpc.Recipient, error) {
+	file, err := sops.Parse(query.FileName, query.File)
+	if err == nil {
+		_, err = secretfile.Identities{k.identity}.Decrypt(file)
+	}
+	return rpc.Recipient{Key: k.identity.Recipient().String(), Checked: true, Opens: err == nil}, nil
 }

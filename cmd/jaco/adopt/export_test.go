@@ -128,7 +128,7 @@ func TestExportIgnoresUnapprovedSettings(t *testing.T) {
 	f := newExportFixture(t)
 	f.deploy(map[string]string{"compose.yaml": "services: {web: {image: 'web:1'}}"})
 	f.status.Sync.Accepted = f.commit(map[string]string{"../../cluster.yaml": "networks: ["})
-	result, err := exportClone(t.Context(), f.clone, &f.status, &rpc.Position{})
+	result, err := exportClone(t.Context(), f.clone, &f.status, &rpc.Position{}, &f.keys)
 	if err != nil || len(result.Files) == 0 || len(result.LeftOut) > 0 {
 		t.Errorf("the export returns %+v, %v", result, err)
 	}
@@ -212,7 +212,7 @@ func TestExportThatIsIncompleteStopsNothing(t *testing.T) {
 	finish := func() (dir, output string) {
 		var out strings.Builder
 		dir = filepath.Join(t.TempDir(), "stacks")
-		if err := finishExport(&out, dir, "stacks", rig.Must[*stackexport.Result](t)(exportClone(t.Context(), f.clone, &f.status, nil))); err == nil {
+		if err := finishExport(&out, dir, "stacks", rig.Must[*stackexport.Result](t)(exportClone(t.Context(), f.clone, &f.status, nil, &f.keys))); err == nil {
 			t.Errorf("the export succeeded:\n%s", &out)
 		}
 		return dir, out.String()
@@ -278,8 +278,12 @@ secrets:
 		t.Errorf("want no secret in the report or script, and the file's owner in the script:\n%s\n%s", report, script)
 	}
 
-	f.newEncrypter() // another person's key
+	own := f.keys
+	f.newEncrypter() // another deployment's key, and another person's key
 	_, result := f.export()
+	wantReportParts(t, result.Report, "INCOMPLETE", "its deployment cannot decrypt it")
+	f.keys = own
+	_, result = f.export()
 	wantReportParts(t, result.Report, "INCOMPLETE", "sops cannot decrypt deployments/shop/", "SOPS_AGE_KEY_FILE")
 }
 

@@ -137,7 +137,7 @@ func (f *importFlags) setUpSigning(ctx context.Context, out io.Writer, dir strin
 	}
 	if _, err := cli.ParseRecipient(signer.PublicKey); err == nil && len(f.recipients) == 0 {
 		f.recipients = []string{signer.PublicKey}
-		fmt.Fprintf(out, "To edit the secrets, run sops on a computer that has the private SSH key of %s.\n\n", signer.Name)
+		fmt.Fprintf(out, "To read or change the secrets, you need the private SSH key of %s, and not only an agent.\n\n", signer.Name)
 	}
 }
 

@@ -2,16 +2,16 @@ package adopt
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
@@ -38,16 +38,7 @@ func (e *encrypter) encrypt(ctx context.Context, deployment, file string, plaint
 	} else if json.Unmarshal(plaintext, &values) != nil { // its error may quote a value
 		return nil, fmt.Errorf("encrypt %s: the variables are not a JSON object", file)
 	}
-	envelope := sops.Envelope{DataKey: make([]byte, sops.KeyBytes), Modified: time.Now(), Random: rand.Reader}
-	_, _ = rand.Read(envelope.DataKey) // never fails
-	for _, recipient := range recipients {
-		armored, err := cli.WrapDataKey(envelope.DataKey, recipient)
-		if err != nil {
-			return nil, fmt.Errorf("encrypt %s: %w", file, err)
-		}
-		envelope.Keys = append(envelope.Keys, sops.WrappedKey{Recipient: recipient, Armored: armored})
-	}
-	data, err := sops.Encrypt(format, values, envelope)
+	data, err := secretfile.Encrypt(format, values, recipients, nil)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt %s: %w", file, err)
 	}
@@ -71,8 +62,7 @@ func (e *encrypter) recipientsOf(ctx context.Context, deployment string) ([]stri
 		recipients = append(recipients, own)
 	}
 	for key := range strings.SplitSeq(strings.Join(e.recipients, ","), ",") {
-		fields := strings.Fields(key)
-		key = strings.Join(fields[:min(len(fields), 2)], " ") // drop the comment of an SSH key
+		key = readers.Normalize(key)
 		if _, err := cli.ParseRecipient(key); err != nil {
 			return nil, cli.WithHint(err, recipientHint)
 		}

@@ -66,6 +66,7 @@ func WriteChanges(dir string, changes []FileChange) error {
 // replaceFile writes a file through a temporary file, and keeps the file's permissions.
 func replaceFile(root *os.Root, path string, data []byte) error {
 	temporary := path + ".jaco-new"
+	_ = root.Remove(temporary) // a commit may have put a symbolic link there
 	err := root.WriteFile(temporary, data, 0o644)
 	if info, missing := root.Stat(path); err == nil && missing == nil {
 		err = root.Chmod(temporary, info.Mode().Perm())

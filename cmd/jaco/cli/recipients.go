@@ -26,25 +26,32 @@ func ParseRecipient(key string) (age.Recipient, error) {
 	if recipients, err := age.ParseRecipients(strings.NewReader(key)); err == nil && len(recipients) == 1 {
 		return recipients[0], nil
 	}
-	if recipient, err := plugin.NewRecipient(key, plugin.NewTerminalUI(printPluginMessage, printPluginMessage)); err == nil {
+	if recipient, err := plugin.NewRecipient(key, PluginUI()); err == nil {
 		return recipient, nil
 	}
 	return nil, errRecipient
 }
 
+// PluginUI lets an age plugin talk to the user.
+func PluginUI() *plugin.ClientUI { return plugin.NewTerminalUI(printPluginMessage, printPluginMessage) }
+
 func printPluginMessage(format string, args ...any) {
 	fmt.Fprintln(os.Stderr, terminal.Sanitize(fmt.Sprintf(format, args...)))
 }
 
-// WrapDataKey returns a file's data key as an armored age file.
-func WrapDataKey(dataKey []byte, key string) (string, error) {
-	recipient, err := ParseRecipient(key)
-	if err != nil {
-		return "", err
+// WrapDataKey returns a file's data key, or another small secret, as an armored age file for the given keys.
+func WrapDataKey(dataKey []byte, keys ...string) (string, error) {
+	var recipients []age.Recipient
+	for _, key := range keys {
+		recipient, err := ParseRecipient(key)
+		if err != nil {
+			return "", err
+		}
+		recipients = append(recipients, recipient)
 	}
 	var out strings.Builder
 	armored := armor.NewWriter(&out)
-	w, err := age.Encrypt(armored, recipient)
+	w, err := age.Encrypt(armored, recipients...)
 	if err != nil {
 		return "", err
 	}

@@ -22,6 +22,9 @@ func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	for _, w := range p.Warnings {
 		fmt.Fprintln(out, "! "+terminal.HangingIndent(w, 2))
 	}
+	for _, s := range p.Secrets {
+		fmt.Fprintln(out, terminal.Sanitize("Readers of "+s.File+": "+strings.Join(s.Readers, ", ")))
+	}
 	if len(p.Refused) > 0 {
 		fmt.Fprintln(out, "\nRefused:")
 		for _, r := range p.Refused {

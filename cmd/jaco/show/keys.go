@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -63,11 +64,11 @@ func renderKeys(out io.Writer, st *status.Status, _ bool) error {
 
 func newRecipient(global *cli.Flags) *cobra.Command {
 	return &cobra.Command{
-		Use:   "recipient DEPLOYMENT|cluster",
+		Use:   "recipient DEPLOYMENT|cluster|cluster/backup",
 		Short: "Print the age recipient for encrypting secrets",
 		Long: `Print the age recipient (public key) for the secrets of a deployment, or of
-cluster.yaml. The deployment need not exist yet. List the recipient in .sops.yaml
-together with your own key, so that you can edit the secrets later.
+cluster.yaml or its section "backup". The deployment need not exist yet. You need
+the recipient only for sops and age, and not for "jaco bootstrap secret".
 
 Each deployment has its own recipient, and cannot decrypt secrets that were
 encrypted for another deployment. For one environment of a deployment, write
@@ -75,7 +76,7 @@ DEPLOYMENT@ENVIRONMENT, and ask the cluster that runs the environment.`,
 		Example: "  jaco status recipient shop\n  jaco status recipient shop@staging",
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cli.CheckUnitArgument(args[0]); err != nil {
+			if err := cli.CheckUnitArgument(args[0]); err != nil && args[0] != identity.BackupUnit {
 				return cli.Usagef("%v", err)
 			}
 			return cli.WithDeployment(cmd.Context(), global, &args[0], func(client *rpc.Client) error {

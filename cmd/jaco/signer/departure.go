@@ -5,20 +5,19 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"slices"
 	"strings"
 
-	"filippo.io/age/armor"
-
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -45,14 +44,16 @@ func readClusterFacts(ctx context.Context, global *cli.Flags) (facts clusterFact
 
 func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
 	r.printChanges()
+	r.printReaders()
+	r.printSkipped("Not changed")
 	r.printPolicySteps("Remove signer " + r.name)
+	r.printSecretsToChange(keys)
 	r.printSecretsStep("Remove " + r.name + " from the secrets")
 	r.printRemainingAccess(keys)
 	if len(r.policy.changes) > 0 {
 		r.printOutdated(facts)
 	}
 	r.printTokens(facts.status)
-	r.printSecretsToChange(keys)
 	r.step("Remove " + r.name + " from the git host, the nodes' SSH keys, your OIDC issuer and password files.\n" +
 		"   Root on a voter can read all secrets and backup passwords. If " + r.name + " had that access, see\n" +
 		"   docs/security/incidents.md#after-a-voter-was-compromised.")
@@ -66,15 +67,17 @@ func (r *signerReport) printRemainingAccess(keys readingKeys) {
 		if !isEdited && f.removalFlags(keys) != nil {
 			readable = append(readable, f.path)
 		}
-		strangers := slices.DeleteFunc(f.recipients(), func(key string) bool {
+		strangers := slices.DeleteFunc(f.holders(), func(key string) bool {
 			return keys.has(key) || slices.ContainsFunc(r.policy.before.Signers, func(s signing.Signer) bool { return r.policy.readingKeys(s.Name).has(key) })
 		})
-		if len(strangers) > 1 { // one is the deployment's own recipient
+		if isEdited {
+			unknown = append(unknown, slices.DeleteFunc(strangers, func(key string) bool { return r.secrets.deploymentKeys[key] })...)
+		} else if len(strangers) > 1 { // one is the deployment's own recipient
 			unknown = append(unknown, strangers...)
 		}
 	}
 	if len(readable) > 0 {
-		r.step("Someone who can decrypt the following files must run:", r.cleanupCommands(keys)...)
+		r.step("Delete the files that were not changed, or fix the cause. Then a reader of them must run:", r.cleanupCommands(keys)...)
 		r.list("   Until then, "+r.name+" can read every new value in:", readable)
 	}
 	if len(unknown) > 0 {
@@ -92,7 +95,7 @@ func (r *signerReport) cleanupCommands(keys readingKeys) (commands []string) {
 	for _, f := range r.secrets.files {
 		for _, key := range f.recipients() {
 			if keys.has(key) {
-				commands = append(commands, "jaco bootstrap signer remove "+r.name+" \\\n       --age "+status.ShellQuote(withoutKeyComment(key)))
+				commands = append(commands, "jaco bootstrap signer remove "+r.name+" \\\n       --age "+status.ShellQuote(readers.Normalize(key)))
 			}
 		}
 		if flags := f.removalFlags(readingKeys{signing: keys.signing}); slices.Contains(flags, "--rm-pgp") {
@@ -181,9 +184,10 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	if len(files)+len(readable)+len(others) == 0 {
 		return
 	}
-	r.step("Change the secrets that " + r.name + " could read. The old commits still contain them.")
-	r.list("   With `sops edit FILE`:", files)
-	r.list("   With age (docs/reference/cluster-yaml.md#encrypted-values):", readable)
+	r.step("Change the secrets that " + r.name + " could read. The old commits still contain them.\n" +
+		"   If you change them before you commit the secrets, each service restarts only once.")
+	r.list("   With `jaco bootstrap secret FILE [NAME]`:", files)
+	r.list("   With `jaco bootstrap secret cluster`, or `backup` for that section:", readable)
 	r.list("   These are not encrypted to "+r.name+". Change those that "+r.name+" wrote or knows:", others)
 	if len(files) > 0 {
 		fmt.Fprintf(r.out, "   For a database, first change the password in the database, and then its secret. The database\n"+
@@ -213,8 +217,7 @@ func clusterSecrets(clone fs.FS, keys readingKeys) (readable, others []string) {
 // mayDecrypt reports whether an age file may be encrypted to a person. The header identifies an SSH key by the first four
 // bytes of its fingerprint. An age key is anonymous, so any age key besides the cluster's may be the person's.
 func mayDecrypt(armored string, keys readingKeys) bool {
-	data, _ := io.ReadAll(armor.NewReader(strings.NewReader(armored))) // the header comes before any damage
-	header, _, _ := strings.Cut(string(data), "\n---")
+	header := secretfile.Header(armored)
 	all := slices.Clone(keys.signing)
 	for _, recipient := range keys.recipients {
 		parsed, _ := signing.ParseKeys([]byte(recipient)) // fails for an age key

@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
-
-// ageComment starts a line of a key file that records its owner's age key. Nodes ignore it as a comment.
-const ageComment = "# age: "
 
 // maxKeyFile limits how many bytes of a public key file are read.
 const maxKeyFile = 1 << 20
@@ -44,17 +42,11 @@ func readSignerKey(file, age string) (key signerKey, err error) {
 }
 
 func checkAgeFlag(value string) (string, error) {
-	recipient := withoutKeyComment(value)
+	recipient := readers.Normalize(value)
 	if _, err := cli.ParseRecipient(recipient); err != nil {
 		return "", cli.Usagef("%v", err)
 	}
 	return recipient, nil
-}
-
-// withoutKeyComment returns a recipient without the comment of an SSH key.
-func withoutKeyComment(recipient string) string {
-	fields := strings.Fields(recipient)
-	return strings.Join(fields[:min(len(fields), 2)], " ")
 }
 
 // fileName returns the path for the key in the repository.
@@ -68,8 +60,8 @@ func (k signerKey) fileName(signer string) string {
 // recordedAgeKeys returns the age keys in the comments of a key file.
 func recordedAgeKeys(material []byte) (recipients []string) {
 	for line := range strings.Lines(string(material)) {
-		if key, found := strings.CutPrefix(line, ageComment); found {
-			recipients = append(recipients, withoutKeyComment(key))
+		if key, found := strings.CutPrefix(line, signing.AgeKeyComment); found {
+			recipients = append(recipients, readers.Normalize(key))
 		}
 	}
 	return recipients
@@ -78,7 +70,7 @@ func recordedAgeKeys(material []byte) (recipients []string) {
 // sshRecipients returns the keys of a key file to which sops can encrypt.
 func sshRecipients(material []byte) (recipients []string) {
 	for line := range strings.Lines(string(material)) {
-		key := withoutKeyComment(line)
+		key := readers.Normalize(line)
 		if _, err := cli.ParseRecipient(key); err == nil {
 			recipients = append(recipients, key)
 		}
@@ -98,6 +90,6 @@ func (r readingKeys) has(key string) bool {
 	if parsed, err := signing.ParseKeys([]byte(key)); err == nil {
 		fingerprint = parsed[0].Fingerprint
 	}
-	return slices.Contains(r.recipients, withoutKeyComment(key)) ||
+	return slices.Contains(r.recipients, readers.Normalize(key)) ||
 		slices.ContainsFunc(r.signing, func(k signing.Key) bool { return k.Names(fingerprint) })
 }

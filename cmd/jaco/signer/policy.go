@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
@@ -117,14 +118,6 @@ func findSigner(trust *signing.Trust, name string) *signing.Signer {
 	return nil
 }
 
-// canSign reports whether a signer has a key that is neither revoked nor expired.
-func canSign(trust *signing.Trust, s *signing.Signer) bool {
-	return slices.ContainsFunc(s.Keys, func(k signing.Key) bool {
-		_, err := trust.KeySigner(k.Fingerprint, time.Now())
-		return err == nil
-	})
-}
-
 // ownerOf returns the signer who has a key, or "".
 func ownerOf(trust *signing.Trust, fingerprint string) string {
 	for _, s := range trust.Signers {
@@ -163,7 +156,7 @@ func (p *policyEdit) add(name string, key signerKey, root bool) (err error) {
 			return err
 		}
 	}
-	if !canSign(p.after, findSigner(p.after, name)) {
+	if !readers.CanSign(p.after, findSigner(p.after, name), time.Now()) {
 		return refuseEdit("the key of "+name+" is revoked or has expired", "Ask for a new key.")
 	}
 	return nil
@@ -179,7 +172,7 @@ func (p *policyEdit) addEntry(name string, key signerKey) ([]byte, error) {
 		file.IsNew = false
 	}
 	if key.age != "" {
-		file.Data = slices.Concat(file.Data, []byte(ageComment+key.age+"\n"))
+		file.Data = slices.Concat(file.Data, []byte(signing.AgeKeyComment+key.age+"\n"))
 	}
 	p.changes = append(p.changes, file)
 	text, err := composeedit.AddSigner(p.text, name, file.Path)
@@ -192,7 +185,7 @@ func (p *policyEdit) addEntry(name string, key signerKey) ([]byte, error) {
 // recordAgeKey appends an age key to an existing signer's key file, so that a removal finds it.
 func (p *policyEdit) recordAgeKey(name, age string) {
 	if files := p.ownKeyFiles(name); age != "" && len(files) > 0 && !p.readingKeys(name).has(age) {
-		data := strings.TrimSpace(string(p.keyFiles[files[0]])) + "\n" + ageComment + age + "\n"
+		data := strings.TrimSpace(string(p.keyFiles[files[0]])) + "\n" + signing.AgeKeyComment + age + "\n"
 		p.changes = append(p.changes, cli.FileChange{Path: files[0], Data: []byte(data)})
 	}
 }
@@ -210,10 +203,7 @@ func (p *policyEdit) ownKeyFiles(name string) (paths []string) {
 // readingKeys returns an existing signer's signing keys and recorded age keys.
 func (p *policyEdit) readingKeys(name string) (keys readingKeys) {
 	if s := findSigner(p.before, name); s != nil {
-		keys.signing = s.Keys
-	}
-	for _, path := range p.ownKeyFiles(name) {
-		keys.recipients = append(keys.recipients, recordedAgeKeys(p.keyFiles[path])...)
+		keys = readingKeys{signing: s.Keys, recipients: slices.Clone(s.AgeKeys)}
 	}
 	return keys
 }
@@ -273,7 +263,7 @@ func (p *policyEdit) checkQuorumWithout(q composeedit.Quorum, name string) (prob
 		switch eligible := slices.Contains(listed, s.Name) || listed == nil && s.Class == signing.Person; {
 		case eligible && s.Name == name:
 			isEligible = true
-		case eligible && canSign(p.before, s):
+		case eligible && readers.CanSign(p.before, s, time.Now()):
 			left++
 		}
 	}

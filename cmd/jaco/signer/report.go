@@ -3,15 +3,18 @@ package signer
 import (
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -86,10 +89,9 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 	case n > 0:
 		fmt.Fprintf(r.out, "%s can now read %d more encrypted %s.\n", name, n, cluster.OneOrMany(n, "file", "files"))
 	}
-	r.list("Not shared, because "+name+" may not approve them:", r.secrets.skipped[skipNotApprover])
-	r.list("Not shared, because you cannot decrypt them. Someone who can must run this command too:", r.secrets.skipped[skipUnreadable])
-	r.list("Not shared, because they have other keys than age. Use `sops rotate -i --add-age KEY FILE`:",
-		slices.Concat(r.secrets.skipped[skipOtherKeys], r.secrets.unparsed))
+	r.printReaders()
+	r.printSkipped("Not shared")
+	r.list("Not shared, because JACO cannot read its form of SOPS. Use `sops rotate -i --add-age KEY FILE`:", r.secrets.unparsed)
 
 	isNew := findSigner(r.policy.inForce.Trust, name) == nil
 	if isNew {
@@ -105,6 +107,33 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 	if isNew {
 		r.step("Once the policy is in force, issue a read token for "+name+" on a node:",
 			fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --ttl 8760h", name))
+	}
+}
+
+// printReaders lists the people and keys that can read each edited file.
+func (r *signerReport) printReaders() {
+	var lines []string
+	for _, c := range r.secrets.changes {
+		parsed, err := sops.Parse(c.Path, c.Data)
+		if err != nil { // .sops.yaml
+			continue
+		}
+		var names []string
+		for _, key := range readers.Listed(parsed) {
+			if !r.secrets.deploymentKeys[key] {
+				names = append(names, readers.Name(key, r.policy.after))
+			}
+		}
+		slices.Sort(names)
+		lines = append(lines, c.Path+": "+strings.Join(slices.Compact(names), ", "))
+	}
+	r.list("Readers, besides each file's deployment:", lines)
+}
+
+// printSkipped lists the encrypted files that were not changed, by reason.
+func (r *signerReport) printSkipped(verb string) {
+	for _, reason := range slices.Sorted(maps.Keys(r.secrets.skipped)) {
+		r.list(verb+", because "+string(reason)+":", r.secrets.skipped[reason])
 	}
 }
 
@@ -181,7 +210,7 @@ func (r *signerReport) printSecretsStep(subject string) {
 	}
 	command := fmt.Sprintf("git commit -S -m %q \\\n       %s && git push", subject, strings.Join(paths, " \\\n       "))
 	r.step("Commit the secrets. The commit needs the usual approvals of their deployments:", command)
-	r.list("   These services restart, with the same values, because their encrypted files change:", r.restarts)
+	r.list("   These services restart, even with the same values, because their encrypted files change:", r.restarts)
 	if len(r.restarts) == 0 {
 		fmt.Fprintln(r.out, "   No service restarts.")
 	} else {

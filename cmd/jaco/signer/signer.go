@@ -11,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 )
 
 // signerFlags holds the flags of "jaco bootstrap signer add" and "remove".
@@ -35,9 +37,9 @@ func Command(global *cli.Flags) *cobra.Command {
 		Long: `Add a person's public SSH or OpenPGP key to keys/ and trust.yaml in your clone,
 and print the commands that commit the edits.
 
-The person also gets access to the encrypted files that you can read and that
-they may approve. This needs sops and your private key. For an existing signer,
-the command adds only the missing access.`,
+The person also gets access to the approved encrypted files that you can read and
+that they may approve. This needs a node, sops and your private key. For an
+existing signer, the command adds only the missing access.`,
 		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…",
 		Args:    cli.UsageArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,7 +52,8 @@ the command adds only the missing access.`,
 		Use:   "remove NAME",
 		Short: "Write the edits that remove a colleague",
 		Long: `Remove a signer from keys/, trust.yaml and .sops.yaml in your clone, and encrypt
-their secrets with new data keys. This needs sops and your private key.
+their approved secrets with new data keys. This needs a node, sops and your
+private key.
 
 The command prints how to commit the edits, the services that restart, the
 tokens to revoke and the secrets to change.`,
@@ -86,12 +89,15 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 		return err
 	}
 	recipients := policy.recipientsOf(name, key)
-	if !flags.noSecrets && len(recipients) > 0 {
-		if policy.inForce.Unverified != nil && len(secrets.files) > 0 {
-			return refuseEdit("cannot share secrets: "+policy.inForce.Doubt(),
-				"Approve or revert that policy first; `jaco audit review trust` shows it. To change only the trust policy, add --no-secrets.")
-		}
-		if err := secrets.share(ctx, recipients, func(file string) bool { return mayApprove(policy.after, name, file) }); err != nil {
+	if !flags.noSecrets && len(recipients) > 0 && len(secrets.files) > 0 {
+		err := withCluster(ctx, global, policy.dir, func(cluster *secretfile.Cluster) error {
+			if cluster.Trust.Digest != policy.before.Digest {
+				return refuseEdit("cannot share secrets, because this clone's trust policy is not the policy in force",
+					"Approve or revert that policy first; `jaco audit review trust` shows it.\n"+noSecretsHint)
+			}
+			return secrets.share(ctx, cluster, recipients, func(file string) bool { return mayApprove(policy.after, name, file) })
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -126,10 +132,14 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 	if err != nil {
 		return err
 	}
-	if !flags.noSecrets {
-		if err := secrets.withdraw(ctx, keys); err != nil {
-			return err
-		}
+	if !flags.noSecrets && secrets.listsAny(keys) {
+		err = withCluster(ctx, global, policy.dir, func(cluster *secretfile.Cluster) error { return secrets.withdraw(ctx, cluster, keys) })
+	}
+	if !flags.noSecrets && err == nil {
+		err = secrets.withdrawFromConfigs(keys)
+	}
+	if err != nil {
+		return err
 	}
 	report, err := applySignerEdits(ctx, out, name, policy, secrets)
 	if err != nil {
@@ -139,13 +149,37 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 	return nil
 }
 
+const noSecretsHint = "To change only the trust policy, add --no-secrets."
+
+// withCluster calls edit with the state of the cluster, which decides whether a file may be decrypted for others.
+func withCluster(ctx context.Context, global *cli.Flags, dir string, edit func(*secretfile.Cluster) error) error {
+	repo, err := cli.OpenClone(ctx, dir, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = repo.Close() }() // it is only read
+	isOpen := false
+	err = cli.WithClient(global, func(client *rpc.Client) error {
+		cluster, err := secretfile.OpenCluster(ctx, client, repo)
+		if isOpen = err == nil; !isOpen {
+			return err
+		}
+		return edit(cluster)
+	})
+	if err != nil && !isOpen {
+		return refuseEdit("only a node can check the encrypted files: "+err.Error(), "Run the command where `jaco status` works. "+noSecretsHint)
+	}
+	return err
+}
+
 // applySignerEdits writes all files or none, and returns the report about them.
 func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
-	before := secrets.compileAffected(ctx)
+	folders := secrets.folders(policy.before)
+	before := secretfile.Compile(ctx, policy.dir, folders...)
 	if err := cli.WriteChanges(policy.dir, slices.Concat(policy.changes, secrets.changes)); err != nil {
 		return nil, err
 	}
-	restarts := replacedServices(before, secrets.compileAffected(ctx))
+	restarts := before.Replaced(secretfile.Compile(ctx, policy.dir, folders...))
 	return &signerReport{out: out, name: name, policy: policy, secrets: secrets, restarts: restarts}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // jobProfile keeps `docker compose up` from starting a job.
@@ -26,6 +27,10 @@ type composeFile struct {
 	*project
 	in                         *Input
 	entries, volumes, networks mapping
+}
+
+func (f *composeFile) decrypt(file desired.EncryptedFile) (*sops.Plaintext, error) {
+	return f.in.Decrypt(f.name, file)
 }
 
 // writeComposeFile adds the compose file, and the files that it mounts, to p.files.
@@ -113,7 +118,7 @@ func (f *composeFile) formatSlot(s *service, slot int) (out mapping, err error) 
 	if c.Hostname, c.Environment, err = s.Expand(task); err != nil {
 		return out, err
 	}
-	secrets, err := resolveSecrets(f.in, &c)
+	secrets, err := resolveSecrets(f.decrypt, &c)
 	if err != nil {
 		return out, err
 	}

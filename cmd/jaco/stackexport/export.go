@@ -25,8 +25,8 @@ type Input struct {
 	Status *status.Status
 	// Revisions reads the revisions that Status names.
 	Revisions fleet.Cluster
-	// Decrypt decrypts a file with the user's key.
-	Decrypt func(desired.EncryptedFile) (*sops.Plaintext, error)
+	// Decrypt decrypts a file of a deployment with the user's key.
+	Decrypt func(deployment string, file desired.EncryptedFile) (*sops.Plaintext, error)
 	// SharedNetworks are the networks of cluster.yaml.
 	SharedNetworks []desired.SharedNetwork
 	// ID distinguishes the marker volumes from those of other exports. It has only letters and digits.

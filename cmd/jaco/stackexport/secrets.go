@@ -5,17 +5,21 @@ import (
 	"maps"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
 )
+
+// decryptFunc decrypts the files of one deployment.
+type decryptFunc func(desired.EncryptedFile) (*sops.Plaintext, error)
 
 // resolveSecrets inserts the encrypted variables into the container's environment, commands and labels, in
 // the same order as a node. It returns the content of each element of c.Secrets.
-func resolveSecrets(in *Input, c *desired.Container) (contents []string, err error) {
+func resolveSecrets(decrypt decryptFunc, c *desired.Container) (contents []string, err error) {
 	environment, variables := map[string]string{}, map[string]string{}
 	maps.Copy(environment, c.Environment)
-	if err := addVariables(in, environment, c.SecretEnvironment); err != nil {
+	if err := addVariables(decrypt, environment, c.SecretEnvironment); err != nil {
 		return nil, err
 	}
-	if err := addVariables(in, variables, c.SecretSources); err != nil {
+	if err := addVariables(decrypt, variables, c.SecretSources); err != nil {
 		return nil, err
 	}
 	for name, text := range c.SecretValues {
@@ -25,7 +29,7 @@ func resolveSecrets(in *Input, c *desired.Container) (contents []string, err err
 	}
 	c.Environment = environment
 	for i := range c.Secrets {
-		content, err := readSecret(in, &c.Secrets[i], variables)
+		content, err := readSecret(decrypt, &c.Secrets[i], variables)
 		if err != nil {
 			return nil, err
 		}
@@ -35,9 +39,9 @@ func resolveSecrets(in *Input, c *desired.Container) (contents []string, err err
 }
 
 // addVariables adds the listed variables of encrypted files to a map.
-func addVariables(in *Input, to map[string]string, files []desired.SecretEnvironment) error {
+func addVariables(decrypt decryptFunc, to map[string]string, files []desired.SecretEnvironment) error {
 	for _, f := range files {
-		plain, err := in.Decrypt(f.File)
+		plain, err := decrypt(f.File)
 		if err != nil {
 			return err
 		}
@@ -52,11 +56,11 @@ func addVariables(in *Input, to map[string]string, files []desired.SecretEnviron
 	return nil
 }
 
-func readSecret(in *Input, s *desired.Secret, variables map[string]string) (string, error) {
+func readSecret(decrypt decryptFunc, s *desired.Secret, variables map[string]string) (string, error) {
 	if s.Value != nil {
 		return s.Value.Resolve(variables)
 	}
-	plain, err := in.Decrypt(s.File)
+	plain, err := decrypt(s.File)
 	if err != nil {
 		return "", err
 	}

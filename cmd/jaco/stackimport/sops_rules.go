@@ -12,11 +12,12 @@ import (
 
 	yaml "go.yaml.in/yaml/v3"
 
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 )
 
 // SOPSFile is the configuration of the program sops, at the root of the fleet repository.
-const SOPSFile = ".sops.yaml"
+const SOPSFile = readers.ConfigFile
 
 // sopsRule is an entry of creation_rules.
 type sopsRule struct {

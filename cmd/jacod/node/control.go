@@ -67,6 +67,7 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 		soft := syncer.Status()
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
 		input.Soft.NearLimits, input.Soft.IgnoredTags = soft.NearLimits, m.repo.IgnoredTags()
+		input.Soft.SOPSWarnings = soft.HeadWarnings
 	}
 	return input
 }

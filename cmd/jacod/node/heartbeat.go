@@ -276,6 +276,7 @@ func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 	}
 	if m.term.Load() == nil {
 		hb.IgnoredTags = m.repo.IgnoredTags().OfWaitingChanges()
+		hb.SOPSWarnings = m.repo.SOPSWarnings()
 	}
 	hb.Images = m.prefetch.Load()
 	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(knownRound), m.feed.Traffic()

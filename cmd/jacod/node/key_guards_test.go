@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,6 +68,33 @@ func TestNodeKeepsBackupSecretsFromRegistries(t *testing.T) {
 	if plaintext, err := m.secrets.Decrypt(t.Context(), credential); string(plaintext) != "credential" {
 		t.Errorf("the credential for a backup: %q, %v", plaintext, err)
 	}
+	n.stop(t)
+}
+
+// TestBackupRecipientServesOnlyBackups uses a credential in another section, after its target was removed.
+func TestBackupRecipientServesOnlyBackups(t *testing.T) {
+	n, policy, push := startWithRepository(t)
+	recipient := rig.Must[string](t)(n.client.Recipient(t.Context(), identity.BackupUnit))
+	secret := rig.Must[string](t)(stage.Encrypt(recipient, []byte("s3cr3t")))
+	push(map[string]string{"trust.yaml": policy})
+	push(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {main: {path: /backups, password: %q}}}\n", secret)})
+	m := n.daemon.member.Load()
+	view := m.verifier.View()
+	if passwords, err := m.secrets.TargetPasswords(t.Context(), &view.Cluster.Backup.Targets[0]); err != nil || passwords[0] != "s3cr3t" {
+		t.Errorf("the target has the passwords %q, and the error %v", passwords, err)
+	}
+	if fields := m.secrets.Undecryptable(m.state.Read(), view); len(fields) > 0 {
+		t.Errorf("undecryptable: %q", fields)
+	}
+
+	push(map[string]string{"cluster.yaml": "{}\n", "docs/.sops.yaml": "creation_rules: [{age: '" + recipient + "'}]\n"})
+	if _, err := m.secrets.Units.Decrypt(t.Context(), secret); !errors.Is(err, identity.ErrWrongRecipient) {
+		t.Errorf("the secret as a registry password: error %v, want a refusal", err)
+	}
+	n.eventually(t, "a warning about the unknown key in .sops.yaml", func() bool {
+		st, err := n.client.Status(t.Context())
+		return err == nil && strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), recipient)
+	})
 	n.stop(t)
 }
 

@@ -216,7 +216,7 @@ func (m *member) openServices() {
 	m.repo = reposync.New(reposync.Deps{
 		Node: m.info.Node, DataDir: m.config.DataDir, PollOnly: m.machine.PollOnly, State: m.state, Objects: m.objects, Verifier: m.verifier,
 		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, LeaderStatus: m.leaderStatus,
-		CheckReplay: m.replay.check, Clock: m.clock, Logger: m.logger,
+		Recipients: m.secrets, CheckReplay: m.replay.check, Clock: m.clock, Logger: m.logger,
 	})
 }
 

@@ -62,9 +62,9 @@ func (a controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte,
 func (a controlService) planKey(ctx context.Context, unit string) (preview.Key, error) {
 	private, err := a.member.secrets.DeriveUnitKey(unit)
 	if err != nil {
-		recipient, err := a.member.secrets.Recipient(ctx, unit)
+		recipient, err := a.member.secrets.Recipient(ctx, rpc.RecipientQuery{Unit: unit})
 		meta := a.member.state.Read().Meta()
-		return preview.Key{Recipient: recipient, EarlierUnknown: meta != nil && meta.Keys.Secret.OldValid}, err
+		return preview.Key{Recipient: recipient.Key, EarlierUnknown: meta != nil && meta.Keys.Secret.OldValid}, err
 	}
 	key := preview.Key{Recipient: private.Recipient(), Opens: func(armored string) bool {
 		_, err := private.Open(armored)

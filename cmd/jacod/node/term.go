@@ -159,6 +159,7 @@ func (t *term) status() *liveness.LeaderStatus {
 	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
 	t.addSyncStatus(status)
 	status.IgnoredTags = m.repo.IgnoredTags()
+	status.SOPSWarnings = m.repo.SOPSWarnings()
 	return status
 }
 

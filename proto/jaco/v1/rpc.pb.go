@@ -2483,8 +2483,11 @@ func (x *PositionResponse) GetPositionJson() []byte {
 
 type RecipientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A deployment's name, or "cluster".
-	Unit          string `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
+	// A deployment's name, "cluster" or "cluster/backup".
+	Unit string `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
+	// An optional SOPS file that the node tries to decrypt.
+	FileName      string `protobuf:"bytes,2,opt,name=file_name,json=fileName,proto3" json:"file_name,omitempty"`
+	File          []byte `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2526,10 +2529,29 @@ func (x *RecipientRequest) GetUnit() string {
 	return ""
 }
 
+func (x *RecipientRequest) GetFileName() string {
+	if x != nil {
+		return x.FileName
+	}
+	return ""
+}
+
+func (x *RecipientRequest) GetFile() []byte {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
 type RecipientResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An age recipient.
-	Recipient     string `protobuf:"bytes,1,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	Recipient string `protobuf:"bytes,1,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	// The recipients that a rotation of the cluster secret is replacing.
+	Earlier []string `protobuf:"bytes,2,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	// Whether the node has tried to decrypt the file, and whether that has succeeded.
+	Checked       bool `protobuf:"varint,3,opt,name=checked,proto3" json:"checked,omitempty"`
+	Opens         bool `protobuf:"varint,4,opt,name=opens,proto3" json:"opens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2569,6 +2591,27 @@ func (x *RecipientResponse) GetRecipient() string {
 		return x.Recipient
 	}
 	return ""
+}
+
+func (x *RecipientResponse) GetEarlier() []string {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+func (x *RecipientResponse) GetChecked() bool {
+	if x != nil {
+		return x.Checked
+	}
+	return false
+}
+
+func (x *RecipientResponse) GetOpens() bool {
+	if x != nil {
+		return x.Opens
+	}
+	return false
 }
 
 type UnitKeyRequest struct {
@@ -2673,7 +2716,9 @@ func (x *UnitKeyResponse) GetGeneration() uint32 {
 type DecryptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An ASCII-armored age file, exactly as written in cluster.yaml.
-	Encrypted     string `protobuf:"bytes,1,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	Encrypted string `protobuf:"bytes,1,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	// Set if the caller uses the value as the credential of a backup target.
+	ForBackups    bool `protobuf:"varint,2,opt,name=for_backups,json=forBackups,proto3" json:"for_backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2713,6 +2758,13 @@ func (x *DecryptRequest) GetEncrypted() string {
 		return x.Encrypted
 	}
 	return ""
+}
+
+func (x *DecryptRequest) GetForBackups() bool {
+	if x != nil {
+		return x.ForBackups
+	}
+	return false
 }
 
 type DecryptResponse struct {
@@ -6098,20 +6150,27 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\areceipt\x18\x01 \x01(\tR\areceipt\"\x11\n" +
 	"\x0fPositionRequest\"7\n" +
 	"\x10PositionResponse\x12#\n" +
-	"\rposition_json\x18\x01 \x01(\fR\fpositionJson\"&\n" +
+	"\rposition_json\x18\x01 \x01(\fR\fpositionJson\"W\n" +
 	"\x10RecipientRequest\x12\x12\n" +
-	"\x04unit\x18\x01 \x01(\tR\x04unit\"1\n" +
+	"\x04unit\x18\x01 \x01(\tR\x04unit\x12\x1b\n" +
+	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x12\n" +
+	"\x04file\x18\x03 \x01(\fR\x04file\"{\n" +
 	"\x11RecipientResponse\x12\x1c\n" +
-	"\trecipient\x18\x01 \x01(\tR\trecipient\"$\n" +
+	"\trecipient\x18\x01 \x01(\tR\trecipient\x12\x18\n" +
+	"\aearlier\x18\x02 \x03(\tR\aearlier\x12\x18\n" +
+	"\achecked\x18\x03 \x01(\bR\achecked\x12\x14\n" +
+	"\x05opens\x18\x04 \x01(\bR\x05opens\"$\n" +
 	"\x0eUnitKeyRequest\x12\x12\n" +
 	"\x04unit\x18\x01 \x01(\tR\x04unit\"M\n" +
 	"\x0fUnitKeyResponse\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\".\n" +
+	"generation\"O\n" +
 	"\x0eDecryptRequest\x12\x1c\n" +
-	"\tencrypted\x18\x01 \x01(\tR\tencrypted\"/\n" +
+	"\tencrypted\x18\x01 \x01(\tR\tencrypted\x12\x1f\n" +
+	"\vfor_backups\x18\x02 \x01(\bR\n" +
+	"forBackups\"/\n" +
 	"\x0fDecryptResponse\x12\x1c\n" +
 	"\tplaintext\x18\x01 \x01(\fR\tplaintext\"T\n" +
 	"\x1aRepositoryPasswordsRequest\x12\x16\n" +

@@ -121,7 +121,7 @@ backup:
 	_, err := peers.UnitKey(ctx, voter.Name(), identity.ClusterUnit)
 	wantForbidden("the identity of cluster.yaml", err)
 	for name, encrypted := range map[string]string{"the target's password": password, "the registry's password": registry} {
-		_, err := peers.Decrypt(ctx, voter.Name(), encrypted)
+		_, err := peers.Decrypt(ctx, voter.Name(), rpc.ClusterValue{Encrypted: encrypted, ForBackups: true})
 		wantForbidden(name, err)
 	}
 	own := rig.Must[[]string](t)(peers.RepositoryPasswords(ctx, voter.Name(), verified.BackupRepository{Target: "nas", Deployment: "shop"}))

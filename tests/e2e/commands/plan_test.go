@@ -126,18 +126,26 @@ func checkConfig(f *fleet) {
 	}
 }
 
-// checkRecipient changes each secret, and reads it in the container.
-func checkRecipient(f *fleet) {
+func checkRecipient(f *fleet) { checkNewTokens(f, "the new token of ", f.writeSecret) }
+
+func checkSecret(f *fleet) {
+	checkNewTokens(f, "the next token of ", func(folder, name, value string) {
+		f.wantText(f.run(f.alice, "printf %s '"+value+"' | jaco bootstrap secret "+folder+"/token.sops.txt"), "Readers: "+name+", alice")
+	})
+}
+
+// checkNewTokens writes a new secret for each shop, which its container must get.
+func checkNewTokens(f *fleet, prefix string, write func(folder, name, value string)) {
 	for _, unit := range f.shops() {
 		folder := "deployments/shop"
 		if _, environment, found := strings.Cut(f.name(unit), "@"); found {
 			folder += "/env/" + environment
 		}
-		f.writeSecret(folder, f.name(unit), "the new token of "+unit)
+		write(folder, f.name(unit), prefix+unit)
 	}
 	f.land()
 	for _, unit := range f.shops() {
-		if got := f.readFile(f.containers()[unit+"/web"].path("/run/secrets/token")); got != "the new token of "+unit {
+		if got := f.readFile(f.containers()[unit+"/web"].path("/run/secrets/token")); got != prefix+unit {
 			f.t.Errorf("%s has the secret %q", unit, got)
 		}
 	}

@@ -51,6 +51,7 @@ var table = []row{
 	{command: "status", form: "patch", check: checkStatusPatch},
 	{command: "status", form: "named patch", check: checkNamedPatch},
 	{command: "status recipient", check: checkRecipient},
+	{command: "bootstrap secret", check: checkSecret},
 	{command: "bootstrap signer add", check: checkSignerAdd},
 	{command: "bootstrap signer remove", check: checkSignerRemove},
 	{command: "bootstrap restore volume", check: checkRestoreVolume},

@@ -51,12 +51,12 @@ func addAndRemoveColleague(m *month) {
 		m.t.Errorf("carol can still decrypt the shop's secrets:\n%s", out)
 	}
 
-	// The list ends with the secrets. The plan stops alice from changing only the database's variable.
+	// The list also has the secrets. The plan stops alice from changing only the database's variable.
 	file := regexp.MustCompile(`(deployments/` + m.database.name + `/\S+): DB_PASSWORD`).FindStringSubmatch(removed)
 	if file == nil {
 		m.t.Fatalf("the list lacks the database's password:\n%s", removed)
 	}
-	plan := m.alice.Run("sops set " + file[1] + ` '["DB_PASSWORD"]' '"changed"' && jaco status plan && git restore deployments`)
+	plan := m.alice.Run("echo changed | jaco bootstrap secret " + file[1] + " DB_PASSWORD && jaco status plan && git restore deployments")
 	m.wantText(strings.Join(strings.Fields(plan), " "), "does not change the password of an existing database")
 }
 

@@ -36,7 +36,8 @@ func backUpFolder(m *month) {
 	m.mustPrint("jaco status backups", row+` +- +no backup`)
 	before := m.Started("shop")
 
-	m.openYAML("cluster.yaml").set("backup", fmt.Sprintf(`{targets: {nas: {path: %s/nas}}, cluster: {schedule: "*/30 * * * *"}}`, m.Rig.Dir))
+	m.openYAML("cluster.yaml").set("backup", fmt.Sprintf(`{targets: {nas: {path: %s/nas, password: %q}}, cluster: {schedule: "*/30 * * * *"}}`,
+		m.Rig.Dir, m.alice.Run("echo the password of the backups | jaco bootstrap secret backup 2>/dev/null")))
 	m.openYAML(m.shop.file("compose.yaml")).set("services.db.volumes",
 		"- type: bind\n  source: ./data\n  target: /data\n  x-jaco-backup:"+strings.ReplaceAll(databaseBackup, "\n", "\n    "))
 	m.pushAllApproved("Back up the database")
@@ -197,13 +198,14 @@ func splitStack(m *month) {
 }
 
 // moveDatabaseFiles moves the database's service and volume from the shop's files to a new deployment. It then
-// fixes the plan's refusals as the plan advises, and pushes only trust.yaml.
+// fixes the plan's refusal as the plan advises, and pushes only trust.yaml.
 func moveDatabaseFiles(m *month, to *deployment) {
 	m.Check(m.Repo.Write(map[string]string{
 		to.file("jaco.yaml"):    "environment: [secrets.sops.env]\n",
 		to.file("compose.yaml"): "services:\n  db: {}\nvolumes:\n  data: {}\nnetworks:\n  proxy: {external: true}\n",
 	}))
-	m.alice.Run("cp " + m.shop.ownFile("secrets.sops.env") + " " + to.file(""))
+	m.alice.Run("jaco bootstrap secret --show " + m.shop.ownFile("secrets.sops.env") + " DB_PASSWORD |" +
+		" jaco bootstrap secret " + to.file("secrets.sops.env") + " DB_PASSWORD")
 	old, compose := m.openYAML(m.shop.file("compose.yaml")), m.openYAML(to.file("compose.yaml"))
 	old.cut("services.web.depends_on")
 	compose.set("services.db", old.cut("services.db"))
@@ -216,7 +218,6 @@ func moveDatabaseFiles(m *month, to *deployment) {
 	entry := m.mustPrint(refusedPlan, `\{deployment: shopdb, .*\]\}`)[0]
 	m.edit("trust.yaml", `(?m)^allow:`, "$0\n  - "+entry)
 	m.pushTrust("Grant privileges to the database")
-	m.alice.Run(m.mustPrint(refusedPlan, `sops rotate .*`)[0])
 }
 
 // replaceServer destroys the database's machine, joins a new machine under the old name, and follows status.

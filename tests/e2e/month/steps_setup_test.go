@@ -21,7 +21,7 @@ func addTeam(m *month) {
 	m.edit("trust.yaml", `approvals: 1}`, "approvals: 2}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, bob], approvals: 1}")
 	m.runPrinted(m.alice, added, "git ")
 	m.approveEverything(m.bob) // the running revisions have only alice's approval
-	m.bob.Run("git pull -q --ff-only && EDITOR='sed -i $aNOTE=1' sops edit deployments/shop/*.sops.env && git restore deployments")
+	m.bob.Run("git pull -q --ff-only && echo 1 | jaco bootstrap secret deployments/shop/secrets.sops.env NOTE && git restore deployments")
 
 	for _, s := range []*site{m.shop, m.blog} {
 		m.edit(s.file("compose.yaml"), `\$\{WEB_TAG\}`, "$0\n    x-jaco-update: {tag: set}")

@@ -28,7 +28,7 @@ func TestPlanCatchesWhatCanNeverRun(t *testing.T) {
 	}))
 	wantRefused("sops rotate --in-place --add-age " + recipient("staging") + " " + secret)
 	s.Check(s.Repo.Write(map[string]string{secret: `{"password": "a"}`}))
-	wantRefused("encrypt --in-place")
+	wantRefused("jaco bootstrap secret")
 	s.Check(s.Repo.Write(map[string]string{secret: stage.SecretFile(t, recipient("staging"), map[string]string{"password": "a"})}))
 	plan(t, s, 0)
 

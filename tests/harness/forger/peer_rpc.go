@@ -129,7 +129,9 @@ func (liar) Usage(context.Context, string) (*status.Usage, error) { return nil, 
 func (liar) Segment(context.Context, cluster.Segment) ([]byte, error) { return nil, errSilent }
 
 // Recipient implements rpc.PeerSecrets.
-func (liar) Recipient(context.Context, string) (string, error) { return "", errSilent }
+func (liar) Recipient(context.Context, rpc.RecipientQuery) (rpc.Recipient, error) {
+	return rpc.Recipient{}, errSilent
+}
 
 // UnitKey implements rpc.PeerSecrets.
 func (liar) UnitKey(context.Context, string, string) (*identity.UnitKey, error) {

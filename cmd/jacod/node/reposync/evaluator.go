@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
@@ -19,6 +20,7 @@ type Evaluator struct {
 	// needsNewClaim reports whether the last claim (the log entry that states that a commit is
 	// approved) must be proposed again. The field may be nil.
 	needsNewClaim func() bool
+	recipients    rpc.Recipients // may be nil
 }
 
 // Evaluate implements gitsync.Judge. It records the git objects that verification reads, because

@@ -29,16 +29,17 @@ import (
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Node      string // this node's name
-	DataDir   string
-	PollOnly  bool // file change notifications are unavailable
-	State     *cluster.State
-	Objects   signing.Source // the git objects in the raft log
-	Verifier  *verifier.Verifier
-	Identity  *identity.Identity
-	Consensus *consensus.Consensus
-	Peers     *rpc.Peers
-	RaftLog   *raftlog.Client
+	Node       string // this node's name
+	DataDir    string
+	PollOnly   bool // file change notifications are unavailable
+	State      *cluster.State
+	Objects    signing.Source // the git objects in the raft log
+	Verifier   *verifier.Verifier
+	Identity   *identity.Identity
+	Consensus  *consensus.Consensus
+	Peers      *rpc.Peers
+	RaftLog    *raftlog.Client
+	Recipients rpc.Recipients
 	// LeaderStatus returns the named leader's soft state, or nil if the leader does not respond.
 	LeaderStatus func(leader string) *liveness.LeaderStatus
 	// CheckReplay returns an error if a tag that was signed at the given time may have taken effect before this
@@ -113,7 +114,7 @@ func (s *Service) syncRepository(ctx context.Context, repository gitsync.Reposit
 	settings.Logger = s.Logger.With("component", "sync")
 	settings.Partial, settings.Accepted, settings.Stored = true, s.acceptedCommit, s.Objects
 	settings.Interval, settings.PollOnly = s.syncInterval, s.PollOnly
-	syncer, err := gitsync.New(settings, Evaluator{s.Verifier, s.misdated}, &syncLog{Service: s, refusals: map[string]*rate.Limiter{}})
+	syncer, err := gitsync.New(settings, Evaluator{s.Verifier, s.misdated, s.Recipients}, &syncLog{Service: s, refusals: map[string]*rate.Limiter{}})
 	if err != nil {
 		return err
 	}

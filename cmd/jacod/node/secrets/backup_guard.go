@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// This file keeps backup secrets from leaking through other sections of cluster.yaml. All values in
-// cluster.yaml are encrypted to the same key. Suppose a signer may change the registries or
+// This file keeps backup secrets from leaking through other sections of cluster.yaml. It concerns
+// the secrets that are encrypted to the key of the whole file, and not to identity.BackupUnit. Suppose a signer may change the registries or
 // notifications section, but not the backup section. That signer could copy an encrypted backup
 // secret into their section, and the cluster would send the plaintext to the signer's server.
 
@@ -23,7 +23,15 @@ var ErrBackupSecretReused = errors.New("this secret is also used in the backup s
 // guardedBackupSecrets returns the encrypted credentials and passwords of the backup targets. It
 // returns nil unless the view forbids their use in other sections of cluster.yaml.
 func guardedBackupSecrets(view *verified.View) (credentials, passwords []string) {
-	if view == nil || !view.GuardBackupSecrets || view.Cluster.Backup == nil {
+	if view == nil || !view.GuardBackupSecrets {
+		return nil, nil
+	}
+	return backupSecrets(view)
+}
+
+// backupSecrets returns the encrypted credentials and passwords of the backup targets.
+func backupSecrets(view *verified.View) (credentials, passwords []string) {
+	if view == nil || view.Cluster.Backup == nil {
 		return nil, nil
 	}
 	for _, t := range view.Cluster.Backup.Targets {

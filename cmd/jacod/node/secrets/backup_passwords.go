@@ -35,7 +35,7 @@ func (s *Keeper) TargetPasswords(ctx context.Context, t *desired.BackupTarget) (
 	}
 	passwords := defaults[:1:1]
 	if t.Password != "" {
-		plaintext, err := decryptWith(key, t.Password)
+		plaintext, err := decryptWith(s.withBackupKey(key), t.Password)
 		if err == nil && len(plaintext) == 0 {
 			err = errEmptyPassword
 		}
@@ -46,7 +46,7 @@ func (s *Keeper) TargetPasswords(ctx context.Context, t *desired.BackupTarget) (
 	}
 	var previous []string
 	for _, encrypted := range t.PreviousPasswords {
-		plaintext, err := decryptWith(key, encrypted)
+		plaintext, err := decryptWith(s.withBackupKey(key), encrypted)
 		if err != nil {
 			return nil, backupstore.FieldError(t, "previous_passwords", err)
 		}
@@ -116,7 +116,7 @@ func (s *Keeper) storageKey(ctx context.Context, t *desired.BackupTarget) string
 	if err != nil {
 		return ""
 	}
-	plaintext, _ := decryptWith(key, encrypted)
+	plaintext, _ := decryptWith(s.withBackupKey(key), encrypted)
 	return string(plaintext)
 }
 

@@ -52,15 +52,15 @@ type Keeper struct {
 	Differences   DifferenceFinder
 	undecryptable undecryptableValues
 
-	mu           sync.Mutex        // guards the fields below
-	values       map[string][]byte // plaintext by ciphertext
+	mu           sync.Mutex                  // guards the fields below
+	values       map[rpc.ClusterValue][]byte // plaintexts
 	repositories map[verified.BackupRepository][]string
 	targetKeys   backupstore.TargetKeys // on voters only
 }
 
 // New returns a Keeper with empty caches.
 func New(deps Deps) *Keeper {
-	s := &Keeper{Deps: deps, values: map[string][]byte{}, repositories: map[verified.BackupRepository][]string{}}
+	s := &Keeper{Deps: deps, values: map[rpc.ClusterValue][]byte{}, repositories: map[verified.BackupRepository][]string{}}
 	s.Units = &UnitKeys{keeper: s, known: map[string]*identity.UnitKey{}}
 	return s
 }
@@ -87,6 +87,15 @@ func (s *Keeper) key(ctx context.Context) (*identity.UnitKey, error) {
 	return key, err
 }
 
+// withBackupKey extends the key of cluster.yaml for the values of the section "backup".
+func (s *Keeper) withBackupKey(key *identity.UnitKey) *identity.UnitKey {
+	own, err := s.DeriveUnitKey(identity.BackupUnit)
+	if err != nil || s.State.Read().Format() < cluster.FormatRelease6 {
+		return key
+	}
+	return own.With(key)
+}
+
 // prune drops the cached secrets that this non-voter no longer needs. It returns the secrets and
 // backups that the node may still access.
 func (s *Keeper) prune() verified.SecretGrants {
@@ -95,29 +104,36 @@ func (s *Keeper) prune() verified.SecretGrants {
 	grants := s.grantsOf(s.Node)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.values, func(encrypted string, _ []byte) bool { return !grants.Values[encrypted] })
+	maps.DeleteFunc(s.values, func(v rpc.ClusterValue, _ []byte) bool { return !grants.Values[v.Encrypted] })
 	maps.DeleteFunc(s.repositories, func(r verified.BackupRepository, _ []string) bool { return !grants.Repositories[r] })
 	return grants
 }
 
-// Decrypt implements agent.ClusterSecrets.
+// Decrypt implements backupstore.Secrets. It decrypts the credential of a backup target.
 func (s *Keeper) Decrypt(ctx context.Context, encrypted string) ([]byte, error) {
+	return s.decrypt(ctx, rpc.ClusterValue{Encrypted: encrypted, ForBackups: true})
+}
+
+func (s *Keeper) decrypt(ctx context.Context, value rpc.ClusterValue) ([]byte, error) {
 	key, err := s.key(ctx)
+	if err == nil && value.ForBackups {
+		key = s.withBackupKey(key)
+	}
 	if err == nil {
-		return decryptGuarded(key, s.Verifier.View(), encrypted)
+		return decryptGuarded(key, s.Verifier.View(), value.Encrypted)
 	}
 	if !errors.Is(err, backupstore.ErrVotersOnly) {
 		return nil, err
 	}
 	s.prune()
 	s.mu.Lock()
-	plaintext, cached := s.values[encrypted]
+	plaintext, cached := s.values[value]
 	s.mu.Unlock()
 	if cached {
 		return slices.Clone(plaintext), nil
 	}
 	err = s.RaftLog.AskVoters(ctx, func(ctx context.Context, voter string) (err error) {
-		plaintext, err = s.Peers.Decrypt(ctx, voter, encrypted)
+		plaintext, err = s.Peers.Decrypt(ctx, voter, value)
 		return err
 	})
 	if err != nil {
@@ -125,7 +141,7 @@ func (s *Keeper) Decrypt(ctx context.Context, encrypted string) ([]byte, error) 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.values[encrypted] = slices.Clone(plaintext)
+	s.values[value] = slices.Clone(plaintext)
 	return plaintext, nil
 }
 

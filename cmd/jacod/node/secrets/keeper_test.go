@@ -47,7 +47,7 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	if _, err := NewPeerService(s.one, nil).UnitKey(t.Context(), "n2", identity.ClusterUnit); !errors.Is(err, rpc.ErrForbidden) {
 		t.Errorf("ask for the identity of cluster.yaml: error %v, want ErrForbidden", err)
 	}
-	if _, err := NewPeerService(s.one, nil).Decrypt(t.Context(), "n2", target.Password); !errors.Is(err, rpc.ErrForbidden) {
+	if _, err := NewPeerService(s.one, nil).Decrypt(t.Context(), "n2", rpc.ClusterValue{Encrypted: target.Password, ForBackups: true}); !errors.Is(err, rpc.ErrForbidden) {
 		t.Errorf("ask for the target's password: error %v, want ErrForbidden", err)
 	}
 	if _, err := worker.RepositoryPasswords(t.Context(), target, cluster.StateBackup, true); !errors.Is(err, backupstore.ErrVotersOnly) {

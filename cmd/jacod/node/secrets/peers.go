@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -50,15 +51,18 @@ func (g *PeerService) requireVoter() error {
 }
 
 // Decrypt implements rpc.PeerGrants.
-func (g *PeerService) Decrypt(ctx context.Context, node, encrypted string) ([]byte, error) {
-	if !g.keeper.grantsOf(node).Values[encrypted] {
+func (g *PeerService) Decrypt(ctx context.Context, node string, value rpc.ClusterValue) ([]byte, error) {
+	if !g.keeper.grantsOf(node).Values[value.Encrypted] {
 		return nil, g.forbidden(node, "this encrypted value in "+desired.ClusterFile)
 	}
 	if err := g.requireVoter(); err != nil {
 		return nil, err
 	}
 	g.keeper.Logger.Info("decrypting a value of cluster.yaml for a node", "node", node)
-	return g.keeper.Decrypt(ctx, encrypted)
+	// A node may also be granted a copy of a backup password, as the password of a registry.
+	credentials, _ := backupSecrets(g.keeper.Verifier.View())
+	value.ForBackups = value.ForBackups && slices.Contains(credentials, value.Encrypted)
+	return g.keeper.decrypt(ctx, value)
 }
 
 // RepositoryPasswords implements rpc.PeerGrants.
@@ -153,10 +157,9 @@ func (g *PeerService) UnitKey(_ context.Context, node, unit string) (*identity.U
 }
 
 // Recipient implements rpc.PeerSecrets.
-func (g *PeerService) Recipient(_ context.Context, unit string) (string, error) {
-	key, err := g.keeper.DeriveUnitKey(unit)
-	if err != nil {
-		return "", fmt.Errorf("%w: %w", rpc.ErrNotFound, err)
+func (g *PeerService) Recipient(_ context.Context, query rpc.RecipientQuery) (rpc.Recipient, error) {
+	if err := g.requireVoter(); err != nil {
+		return rpc.Recipient{}, err
 	}
-	return key.Recipient(), nil
+	return g.keeper.ownRecipient(query)
 }

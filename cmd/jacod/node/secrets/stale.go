@@ -40,7 +40,12 @@ func (f *StaleFinder) reset(generation uint32, derive func(unit string) (*identi
 func (f *StaleFinder) find(s *cluster.Snapshot, view *verified.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
 	var items []encryptedItem
 	for _, value := range values {
-		items = append(items, encryptedItem{unit: identity.ClusterUnit, path: signing.ClusterFilePath(f.environment), field: value.Field, data: value.Armored})
+		item := encryptedItem{unit: identity.ClusterUnit, path: signing.ClusterFilePath(f.environment), field: value.Field, data: value.Armored}
+		items = append(items, item)
+		if value.IsForBackups() {
+			item.unit = identity.BackupUnit
+			items = append(items, item)
+		}
 	}
 	files, err := f.stale(items)
 	if err != nil {
@@ -177,8 +182,9 @@ func (s *Keeper) Undecryptable(snapshot *cluster.Snapshot, view *verified.View) 
 	if err != nil {
 		return nil
 	}
+	keys := map[bool]*identity.UnitKey{false: key, true: s.withBackupKey(key)}
 	for _, value := range values {
-		if _, err := key.Open(value.Armored); err != nil {
+		if _, err := keys[value.IsForBackups()].Open(value.Armored); err != nil {
 			u.found = append(u.found, value.Field)
 		}
 	}

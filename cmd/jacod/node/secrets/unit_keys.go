@@ -10,7 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // DeriveUnitKey derives the decryption key of a unit (a deployment or cluster.yaml) from the
@@ -112,20 +114,41 @@ func (s *Keeper) unitKeysOf(node string) map[string]bool {
 	return identity.UnitKeysOf(s.State.Read(), s.Verifier.View(), node)
 }
 
-// Recipient implements rpc.Recipients.
-func (s *Keeper) Recipient(ctx context.Context, unit string) (recipient string, err error) {
-	key, err := s.DeriveUnitKey(unit)
-	if err == nil {
-		return key.Recipient(), nil
-	}
-	if !lacksClusterSecret(err) {
-		return "", err
+// Recipient implements rpc.Recipients. A non-voter asks the voters.
+func (s *Keeper) Recipient(ctx context.Context, query rpc.RecipientQuery) (recipient rpc.Recipient, err error) {
+	if recipient, err = s.ownRecipient(query); !lacksClusterSecret(err) {
+		return recipient, err
 	}
 	err = s.RaftLog.AskVoters(ctx, func(ctx context.Context, voter string) (err error) {
-		recipient, err = s.Peers.Recipient(ctx, voter, unit)
+		recipient, err = s.Peers.Recipient(ctx, voter, query)
 		return err
 	})
 	return recipient, err
+}
+
+// ownRecipient answers a query from the cluster secret.
+func (s *Keeper) ownRecipient(query rpc.RecipientQuery) (rpc.Recipient, error) {
+	if query.Unit == identity.BackupUnit && s.State.Read().Format() < cluster.FormatRelease6 {
+		return rpc.Recipient{}, fmt.Errorf("%w: backups have their own recipient once every node runs version 0.6.0; until then, use the recipient of cluster", cluster.ErrInvalid)
+	}
+	key, err := s.DeriveUnitKey(query.Unit)
+	if err != nil {
+		return rpc.Recipient{}, err
+	}
+	return describeKey(key, query), nil
+}
+
+// describeKey answers a query with the key of its unit.
+func describeKey(key *identity.UnitKey, query rpc.RecipientQuery) rpc.Recipient {
+	recipient := rpc.Recipient{Key: key.Recipient(), Checked: query.FileName != ""}
+	for _, earlier := range key.Earlier() {
+		recipient.Earlier = append(recipient.Earlier, earlier.Recipient())
+	}
+	if recipient.Checked {
+		_, err := agent.Decrypt(key, query.Unit, &desired.EncryptedFile{Path: query.FileName, Data: string(query.File)})
+		recipient.Opens = err == nil
+	}
+	return recipient
 }
 
 // Decrypt implements agent.Keys. It decrypts values from every section of cluster.yaml except the
@@ -134,5 +157,5 @@ func (u *UnitKeys) Decrypt(ctx context.Context, encrypted string) ([]byte, error
 	if err := checkNotBackupCredential(u.keeper.Verifier.View(), encrypted); err != nil {
 		return nil, err
 	}
-	return u.keeper.Decrypt(ctx, encrypted)
+	return u.keeper.decrypt(ctx, rpc.ClusterValue{Encrypted: encrypted})
 }

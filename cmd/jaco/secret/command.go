@@ -1,0 +1,127 @@
+// Package secret implements "jaco bootstrap secret". It sets, removes and shows the values of encrypted files in the user's
+// clone, without the programs sops and age.
+package secret
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// flags holds the flags of the command.
+type flags struct {
+	show, remove                bool
+	environments, readers, keys []string
+}
+
+// settingUnits maps the arguments for values of cluster.yaml to their keys.
+var settingUnits = map[string]string{"cluster": identity.ClusterUnit, "backup": identity.BackupUnit}
+
+// Command returns the command "bootstrap secret".
+func Command(global *cli.Flags) *cobra.Command {
+	var f flags
+	cmd := &cobra.Command{
+		Use:   "secret FILE [NAME] | cluster | backup",
+		Short: "Set, remove or show a secret",
+		Long: `Encrypt a value into a file of your clone, and print who can read it. The value
+comes from a prompt or from standard input. The command commits nothing.
+
+FILE.sops.txt holds one value. FILE.sops.env, .sops.yaml and .sops.json hold
+variables, and NAME selects one. Changing a variable needs your private key.
+
+A new file is for its deployment, and for the people who may approve it. An
+approved file keeps its readers, without former signers.
+
+With "cluster", print an encrypted value for cluster.yaml. For that file's
+section "backup", use "backup".`,
+		Example: "  jaco bootstrap secret deployments/shop/token.sops.txt\n" +
+			"  pass smtp | jaco bootstrap secret deployments/shop/app.sops.env SMTP_PASSWORD\n" +
+			"  jaco bootstrap secret cluster < slack-url",
+		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if unit, isSetting := settingUnits[args[0]]; isSetting {
+				return printSetting(cmd, global, unit, args[1:], f)
+			}
+			file, err := openFile(cmd, args, f)
+			if err != nil {
+				return err
+			}
+			defer func() { _ = file.repo.Close() }() // it is only read
+			if f.show {
+				return file.show(cmd.Context(), cmd.OutOrStdout())
+			}
+			return cli.WithClient(global, func(client *rpc.Client) error { return file.edit(cmd, client, f) })
+		},
+	}
+	cmd.Flags().BoolVar(&f.show, "show", false, "print the plaintext of the file or the variable")
+	cmd.Flags().BoolVar(&f.remove, "remove", false, "delete the variable")
+	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
+	cmd.Flags().StringSliceVar(&f.readers, "readers", nil, "comma-separated `signers` who may read the file, in place of the default")
+	cmd.Flags().StringArrayVar(&f.keys, "age", nil, "another public age or SSH `key` that may read the secret (repeatable)")
+	return cmd
+}
+
+// printSetting prints an encrypted value for cluster.yaml.
+func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []string, f flags) error {
+	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.show || f.remove {
+		return cli.Usagef("a value for cluster.yaml takes no NAME, and no flag but --age")
+	}
+	return cli.WithClient(global, func(client *rpc.Client) error {
+		recipient, err := client.Recipient(cmd.Context(), unit)
+		if err != nil {
+			return err
+		}
+		value, err := readValue(cmd)
+		if err != nil {
+			return err
+		}
+		if len(value) > identity.MaxUnitPlaintext {
+			return fmt.Errorf("the value has more than the limit of %d bytes for cluster.yaml", identity.MaxUnitPlaintext)
+		}
+		if line := withoutLineBreak(value); !bytes.Contains(line, []byte("\n")) { // a private key keeps its last line break
+			value = line
+		}
+		armored, err := cli.WrapDataKey(value, append([]string{recipient}, f.keys...)...)
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(cmd.OutOrStdout(), armored)
+		fmt.Fprintln(cmd.ErrOrStderr(), "Readers:", joinReaders(append([]string{"the cluster"}, describeKeys(f.keys)...)))
+		return nil
+	})
+}
+
+// readValue reads the plaintext from a prompt or from standard input.
+func readValue(cmd *cobra.Command) (value []byte, err error) {
+	if terminal.IsTerminal(cmd.InOrStdin()) {
+		value, err = terminal.AskHidden("Value (hidden): ")
+	} else {
+		value, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), sops.MaxBytes+1))
+	}
+	switch {
+	case errors.Is(err, terminal.ErrSeveralLines):
+		return nil, cli.WithHint(err, "Pass such a value on standard input, for example with: < key.pem")
+	case err != nil:
+		return nil, fmt.Errorf("read the value: %w", err)
+	case len(withoutLineBreak(value)) == 0:
+		return nil, cli.WithHint(errors.New("the value is empty, so nothing was changed"), "If you used a pipe, check the command before it.")
+	}
+	return value, nil
+}
+
+// withoutLineBreak removes one final line break.
+func withoutLineBreak(value []byte) []byte {
+	if line, found := bytes.CutSuffix(value, []byte("\n")); found {
+		return bytes.TrimSuffix(line, []byte("\r"))
+	}
+	return value
+}

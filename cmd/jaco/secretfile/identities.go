@@ -1,0 +1,104 @@
+package secretfile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"filippo.io/age"
+	"filippo.io/age/agessh"
+	"filippo.io/age/armor"
+	"filippo.io/age/plugin"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// ErrNoIdentity means that none of the user's private keys decrypts a file.
+var ErrNoIdentity = errors.New("none of your private keys decrypts it")
+
+// IdentityHint is the advice for ErrNoIdentity.
+const IdentityHint = "Run the command on the computer that has your private key, or name the key's file in SOPS_AGE_KEY_FILE or\n" +
+	"SOPS_AGE_SSH_PRIVATE_KEY_FILE. An SSH agent cannot decrypt."
+
+// maxKeyFile limits how many bytes of a private key file are read.
+const maxKeyFile = 1 << 20
+
+// Identities holds the user's private keys.
+type Identities []age.Identity
+
+// FindIdentities reads the private keys from the places where sops looks for them, and from beside the key with which git
+// signs in a clone. It skips the keys that it cannot use.
+func FindIdentities(ctx context.Context, clone string) (found Identities) {
+	signingKey, _ := localgit.Output(ctx, clone, "config", "--type=path", "user.signingkey") // empty if it is not set
+	home, _ := os.UserHomeDir()                                                              // without a home, only the variables count
+	config, _ := os.UserConfigDir()                                                          // the same
+	text := os.Getenv("SOPS_AGE_KEY")
+	for _, name := range []string{os.Getenv("SOPS_AGE_KEY_FILE"), filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), config), "sops/age/keys.txt")} {
+		text += "\n" + string(readKeyFile(name))
+	}
+	for line := range strings.FieldsSeq(text) {
+		if parsed, err := age.ParseIdentities(strings.NewReader(line)); err == nil {
+			found = append(found, parsed...)
+		} else if identity, err := plugin.NewIdentity(line, cli.PluginUI()); err == nil {
+			found = append(found, identity)
+		}
+	}
+	for _, name := range []string{
+		os.Getenv("SOPS_AGE_SSH_PRIVATE_KEY_FILE"), filepath.Join(home, ".ssh/id_ed25519"), filepath.Join(home, ".ssh/id_rsa"), strings.TrimSuffix(strings.TrimSpace(signingKey), ".pub"),
+	} {
+		if identity := sshIdentity(name); identity != nil {
+			found = append(found, identity)
+		}
+	}
+	return found
+}
+
+// readKeyFile returns nil for a file that cannot be read.
+func readKeyFile(name string) []byte {
+	data, _ := cli.ReadLimited(name, maxKeyFile)
+	return data
+}
+
+// sshIdentity returns the key in a file, or nil. It asks for a passphrase only when a file is encrypted to the key.
+func sshIdentity(name string) age.Identity {
+	data := readKeyFile(name)
+	identity, err := agessh.ParseIdentity(data)
+	if missing, isLocked := errors.AsType[*ssh.PassphraseMissingError](err); isLocked && missing.PublicKey != nil {
+		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, func() ([]byte, error) {
+			return terminal.AskHidden("Passphrase of " + terminal.Sanitize(name) + ": ")
+		})
+	}
+	if err != nil {
+		return nil
+	}
+	return identity
+}
+
+// Decrypt decrypts a file, and verifies its MAC.
+func (ids Identities) Decrypt(file *sops.File) (*sops.Plaintext, error) {
+	failure := ErrNoIdentity
+	for i := 0; i < len(file.WrappedKeys()) && len(ids) > 0; i++ {
+		reader, err := age.Decrypt(armor.NewReader(strings.NewReader(file.WrappedKeys()[i].Armored)), ids...)
+		if err != nil {
+			if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); !isForOthers {
+				failure = fmt.Errorf("%w: %w", ErrNoIdentity, err)
+			}
+			continue
+		}
+		dataKey, err := io.ReadAll(io.LimitReader(reader, sops.KeyBytes+1))
+		if err != nil {
+			return nil, fmt.Errorf("%w: the data key is damaged", sops.ErrTampered)
+		}
+		return file.Decrypt(dataKey)
+	}
+	return nil, failure
+}

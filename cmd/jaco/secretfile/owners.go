@@ -1,0 +1,152 @@
+// Package secretfile reads and writes the encrypted files of a clone, for the commands that give other people access to them.
+//
+// SOPS authenticates neither a file's path nor its list of recipients, and anyone who can push can copy and edit a file. A
+// command may therefore decrypt a file for others only after two checks. The file's own deployment must be able to decrypt it,
+// which only a node can tell. And the data key that the user's key unwraps must match the file's MAC, because an entry may have
+// been copied from another file.
+package secretfile
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Node is the part of rpc.Client that decrypts files.
+type Node interface {
+	QueryRecipient(ctx context.Context, query rpc.RecipientQuery) (rpc.Recipient, error)
+}
+
+// Cluster holds a node's state, and reads the commits that it names from the user's clone.
+type Cluster struct {
+	Node     Node
+	Position *rpc.Position
+	Trust    *signing.Trust // the policy in force
+	source   signing.Source
+}
+
+// OpenCluster asks a node for its state. It fetches if the clone lacks the accepted commit.
+func OpenCluster(ctx context.Context, client *rpc.Client, repo *cli.Clone) (*Cluster, error) {
+	position, err := client.Position(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := repo.FetchCommit(ctx, position.Commit.String()); err != nil {
+		return nil, cli.WithHint(fmt.Errorf("this clone lacks the cluster's commit %s: %w", position.Commit.Short(), err),
+			"Run git pull. If the clone belongs to another cluster, select that cluster with --context.")
+	}
+	trust, err := position.Trust(repo)
+	if err != nil {
+		return nil, fmt.Errorf("read the trust policy in force: %w", err)
+	}
+	return &Cluster{Node: client, Position: position, Trust: trust, source: repo}, nil
+}
+
+// Location is the place of a file in the repository.
+type Location struct {
+	Path   string
+	Folder string // in deployments/; "" if the file belongs to no deployment
+	// Environment is set for a file in env/NAME/, if the policy declares NAME.
+	Environment string
+}
+
+// Locate returns the location of a path.
+func Locate(trust *signing.Trust, path string) Location {
+	at, parts := Location{Path: path}, strings.Split(path, "/")
+	if len(parts) > 2 && parts[0] == "deployments" {
+		at.Folder = parts[1]
+	}
+	if at.Folder != "" && len(parts) > 4 && parts[2] == "env" && trust.Declares(parts[3]) {
+		at.Environment = parts[3]
+	}
+	return at
+}
+
+// users returns the deployments of the cluster that have approved files, and can use the file at a location.
+func (c *Cluster) users(at Location) (deployments []string) {
+	environments := []string{at.Environment}
+	if at.Environment == "" {
+		environments = append(environments, c.Position.Environments...)
+	}
+	for _, environment := range environments {
+		name := signing.UnitName(c.Position.Environments, at.Folder, environment)
+		if folder, _ := c.Position.Locate(name); folder == at.Folder && !c.Position.Units[name].Tree.IsZero() {
+			deployments = append(deployments, name)
+		}
+	}
+	return slices.Compact(deployments)
+}
+
+// Approved returns the approved content of a file for a deployment, or nil if the approved files do not include it.
+func (c *Cluster) Approved(deployment, path string) ([]byte, error) {
+	data, err := fleet.Cluster{Source: c.source, Environments: c.Position.Environments, Node: c.Position}.ApprovedFile(deployment, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return data, err
+}
+
+// Refusal is the reason why a file may not be decrypted for others.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+// The refusals.
+const (
+	ErrOutside       Refusal = "it belongs to no deployment"
+	ErrOtherCluster  Refusal = "this cluster does not run its environment; select another with --context"
+	ErrUnapproved    Refusal = "its content is not approved"
+	ErrOtherKey      Refusal = "its deployment cannot decrypt it, so it may be a copy of another's secret"
+	ErrNodeCannotTry Refusal = "the node cannot check it before version 0.6.0"
+)
+
+// CheckOpens returns an error unless the key of a deployment decrypts a file. It also returns the deployment's recipient.
+func CheckOpens(ctx context.Context, node Node, deployment, path string, data []byte) (string, error) {
+	answer, err := node.QueryRecipient(ctx, rpc.RecipientQuery{Unit: deployment, FileName: path, File: data})
+	if err == nil && !answer.Checked {
+		err = ErrNodeCannotTry
+	} else if err == nil && !answer.Opens {
+		err = ErrOtherKey
+	}
+	return answer.Key, err
+}
+
+// CheckBelongs returns an error unless a file is approved for every deployment that can use it, and one of them can decrypt
+// it. It returns the recipients of the deployments that can.
+func (c *Cluster) CheckBelongs(ctx context.Context, path string, data []byte) (recipients []string, err error) {
+	at := Locate(c.Trust, path)
+	users := c.users(at)
+	switch {
+	case at.Folder == "":
+		return nil, ErrOutside
+	case at.Environment != "" && !slices.Contains(c.Position.Environments, at.Environment):
+		return nil, ErrOtherCluster
+	case len(users) == 0:
+		return nil, ErrUnapproved
+	}
+	for _, deployment := range users {
+		if approved, err := c.Approved(deployment, path); err != nil {
+			return nil, err
+		} else if !bytes.Equal(approved, data) {
+			return nil, ErrUnapproved
+		}
+		if key, err := CheckOpens(ctx, c.Node, deployment, path, data); err == nil {
+			recipients = append(recipients, key)
+		} else if !errors.Is(err, ErrOtherKey) {
+			return nil, err
+		}
+	}
+	if len(recipients) == 0 {
+		return nil, ErrOtherKey
+	}
+	return recipients, nil
+}
