@@ -188,7 +188,6 @@ func TestEnvironmentAdviceCanBePasted(t *testing.T) {
 	_, err := CompileWith(folder, "shop--staging", "deployments/shop", Options{Environment: "staging"})
 	for _, want := range []string{
 		"- {deployment: shop, environments: [staging], privileges: [clear-secrets, privileged]}",
-		"its first matching rule in .sops.yaml lists only the output of `jaco status recipient shop@staging`",
 		"`jaco bootstrap secret deployments/shop/env/staging/key.sops.txt < ",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {

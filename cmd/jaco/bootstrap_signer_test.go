@@ -244,4 +244,8 @@ func TestSignerSharesNoSecretUnderAnUnapprovedPolicy(t *testing.T) {
 	m.wantWaiting(signing.TrustUnit)
 	wantParts(t, m.as("alice").run("", "bootstrap signer add dave "+m.publicKeyFile("dave")), "cannot share secrets", "nothing was changed")
 	m.wantClean()
+
+	m.as("bob").edit("trust.yaml", `s/signers: \[alice\]} # ours/signers: [bob]}/`).push()
+	m.as("alice").run("", "bootstrap signer add bob "+m.publicKeyFile("bob"))
+	wantParts(t, m.readableBy("bob"), "shop/app.sops.env", "!vault")
 }

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
@@ -91,11 +93,16 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	recipients := policy.recipientsOf(name, key)
 	if !flags.noSecrets && len(recipients) > 0 && len(secrets.files) > 0 {
 		err := withCluster(ctx, global, policy.dir, func(cluster *secretfile.Cluster) error {
-			if cluster.Trust.Digest != policy.before.Digest {
-				return refuseEdit("cannot share secrets, because this clone's trust policy is not the policy in force",
-					"Approve or revert that policy first; `jaco audit review trust` shows it.\n"+noSecretsHint)
+			trust := policy.after
+			if cluster.Trust.Digest != policy.before.Digest { // an unapproved policy decides nothing
+				trust = cluster.Trust
+				if len(policy.changes) > 0 || ownerOf(trust, key.keys[0].Fingerprint) != name {
+					return refuseEdit("cannot share secrets, because this clone's trust policy is not the policy in force",
+						"Approve or revert that policy first; `jaco audit review trust` shows it.\n"+noSecretsHint)
+				}
+				recipients = readers.RecipientsOf(trust, findSigner(trust, name), time.Now())
 			}
-			return secrets.share(ctx, cluster, recipients, func(file string) bool { return mayApprove(policy.after, name, file) })
+			return secrets.share(ctx, cluster, recipients, func(file string) bool { return mayApprove(trust, name, file) })
 		})
 		if err != nil {
 			return err
