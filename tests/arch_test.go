@@ -55,8 +55,8 @@ var heavy = map[string][]string{
 	"github.com/ProtonMail/go-crypto":        {"signing/signature"},
 	"github.com/google/go-containerregistry": {"gitsync/images"},
 	"github.com/hiddeco/sshsig":              {"cluster/clustertest", "gitsync/images"},
-	"golang.org/x/crypto/ssh":                {"signing/signature", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive"},
-	"filippo.io/age":                         {"cluster/identity", "cmd/jaco/adopt", "cmd/jaco/cli", "cmd/jaco/signer"},
+	"golang.org/x/crypto/ssh":                {"signing/signature", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive", "cmd/jaco/secretfile"},
+	"filippo.io/age":                         {"cluster/identity", "cmd/jaco/adopt", "cmd/jaco/cli", "cmd/jaco/secretfile"},
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
 	"github.com/moby/moby/":                  {"agent/docker", "agent/docker/guard", "agent/docker/request", "mesh/bridge", "cmd/jaco/stackimport"},
@@ -68,7 +68,7 @@ var heavy = map[string][]string{
 	"github.com/caddyserver/certmagic":       {"ingress", "ingress/storage"},
 	"github.com/caddyserver/caddy":           {"ingress"},
 	"github.com/mholt/caddy-l4":              {"ingress"},
-	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/cli", "cmd/jaco/plan", "cmd/jaco/restore", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod"},
+	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/cli", "cmd/jaco/plan", "cmd/jaco/restore", "cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod"},
 	"github.com/prometheus/":                 {"cmd/jacod/edge", "cmd/jacod/node/logs", "cmd/jacod/node/metrics"},
 	"github.com/docker/docker":               {}, // replaced by github.com/moby/moby/client
 }
@@ -391,7 +391,7 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 // largestTypes records the method counts of the largest types, so that they do not grow. Lower a
 // count when its type shrinks, and never raise it.
 var largestTypes = map[string]int{
-	"scheduler.pass":            160,
+	"scheduler.pass":            158,
 	"desired.builder":           144,
 	"cluster.Snapshot":          132,
 	"cmd/jacod/node.member":     122,

@@ -76,7 +76,7 @@ func TestUnitKeyRefuses(t *testing.T) {
 	for name, bad := range map[string]string{
 		"nothing": "", "no armor": "swordfish", "cut": strings.Join(lines[:2], "\n"),
 		"altered":   strings.Replace(sealed, lines[len(lines)-3], strings.Repeat("A", len(lines[len(lines)-3])), 1),
-		"too large": encryptTo(t, shop.Recipient(), make([]byte, maxUnitPlaintext+1)),
+		"too large": encryptTo(t, shop.Recipient(), make([]byte, MaxUnitPlaintext+1)),
 		"enormous":  strings.Repeat("A", 1<<20),
 	} {
 		if _, err := shop.Open(bad); !errors.Is(err, ErrBadArmor) {

@@ -42,14 +42,14 @@ func TestUnitKeyIsHandedOver(t *testing.T) {
 		t.Errorf("the key of another deployment: %v, %v", got, err)
 	}
 	server.node.recipient = func(unit string) (string, error) { return "age1of-" + unit, nil }
-	if got, err := peers.Recipient(t.Context(), "node-1", identity.ClusterUnit); got != "age1of-cluster" || err != nil {
+	if got, err := peers.Recipient(t.Context(), "node-1", RecipientQuery{Unit: identity.ClusterUnit}); got.Key != "age1of-cluster" || err != nil {
 		t.Errorf("recipient: %q, %v", got, err)
 	}
 	for _, unit := range []string{"", "trust", "Shop", "../shop"} {
 		if _, err := peers.UnitKey(t.Context(), "node-1", unit); !errors.Is(err, cluster.ErrInvalid) {
 			t.Errorf("the key of %q: %v", unit, err)
 		}
-		if _, err := peers.Recipient(t.Context(), "node-1", unit); !errors.Is(err, cluster.ErrInvalid) {
+		if _, err := peers.Recipient(t.Context(), "node-1", RecipientQuery{Unit: unit}); !errors.Is(err, cluster.ErrInvalid) {
 			t.Errorf("the recipient of %q: %v", unit, err)
 		}
 	}

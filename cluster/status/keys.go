@@ -121,8 +121,8 @@ func reencryptCommand(f *cluster.StaleFile) string {
 	if f.Field != "" {
 		return `: "${SECRET:?}" && printf %s "$SECRET" | age -a -r ` + ShellQuote(f.Recipient)
 	}
-	return fmt.Sprintf("sops rotate --in-place --add-age %s --rm-age %s %s",
-		ShellQuote(f.Recipient), ShellQuote(strings.Join(f.OldRecipients, ",")), ShellQuote(f.Path))
+	// sops rotate would also encrypt the file for the recipients of an unapproved commit.
+	return "jaco bootstrap secret --rotate " + ShellQuote(f.Path)
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_,./-]+$`)

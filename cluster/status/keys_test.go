@@ -37,7 +37,7 @@ func TestKeysStatus(t *testing.T) {
 	files := keysStatus(input()).Secret.StaleFiles
 	if got, want := []string{files[0].Command, files[1].Command}, []string{
 		`: "${SECRET:?}" && printf %s "$SECRET" | age -a -r age1new`,
-		`sops rotate --in-place --add-age age1new --rm-age age1old,age1older 'deployments/shop/it'\''s $(here).sops.env'`,
+		`jaco bootstrap secret --rotate 'deployments/shop/it'\''s $(here).sops.env'`,
 	}; !slices.Equal(got, want) {
 		t.Errorf("commands %q, want %q", got, want)
 	}

@@ -192,6 +192,42 @@ func TestSecretRefusals(t *testing.T) {
 	wantParts(t, m.setSecret("x", "deployments/shop/x.sops.txt --environment prod,staging"), "Readers: shop@prod, shop@staging, alice, bob, carol\n")
 }
 
+// TestUnapprovedContentRemovesNoReader also checks the advice for a folder that gains an unapproved environment.
+func TestUnapprovedContentRemovesNoReader(t *testing.T) {
+	m := newStagingTeam(t)
+	const file = "deployments/pay/db.sops.txt"
+	check(t, m.Write(map[string]string{"deployments/pay/compose.yaml": teamShop}))
+	m.setSecret("1", file)
+	m.pushAll("alice")
+	m.setSecret("junk", file+" --readers alice")
+	check(t, m.Write(map[string]string{"deployments/pay/env/staging/.env": "A=1\n"}))
+	m.pushAll("erin")
+	wantParts(t, m.run("2", "bootstrap secret "+file), "shared by environments prod, staging", "add: --environment prod")
+	wantParts(t, m.setSecret("2", file+" --environment prod"), "Readers: pay@prod, alice, bob, carol\n")
+}
+
+func TestSecretRotation(t *testing.T) {
+	m := newStagingTeam(t).withSOPS()
+	const file = "deployments/shop/app.sops.env"
+	m.setSecret("1", file+" A --environment prod,staging")
+	m.pushAll("alice")
+	m.node.rotates.Store(true)
+	m.listGuest(file)
+	m.pushAll("erin") // which approves the change for staging
+	wantParts(t, m.run("", "bootstrap secret --rotate "+file), "its content is not approved")
+	m.wantClean()
+
+	m.sh("git revert --no-edit HEAD")
+	m.push()
+	wantParts(t, m.setSecret("", "--rotate "+file), "Readers: shop@prod, shop@staging, alice, bob, carol\n")
+	wantParts(t, m.setSecret("", "--rotate "+file), "has no recipient that a rotation replaces")
+	openAs(t, "next shop", m.parseSecret(file))
+	openAs(t, "next shop--staging", m.parseSecret(file))
+	if _, err := decryptWithKey(unitKey(t, "shop"), m.parseSecret(file)); err == nil {
+		t.Error("the earlier key still decrypts the file")
+	}
+}
+
 func TestSecretForClusterFile(t *testing.T) {
 	m := newStagingTeam(t)
 	for argument, unit := range map[string]string{"cluster": identity.ClusterUnit, "backup": identity.BackupUnit} {

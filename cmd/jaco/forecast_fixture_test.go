@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -230,7 +231,8 @@ func (m *team) limitedReader(deployment string) string {
 // verifyingNode serves the result of the real verifier. It runs no containers.
 type verifyingNode struct {
 	*fakeMember
-	mu       sync.Mutex // guards the fields below
+	rotates  atomic.Bool // the cluster secret is being rotated
+	mu       sync.Mutex  // guards the fields below
 	at       signing.Position
 	computed signing.Objects
 	tip      signing.Hash
@@ -274,7 +276,12 @@ func (n *verifyingNode) Recipient(_ context.Context, query rpc.RecipientQuery) (
 	if failure == nil {
 		_, failure = decryptWithKey(key, file)
 	}
-	return rpc.Recipient{Key: key.Recipient(), Checked: query.FileName != "", Opens: failure == nil}, nil
+	answer := rpc.Recipient{Key: key.Recipient(), Checked: query.FileName != "", Opens: failure == nil}
+	if n.rotates.Load() {
+		key, err = identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), "next "+query.Unit)
+		answer.Key, answer.Earlier = key.Recipient(), []string{answer.Key}
+	}
+	return answer, err
 }
 
 func (n *verifyingNode) StatusOf([]string) *status.Status { return n.Status() }

@@ -19,9 +19,11 @@ import (
 
 // flags holds the flags of the command.
 type flags struct {
-	show, remove                bool
+	show, remove, rotate        bool
 	environments, readers, keys []string
 }
+
+func (f flags) namesReaders() bool { return len(f.environments)+len(f.readers)+len(f.keys) > 0 }
 
 // settingUnits maps the arguments for values of cluster.yaml to their keys.
 var settingUnits = map[string]string{"cluster": identity.ClusterUnit, "backup": identity.BackupUnit}
@@ -59,11 +61,17 @@ section "backup", use "backup".`,
 			if f.show {
 				return file.show(cmd.Context(), cmd.OutOrStdout())
 			}
-			return cli.WithClient(global, func(client *rpc.Client) error { return file.edit(cmd, client, f) })
+			return cli.WithClient(global, func(client *rpc.Client) error {
+				if f.rotate {
+					return file.rotate(cmd.Context(), cmd.OutOrStdout(), client)
+				}
+				return file.edit(cmd, client, f)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&f.show, "show", false, "print the plaintext of the file or the variable")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "delete the variable")
+	cmd.Flags().BoolVar(&f.rotate, "rotate", false, "encrypt an approved file for the new cluster secret; needs sops")
 	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
 	cmd.Flags().StringSliceVar(&f.readers, "readers", nil, "comma-separated `signers` who may read the file, in place of the default")
 	cmd.Flags().StringArrayVar(&f.keys, "age", nil, "another public age or SSH `key` that may read the secret (repeatable)")
@@ -72,7 +80,7 @@ section "backup", use "backup".`,
 
 // printSetting prints an encrypted value for cluster.yaml.
 func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []string, f flags) error {
-	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.show || f.remove {
+	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.show || f.remove || f.rotate {
 		return cli.Usagef("a value for cluster.yaml takes no NAME, and no flag but --age")
 	}
 	return cli.WithClient(global, func(client *rpc.Client) error {
@@ -95,7 +103,11 @@ func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []str
 			return err
 		}
 		fmt.Fprint(cmd.OutOrStdout(), armored)
-		fmt.Fprintln(cmd.ErrOrStderr(), "Readers:", joinReaders(append([]string{"the cluster"}, describeKeys(f.keys)...)))
+		reader := "the cluster"
+		if unit == identity.BackupUnit {
+			reader += " (only for backups)"
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "Readers:", joinReaders(append([]string{reader}, describeKeys(f.keys)...)))
 		return nil
 	})
 }

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"unicode/utf8"
 
@@ -61,6 +63,9 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	if err != nil {
 		return fmt.Errorf("encrypt %s: %w", f.path, err)
 	}
+	if _, err := os.Stat(filepath.Join(f.root, "deployments", readers.at.Folder)); err != nil {
+		readers.notes = append(readers.notes, "The folder deployments/"+readers.at.Folder+" is new, so check its name.")
+	}
 	before := secretfile.Compile(ctx, f.root, readers.at.Folder)
 	if err := cli.WriteChanges(f.root, []cli.FileChange{{Path: f.path, Data: data, IsNew: f.data == nil}}); err != nil {
 		return err
@@ -107,7 +112,8 @@ func (f *file) contentToKeep(ctx context.Context, cluster *secretfile.Cluster, c
 		_, err := secretfile.CheckOpens(ctx, cluster.Node, d.unit, f.path, f.data)
 		if errors.Is(err, secretfile.ErrOtherKey) {
 			return nil, cli.WithHint(fmt.Errorf("%s cannot decrypt %s, so that file may be a copy of another deployment's secrets", d.name, f.path),
-				"Delete the file, and set each variable that "+d.name+" needs. To see who added it, run: git log -- "+f.quotedPath())
+				"To see who added it, run: git log -- "+f.quotedPath()+
+					"\nAfter a rename, read its values with --show. Then delete the file, and set each variable that "+d.name+" needs.")
 		} else if err != nil {
 			return nil, fmt.Errorf("cannot change %s: %w", f.path, err)
 		}

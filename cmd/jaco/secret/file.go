@@ -65,15 +65,17 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 // checkArguments never quotes the variable's name, because a user may have passed the value in its place.
 func (f *file) checkArguments(hasName bool, options flags) error {
 	switch {
-	case options.show && (options.remove || len(options.environments)+len(options.readers)+len(options.keys) > 0):
-		return cli.Usagef("--show takes no other flag")
+	case (options.show || options.rotate) && (options.remove || options.show == options.rotate || options.namesReaders()):
+		return cli.Usagef("--show and --rotate take no other flag")
+	case options.rotate && hasName:
+		return cli.Usagef("--rotate takes no NAME")
 	case hasName && f.format == sops.Binary:
 		return cli.Usagef("this file holds a single value, which the command reads from a prompt or standard input; for variables, use NAME.sops.env")
 	case hasName && !desired.IsVariableName(f.variable):
 		return cli.Usagef("NAME must be the name of a variable; the command reads the value from a prompt or standard input")
 	case !hasName && options.remove:
 		return cli.Usagef("--remove needs the NAME of a variable; to remove a file, use git rm")
-	case !hasName && f.format != sops.Binary && !options.show:
+	case !hasName && f.format != sops.Binary && !options.show && !options.rotate:
 		return cli.Usagef("this file holds variables, so add the NAME of one; to encrypt a whole file, use NAME.sops.txt")
 	}
 	return nil
@@ -103,6 +105,12 @@ func (f *file) read() ([]byte, error) {
 		return nil, nil
 	}
 	return append([]byte{}, data...), err
+}
+
+// isCommitted reports whether the file has no uncommitted change.
+func (f *file) isCommitted(ctx context.Context) bool {
+	changes, err := f.repo.Output(ctx, "status", "--porcelain", "--", ":(literal)"+f.path)
+	return err == nil && changes == ""
 }
 
 // quotedPath returns the path for a command.

@@ -2,7 +2,6 @@ package secret
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,7 +27,7 @@ type deployment struct {
 }
 
 // readerList holds the readers of a file. They come only from the policy in force, from the approved version of the file, and
-// from the command's flags. The file in the working tree can only take readers away.
+// from the command's flags. The content in the working tree can only take readers away.
 type readerList struct {
 	cluster     *secretfile.Cluster
 	at          secretfile.Location
@@ -49,7 +48,7 @@ func chooseReaders(ctx context.Context, f *file, cluster *secretfile.Cluster, cu
 	if err != nil {
 		return nil, err
 	}
-	if approved, err = l.withoutFormerSigners(ctx, f.repo, approved); err != nil {
+	if approved, err = cluster.WithoutFormerSigners(ctx, approved); err != nil {
 		return nil, err
 	}
 	switch approvers := l.approverKeys(current == nil && !isApproved); {
@@ -57,6 +56,8 @@ func chooseReaders(ctx context.Context, f *file, cluster *secretfile.Cluster, cu
 		if err := l.selectSigners(slices.Concat(approvers, approved), options.readers); err != nil {
 			return nil, err
 		}
+	case isApproved && f.isCommitted(ctx): // anyone may have committed that content
+		l.keys = approved
 	case isApproved:
 		l.keys = stillListed(approved, current)
 	default:
@@ -85,6 +86,11 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 		_, err := os.Stat(filepath.Join(root, "deployments", l.at.Folder, "env", name))
 		return err != nil
 	})
+	hasEnvironments := len(present) > 0
+	for _, unit := range slices.Backward(l.cluster.Users(l.at)) { // production may run the shared files without a folder in env/
+		_, environment := l.cluster.Position.Locate(unit)
+		present = slices.Insert(slices.DeleteFunc(present, func(name string) bool { return name == environment }), 0, environment)
+	}
 	_, rest, _ := strings.Cut(l.at.Path, "deployments/"+l.at.Folder+"/")
 	switch {
 	case l.at.Folder == "":
@@ -97,9 +103,10 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 		return nil, cli.Usagef("%s is in no environment of the trust policy in force, which declares %s", l.at.Path, strings.Join(trust.Environments, ", "))
 	case len(named) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(named))), nil
-	case len(present) > 0:
+	case hasEnvironments:
 		return nil, cli.WithHint(cli.Usagef("%s is shared by %s", l.at.Path, cli.DescribeEnvironments(present)),
-			"Put the secret in env/NAME/, or name each environment that may read it with --environment.")
+			"Put the secret in env/NAME/, or name each environment that may read it with --environment.\n"+
+				"If only "+present[0]+" needs it, add: --environment "+present[0])
 	}
 	return []string{""}, nil
 }
@@ -157,25 +164,6 @@ func (l *readerList) approvedKeys() (keys []string, isApproved bool, err error) 
 		keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return l.isOwn(key) || !slices.Contains(holders, key) })
 	}
 	return keys, true, nil
-}
-
-// withoutFormerSigners removes the keys that are revoked, or that only an earlier policy lists.
-func (l *readerList) withoutFormerSigners(ctx context.Context, repo *cli.Clone, keys []string) ([]string, error) {
-	keys = slices.DeleteFunc(keys, func(key string) bool { return readers.IsRetired(l.cluster.Trust, key, l.now) })
-	isUnknown := func(key string) bool { return readers.Owner(l.cluster.Trust, key) == nil && l.others[key] == "" }
-	if !slices.ContainsFunc(keys, isUnknown) {
-		return keys, nil
-	}
-	if shallow, _ := repo.Output(ctx, "rev-parse", "--is-shallow-repository"); shallow == "true" {
-		return nil, cli.WithHint(errors.New("a shallow clone cannot show whether a reader is a former signer"), "Run: git fetch --unshallow")
-	}
-	commits, err := repo.Output(ctx, "rev-list", l.cluster.Position.PolicyCommit().String(), "--", cli.TrustFile, "keys")
-	for commit := range strings.FieldsSeq(commits) {
-		id, _ := signing.ParseHash(commit)        // git prints only hashes
-		earlier, _ := signing.LoadTrust(repo, id) // nil if it is invalid
-		keys = slices.DeleteFunc(keys, func(key string) bool { return isUnknown(key) && readers.Owner(earlier, key) != nil })
-	}
-	return keys, err
 }
 
 // approverKeys returns the recipients of the people who may approve the file for every deployment that reads it. If explain
@@ -249,6 +237,8 @@ func (l *readerList) namesOf(keys []string) (names []string) {
 	for _, key := range keys {
 		if name := l.others[key]; name != "" {
 			names = append(names, name)
+		} else if name := l.cluster.FormerOwner(key); name != "" && readers.Owner(l.cluster.Trust, key) == nil {
+			names = append(names, "a former key of "+name)
 		} else {
 			names = append(names, readers.Name(key, l.cluster.Trust))
 		}

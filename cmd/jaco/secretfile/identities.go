@@ -38,9 +38,8 @@ type Identities []age.Identity
 // FindIdentities reads the private keys from the places where sops looks for them, and from beside the key with which git
 // signs in a clone. It skips the keys that it cannot use.
 func FindIdentities(ctx context.Context, clone string) (found Identities) {
-	signingKey, _ := localgit.Output(ctx, clone, "config", "--type=path", "user.signingkey") // empty if it is not set
-	home, _ := os.UserHomeDir()                                                              // without a home, only the variables count
-	config, _ := os.UserConfigDir()                                                          // the same
+	home, _ := os.UserHomeDir()     // without a home, only the variables count
+	config, _ := os.UserConfigDir() // the same
 	text := os.Getenv("SOPS_AGE_KEY")
 	for _, name := range []string{os.Getenv("SOPS_AGE_KEY_FILE"), filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), config), "sops/age/keys.txt")} {
 		text += "\n" + string(readKeyFile(name))
@@ -53,13 +52,22 @@ func FindIdentities(ctx context.Context, clone string) (found Identities) {
 		}
 	}
 	for _, name := range []string{
-		os.Getenv("SOPS_AGE_SSH_PRIVATE_KEY_FILE"), filepath.Join(home, ".ssh/id_ed25519"), filepath.Join(home, ".ssh/id_rsa"), strings.TrimSuffix(strings.TrimSpace(signingKey), ".pub"),
+		os.Getenv(sshKeyVariable), filepath.Join(home, ".ssh/id_ed25519"), filepath.Join(home, ".ssh/id_rsa"), privateSigningKey(ctx, clone),
 	} {
 		if identity := sshIdentity(name); identity != nil {
 			found = append(found, identity)
 		}
 	}
 	return found
+}
+
+// sshKeyVariable names the file with the user's private SSH key, for sops.
+const sshKeyVariable = "SOPS_AGE_SSH_PRIVATE_KEY_FILE"
+
+// privateSigningKey returns the probable file of the private key with which git signs in a clone.
+func privateSigningKey(ctx context.Context, clone string) string {
+	key, _ := localgit.Output(ctx, clone, "config", "--type=path", "user.signingkey") // empty if it is not set
+	return strings.TrimSuffix(strings.TrimSpace(key), ".pub")
 }
 
 // readKeyFile returns nil for a file that cannot be read.
@@ -73,14 +81,26 @@ func sshIdentity(name string) age.Identity {
 	data := readKeyFile(name)
 	identity, err := agessh.ParseIdentity(data)
 	if missing, isLocked := errors.AsType[*ssh.PassphraseMissingError](err); isLocked && missing.PublicKey != nil {
-		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, func() ([]byte, error) {
-			return terminal.AskHidden("Passphrase of " + terminal.Sanitize(name) + ": ")
-		})
+		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, func() ([]byte, error) { return askPassphrase(name, data) })
 	}
 	if err != nil {
 		return nil
 	}
 	return identity
+}
+
+func askPassphrase(name string, key []byte) ([]byte, error) {
+	const attempts = 3
+	for range attempts {
+		passphrase, err := terminal.AskHidden("Passphrase of " + terminal.Sanitize(name) + ": ")
+		if err != nil {
+			return nil, err
+		}
+		if _, err := ssh.ParseRawPrivateKeyWithPassphrase(key, passphrase); err == nil {
+			return passphrase, nil
+		}
+	}
+	return nil, errors.New("the passphrase is wrong")
 }
 
 // Decrypt decrypts a file, and verifies its MAC.

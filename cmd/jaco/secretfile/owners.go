@@ -14,8 +14,10 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
@@ -31,7 +33,8 @@ type Cluster struct {
 	Node     Node
 	Position *rpc.Position
 	Trust    *signing.Trust // the policy in force
-	source   signing.Source
+	clone    *cli.Clone
+	earlier  []*signing.Trust // the policies in the history, once they are read
 }
 
 // OpenCluster asks a node for its state. It fetches if the clone lacks the accepted commit.
@@ -48,7 +51,7 @@ func OpenCluster(ctx context.Context, client *rpc.Client, repo *cli.Clone) (*Clu
 	if err != nil {
 		return nil, fmt.Errorf("read the trust policy in force: %w", err)
 	}
-	return &Cluster{Node: client, Position: position, Trust: trust, source: repo}, nil
+	return &Cluster{Node: client, Position: position, Trust: trust, clone: repo}, nil
 }
 
 // Location is the place of a file in the repository.
@@ -71,8 +74,8 @@ func Locate(trust *signing.Trust, path string) Location {
 	return at
 }
 
-// users returns the deployments of the cluster that have approved files, and can use the file at a location.
-func (c *Cluster) users(at Location) (deployments []string) {
+// Users returns the deployments of the cluster that have approved files, and can use the file at a location.
+func (c *Cluster) Users(at Location) (deployments []string) {
 	environments := []string{at.Environment}
 	if at.Environment == "" {
 		environments = append(environments, c.Position.Environments...)
@@ -86,9 +89,49 @@ func (c *Cluster) users(at Location) (deployments []string) {
 	return slices.Compact(deployments)
 }
 
+// DisplayName returns the name of a deployment as users write it.
+func (c *Cluster) DisplayName(deployment string) string {
+	return signing.QualifiedName(c.Position.Locate(deployment))
+}
+
+// WithoutFormerSigners removes the recipients that are revoked, or that only an earlier policy lists.
+func (c *Cluster) WithoutFormerSigners(ctx context.Context, keys []string) ([]string, error) {
+	keys = slices.DeleteFunc(keys, func(key string) bool { return readers.IsRetired(c.Trust, key, time.Now()) })
+	isUnknown := func(key string) bool { return readers.Owner(c.Trust, key) == nil }
+	if !slices.ContainsFunc(keys, isUnknown) {
+		return keys, nil
+	}
+	if c.earlier == nil {
+		if shallow, _ := c.clone.Output(ctx, "rev-parse", "--is-shallow-repository"); shallow == "true" {
+			return nil, cli.WithHint(errors.New("a shallow clone cannot show whether a reader is a former signer"), "Run: git fetch --unshallow")
+		}
+		commits, err := c.clone.Output(ctx, "rev-list", c.Position.PolicyCommit().String(), "--", cli.TrustFile, "keys")
+		if err != nil {
+			return nil, err
+		}
+		for commit := range strings.FieldsSeq(commits) {
+			id, _ := signing.ParseHash(commit) // git prints only hashes
+			if tree, invalid := fleet.OpenCommit(c.clone, id); invalid == nil {
+				c.earlier = append(c.earlier, tree.Written)
+			}
+		}
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { return isUnknown(key) && c.FormerOwner(key) != "" }), nil
+}
+
+// FormerOwner returns the signer who had a key in an earlier policy, or "". Call WithoutFormerSigners first.
+func (c *Cluster) FormerOwner(key string) string {
+	for _, trust := range c.earlier {
+		if s := readers.Owner(trust, key); s != nil {
+			return s.Name
+		}
+	}
+	return ""
+}
+
 // Approved returns the approved content of a file for a deployment, or nil if the approved files do not include it.
 func (c *Cluster) Approved(deployment, path string) ([]byte, error) {
-	data, err := fleet.Cluster{Source: c.source, Environments: c.Position.Environments, Node: c.Position}.ApprovedFile(deployment, path)
+	data, err := fleet.Cluster{Source: c.clone, Environments: c.Position.Environments, Node: c.Position}.ApprovedFile(deployment, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -124,7 +167,7 @@ func CheckOpens(ctx context.Context, node Node, deployment, path string, data []
 // it. It returns the recipients of the deployments that can.
 func (c *Cluster) CheckBelongs(ctx context.Context, path string, data []byte) (recipients []string, err error) {
 	at := Locate(c.Trust, path)
-	users := c.users(at)
+	users := c.Users(at)
 	switch {
 	case at.Folder == "":
 		return nil, ErrOutside

@@ -47,7 +47,7 @@ func renderKeys(out io.Writer, st *status.Status, _ bool) error {
 	if keys.Secret.StaleCount == 0 {
 		return nil
 	}
-	fmt.Fprint(out, "\nRun these commands in the repository, replace the old recipients in .sops.yaml, and commit:\n")
+	fmt.Fprint(out, "\nRun these commands in the repository, replace the old recipients in any .sops.yaml, and commit:\n")
 	for _, file := range keys.Secret.StaleFiles {
 		if file.Field != "" {
 			fmt.Fprintf(out, "  # Set SECRET to the plaintext of %s in %s, and paste the output there:\n  %s\n",

@@ -64,7 +64,7 @@ func (r *signerReport) printRemainingAccess(keys readingKeys) {
 	var readable, unknown []string
 	for _, f := range r.secrets.files {
 		isEdited := slices.ContainsFunc(r.secrets.edited, func(e secretFile) bool { return e.path == f.path })
-		if !isEdited && f.removalFlags(keys) != nil {
+		if !isEdited && f.lists(keys) {
 			readable = append(readable, f.path)
 		}
 		strangers := slices.DeleteFunc(f.holders(), func(key string) bool {
@@ -93,13 +93,13 @@ func (r *signerReport) printRemainingAccess(keys readingKeys) {
 // cleanupCommands returns the commands that remove a former signer's keys from the encrypted files.
 func (r *signerReport) cleanupCommands(keys readingKeys) (commands []string) {
 	for _, f := range r.secrets.files {
-		for _, key := range f.recipients() {
+		for _, key := range readers.Listed(f.File) {
 			if keys.has(key) {
-				commands = append(commands, "jaco bootstrap signer remove "+r.name+" \\\n       --age "+status.ShellQuote(readers.Normalize(key)))
+				commands = append(commands, "jaco bootstrap signer remove "+r.name+" \\\n       --age "+status.ShellQuote(key))
 			}
 		}
-		if flags := f.removalFlags(readingKeys{signing: keys.signing}); slices.Contains(flags, "--rm-pgp") {
-			commands = append(commands, "sops rotate -i "+strings.Join(flags[slices.Index(flags, "--rm-pgp"):], " ")+" "+status.ShellQuote(terminal.Sanitize(f.path)))
+		if flags := f.openPGPFlags(keys); flags != nil {
+			commands = append(commands, "sops rotate -i "+strings.Join(flags, " ")+" "+status.ShellQuote(terminal.Sanitize(f.path)))
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(commands)))
@@ -169,7 +169,7 @@ func (r *signerReport) printTokens(st *status.Status) {
 func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	var files []string
 	for _, f := range r.secrets.files {
-		if f.removalFlags(keys) == nil {
+		if !f.lists(keys) {
 			continue
 		}
 		if f.Format() == sops.Binary {

@@ -3,12 +3,10 @@ package signer
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -31,22 +29,16 @@ type secretFile struct {
 	*sops.File
 }
 
-// recipients returns the age recipients as the file spells them.
-func (f secretFile) recipients() (list []string) {
-	for _, key := range f.WrappedKeys() {
-		list = append(list, key.Recipient)
-	}
-	return list
-}
-
 // holders returns the normalized recipients, without those that are only listed.
 func (f secretFile) holders() []string { return secretfile.Holders(f.File) }
 
-// removalFlags returns the flags of "sops rotate" that remove a person's keys, or nil if the file has none of them.
-func (f secretFile) removalFlags(keys readingKeys) (flags []string) {
-	if own := slices.DeleteFunc(f.recipients(), func(r string) bool { return !keys.has(r) }); len(own) > 0 {
-		flags = append(flags, "--rm-age", strings.Join(own, ","))
-	}
+// lists reports whether the file lists one of a person's keys.
+func (f secretFile) lists(keys readingKeys) bool {
+	return slices.ContainsFunc(readers.Listed(f.File), keys.has) || f.openPGPFlags(keys) != nil
+}
+
+// openPGPFlags returns the flags of "sops rotate" that remove a person's OpenPGP keys, or nil if the file has none of them.
+func (f secretFile) openPGPFlags(keys readingKeys) (flags []string) {
 	for _, k := range keys.signing {
 		if f.HasOtherKeys() && bytes.Contains(f.data, []byte(k.Fingerprint)) {
 			flags = append(flags, "--rm-pgp", k.Fingerprint)
@@ -155,8 +147,8 @@ func (s *secretsEdit) share(ctx context.Context, cluster *secretfile.Cluster, re
 			s.skip(skipOtherKeys, f)
 			continue
 		default:
-			if err := s.runSOPS(ctx, f, append(holders, missing...), "updatekeys", "--yes"); err != nil {
-				s.skip(skipUnreadable, f)
+			data, err := s.rewrite(f, append(holders, missing...)).KeepDataKey(ctx)
+			if err := s.record(f, data, err); err != nil {
 				failure = err
 				continue
 			}
@@ -174,14 +166,14 @@ func (s *secretsEdit) share(ctx context.Context, cluster *secretfile.Cluster, re
 
 // listsAny reports whether a file lists one of a person's keys.
 func (s *secretsEdit) listsAny(keys readingKeys) bool {
-	return slices.ContainsFunc(s.files, func(f secretFile) bool { return f.removalFlags(keys) != nil })
+	return slices.ContainsFunc(s.files, func(f secretFile) bool { return f.lists(keys) })
 }
 
 // withdraw removes a person's keys, and encrypts their files with new data keys.
 func (s *secretsEdit) withdraw(ctx context.Context, cluster *secretfile.Cluster, keys readingKeys) error {
 	var failure error
 	for _, f := range s.files {
-		if f.removalFlags(keys) == nil {
+		if !f.lists(keys) {
 			continue
 		}
 		if belongs, err := s.belongs(ctx, cluster, f); err != nil {
@@ -189,11 +181,12 @@ func (s *secretsEdit) withdraw(ctx context.Context, cluster *secretfile.Cluster,
 		} else if !belongs {
 			continue
 		}
-		// A new data key would let in those who are only listed.
-		removed, kept := keys, slices.DeleteFunc(f.holders(), keys.has)
-		removed.recipients = slices.DeleteFunc(readers.Listed(f.File), func(key string) bool { return slices.Contains(kept, key) })
-		if err := s.runSOPS(ctx, f, kept, append([]string{"rotate", "--in-place"}, f.removalFlags(removed)...)...); err != nil {
-			s.skip(skipUnreadable, f)
+		kept, err := cluster.WithoutFormerSigners(ctx, slices.DeleteFunc(f.holders(), keys.has))
+		if err != nil {
+			return err
+		}
+		data, err := s.rewrite(f, kept).Rotate(ctx, f.openPGPFlags(keys)...)
+		if err := s.record(f, data, err); err != nil {
 			failure = err
 		}
 	}
@@ -225,57 +218,18 @@ func (s *secretsEdit) skip(reason skipReason, f secretFile) {
 	s.skipped[reason] = append(s.skipped[reason], f.path)
 }
 
-// runSOPS runs a sops command on a copy of a file, and records the result as a change. sops gets a configuration
-// with exactly the given recipients, because the rules of .sops.yaml may list other people. The result may list no others.
-func (s *secretsEdit) runSOPS(ctx context.Context, f secretFile, recipients []string, arguments ...string) error {
-	const skipHint = "\n" + noSecretsHint
-	if _, err := exec.LookPath("sops"); err != nil {
-		return refuseEdit("the program sops is not installed", "Install sops 3.10 or later from https://getsops.io."+skipHint)
-	}
-	temporary, err := os.MkdirTemp("", "jaco-signer-")
+func (s *secretsEdit) rewrite(f secretFile, recipients []string) secretfile.Rewrite {
+	return secretfile.Rewrite{Clone: s.dir, Path: f.path, Data: f.data, Recipients: recipients}
+}
+
+// record adds the result of a rewrite to the changes, or skips the file.
+func (s *secretsEdit) record(f secretFile, data []byte, err error) error {
 	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(temporary)
-	list, err := json.Marshal(strings.Join(recipients, ","))
-	config, file := filepath.Join(temporary, "config.yaml"), filepath.Join(temporary, path.Base(f.path))
-	err = errors.Join(err, os.WriteFile(config, fmt.Appendf(nil, "creation_rules: [{age: %s}]\n", list), 0o600), os.WriteFile(file, f.data, 0o600))
-	if err != nil {
-		return err
-	}
-	run := func(arguments ...string) error {
-		return exec.CommandContext(ctx, "sops", slices.Concat([]string{"--config", config}, arguments, []string{file})...).Run()
-	}
-	// sops updatekeys does not verify the MAC, so it would share a data key that was copied from another file.
-	if arguments[0] == "updatekeys" {
-		err = run("decrypt")
-	}
-	if err == nil {
-		err = run(arguments...)
-	}
-	if err != nil {
-		return refuseEdit(fmt.Sprintf("sops cannot decrypt %s (%v)", terminal.Sanitize(f.path), err),
-			"Run the command on the computer that has your private key, or set SOPS_AGE_KEY_FILE or\n"+
-				"SOPS_AGE_SSH_PRIVATE_KEY_FILE. sops cannot use an SSH agent. `sops decrypt FILE` shows the cause."+skipHint)
-	}
-	data, err := os.ReadFile(file)
-	if err == nil {
-		err = checkRecipients(f.path, data, recipients)
-	}
-	if err != nil {
-		return fmt.Errorf("read %s after sops has changed it: %w", terminal.Sanitize(f.path), err)
+		s.skip(skipUnreadable, f)
+		return cli.WithHint(err, "Nothing was changed. "+noSecretsHint)
 	}
 	s.edited, s.changes = append(s.edited, f), append(s.changes, cli.FileChange{Path: f.path, Data: data})
 	return nil
-}
-
-// checkRecipients returns an error if an encrypted file lists other age recipients than the given ones.
-func checkRecipients(name string, data []byte, recipients []string) error {
-	parsed, err := sops.Parse(name, data)
-	if err == nil && slices.ContainsFunc(readers.Listed(parsed), func(key string) bool { return !slices.Contains(recipients, key) }) {
-		return errors.New("it has an unexpected recipient")
-	}
-	return err
 }
 
 // editConfig edits a .sops.yaml, if git tracks that file.

@@ -70,7 +70,7 @@ func TestCompromisedVoter(t *testing.T) {
 	newRecipient := operator.Jaco("status", "recipient", "shop")
 	listed := operator.Jaco("status", "keys")
 	for _, want := range []string{
-		fmt.Sprintf("sops rotate --in-place --add-age %s --rm-age %s %s", newRecipient, oldRecipient, secretFile),
+		"jaco bootstrap secret --rotate " + secretFile,
 		"registries.registry.example.com.password in cluster.yaml",
 	} {
 		if !strings.Contains(listed, want) {

@@ -1,0 +1,62 @@
+package secret
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+)
+
+// rotate replaces the deployments' earlier recipients in an approved file, during a rotation of the cluster secret.
+func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) error {
+	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
+	if err != nil {
+		return err
+	}
+	parsed, err := f.parse()
+	if err != nil {
+		return err
+	}
+	l := &readerList{cluster: cluster, at: secretfile.Locate(cluster.Trust, f.path), others: map[string]string{}}
+	listed := readers.Listed(parsed)
+	for _, unit := range cluster.Users(l.at) {
+		d := deployment{name: cluster.DisplayName(unit)}
+		if d.key, err = client.QueryRecipient(ctx, rpc.RecipientQuery{Unit: unit}); err != nil {
+			return err
+		}
+		l.others[d.key.Key] = d.name
+		if slices.ContainsFunc(d.key.Earlier, func(key string) bool { return slices.Contains(listed, key) }) {
+			l.deployments = append(l.deployments, d)
+		}
+	}
+	if len(l.deployments) == 0 {
+		fmt.Fprintf(out, "%s has no recipient that a rotation replaces.\n", terminal.Sanitize(f.path))
+		return nil
+	}
+	opening, err := cluster.CheckBelongs(ctx, f.path, f.data)
+	if errors.Is(err, secretfile.ErrUnapproved) {
+		return cli.WithHint(fmt.Errorf("cannot encrypt %s again: %w", f.path, err), "Approve or revert its change first. To see that change, run: git log -p -- "+f.quotedPath())
+	} else if err != nil {
+		return fmt.Errorf("cannot encrypt %s again: %w", f.path, err)
+	}
+	if l.keys, err = cluster.WithoutFormerSigners(ctx, slices.DeleteFunc(secretfile.Holders(parsed), l.isOwn)); err != nil {
+		return err
+	}
+	l.deployments = slices.DeleteFunc(l.deployments, func(d deployment) bool { return !slices.Contains(opening, d.key.Key) })
+	data, err := secretfile.Rewrite{Clone: f.root, Path: f.path, Data: f.data, Recipients: l.recipients()}.Rotate(ctx)
+	if err != nil {
+		return err
+	}
+	if err := cli.WriteChanges(f.root, []cli.FileChange{{Path: f.path, Data: data}}); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(f.path), joinReaders(l.names()))
+	return nil
+}
