@@ -43,7 +43,7 @@ func TestUnitKeyIsHandedOver(t *testing.T) {
 	}
 	server.node.recipient = func(unit string) (string, error) { return "age1of-" + unit, nil }
 	if got, err := peers.Recipient(t.Context(), "node-1", RecipientQuery{Unit: identity.ClusterUnit}); got.Key != "age1of-cluster" || err != nil {
-		t.Errorf("recipient: %q, %v", got, err)
+		t.Errorf("recipient: %+v, %v", got, err)
 	}
 	for _, unit := range []string{"", "trust", "Shop", "../shop"} {
 		if _, err := peers.UnitKey(t.Context(), "node-1", unit); !errors.Is(err, cluster.ErrInvalid) {

@@ -164,11 +164,12 @@ func switchWarnings(a *verified.Accepted, switches []verified.Switch, before sch
 		}
 		advice := "that data is kept"
 		page := "host-paths"
-		if s.To.HostPath != "" {
+		switch {
+		case s.To.HostPath != "":
 			advice = newPathAdvice(s.To.HostPath, nodes, filled)
-		} else if s.To.Volume != "" {
+		case s.To.Volume != "":
 			advice = conversionAdvice(a.Desired, a.Desired.Volume(s.Mount.Volume), s.From.HostPath, before.Volumes)
-		} else if s.From.HostPath == "" {
+		case s.From.HostPath == "":
 			page = "volumes"
 		}
 		warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; %s (docs/data/%s.md)",

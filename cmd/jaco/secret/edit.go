@@ -148,7 +148,7 @@ func (f *file) set(cmd *cobra.Command, c *content) error {
 		return err
 	}
 	if len(line) < len(value) && !bytes.Contains(line, []byte("\n")) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: the value ends with a line break, which the file keeps. To omit it, use the prompt, or printf %s instead of echo.")
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: the value ends with a line break, which the file keeps. To omit it, use the prompt, or printf instead of echo.")
 	}
 	c.values = sops.SingleValue(value)
 	return nil

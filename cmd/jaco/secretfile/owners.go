@@ -138,18 +138,18 @@ func (c *Cluster) Approved(deployment, path string) ([]byte, error) {
 	return data, err
 }
 
-// Refusal is the reason why a file may not be decrypted for others.
-type Refusal string
+// RefusalError is the reason why a file may not be decrypted for others.
+type RefusalError string
 
-func (r Refusal) Error() string { return string(r) }
+func (r RefusalError) Error() string { return string(r) }
 
 // The refusals.
 const (
-	ErrOutside       Refusal = "it belongs to no deployment"
-	ErrOtherCluster  Refusal = "this cluster does not run its environment; select another with --context"
-	ErrUnapproved    Refusal = "its content is not approved"
-	ErrOtherKey      Refusal = "its deployment cannot decrypt it, so it may be a copy of another's secret"
-	ErrNodeCannotTry Refusal = "the node cannot check it before version 0.6.0"
+	ErrOutside       RefusalError = "it belongs to no deployment"
+	ErrOtherCluster  RefusalError = "this cluster does not run its environment; select another with --context"
+	ErrUnapproved    RefusalError = "its content is not approved"
+	ErrOtherKey      RefusalError = "its deployment cannot decrypt it, so it may be a copy of another's secret"
+	ErrNodeCannotTry RefusalError = "the node cannot check it before version 0.6.0"
 )
 
 // CheckOpens returns an error unless the key of a deployment decrypts a file. It also returns the deployment's recipient.

@@ -118,7 +118,7 @@ func (s *secretsEdit) belongs(ctx context.Context, cluster *secretfile.Cluster, 
 	for _, key := range own {
 		s.deploymentKeys[key] = true
 	}
-	if refusal, isRefused := errors.AsType[secretfile.Refusal](err); isRefused {
+	if refusal, isRefused := errors.AsType[secretfile.RefusalError](err); isRefused {
 		s.skip(skipReason(refusal), f)
 		return false, nil
 	}

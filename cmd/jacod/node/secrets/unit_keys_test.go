@@ -78,9 +78,9 @@ func TestUnitKeyRequiresReplica(t *testing.T) {
 	voter, other := NewPeerService(s.one, nil), NewPeerService(s.two, nil)
 	key, err := voter.UnitKey(t.Context(), "n2", "shop")
 	check(t, err)
-	recipient, err := voter.Recipient(t.Context(), "shop")
-	if err != nil || key.Recipient() != recipient {
-		t.Errorf("the key of %v, the recipient %s, %v", key, recipient, err)
+	recipient, err := voter.Recipient(t.Context(), rpc.RecipientQuery{Unit: "shop"})
+	if err != nil || key.Recipient() != recipient.Key {
+		t.Errorf("the key of %v, the recipient %+v, %v", key, recipient, err)
 	}
 	for _, asked := range []struct{ node, unit string }{{"n1", "shop"}, {"n3", "shop"}, {"n2", "blog"}} {
 		if key, err := voter.UnitKey(t.Context(), asked.node, asked.unit); key != nil || !errors.Is(err, rpc.ErrForbidden) {
