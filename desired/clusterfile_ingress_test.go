@@ -57,7 +57,7 @@ cluster.yaml:9: ingress.webhook_domain: "*.example.com" is a wildcard; use a sin
 			text: "ingress:\n  acme:\n    ca: https://ca.example.com/dir\n    staging_first: true\n    eab: {key_id: a b, mac_key: 's3cret in clear'}\n",
 			problems: `cluster.yaml:4: ingress.acme.staging_first: the staging directory of "https://ca.example.com/dir" is not known: write its URL instead of true
 cluster.yaml:5: ingress.acme.eab.key_id: "a b" is not a valid key identifier
-cluster.yaml:5: ingress.acme.eab.mac_key: must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history`,
+cluster.yaml:5: ingress.acme.eab.mac_key: must be an armored age file (the output of jaco bootstrap secret cluster), or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history`,
 		},
 		{
 			name: "more wrong values",

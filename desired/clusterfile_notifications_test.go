@@ -9,7 +9,7 @@ import (
 )
 
 // noSecret is the problem for a value that is neither encrypted nor the name of a secret file.
-const noSecret = `must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history`
+const noSecret = `must be an armored age file (the output of jaco bootstrap secret cluster), or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history`
 
 const (
 	statusesOf = "notifications:\n  statuses:\n    "

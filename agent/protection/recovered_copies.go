@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -26,14 +27,15 @@ type ConfirmedCopies interface {
 // failover or a restore, which only the backups of the later copy reveal. A copy from before the
 // recovery is therefore unconfirmed until its node has read the target and found no such backup.
 type copyChecker struct {
-	lister  *backupLister
-	data    engine.DataEngine
-	store   ConfirmedCopies
-	marks   engine.SyncMarks
-	log     *slog.Logger
-	fetch   func(context.Context)
-	started time.Time
-	fetched sync.Once
+	lister       *backupLister
+	data         engine.DataEngine
+	store        ConfirmedCopies
+	marks        engine.SyncMarks
+	log          *slog.Logger
+	fetch        func(context.Context)
+	started      time.Time
+	fetchStarted atomic.Bool
+	fetched      chan struct{} // closed once fetch has returned
 
 	mu        sync.Mutex             // guards the fields below
 	confirmed map[string]time.Time   // nil until it is loaded
@@ -43,8 +45,19 @@ type copyChecker struct {
 }
 
 func newCopyChecker(n *node, lister *backupLister) *copyChecker {
-	return &copyChecker{lister: lister, data: n.Data, store: n.ConfirmedCopies, marks: n.SyncMarks, log: n.Log, fetch: n.Fetch, started: time.Now(),
-		targets: map[string]targetCheck{}, unchecked: map[string]bool{}, locked: map[string]bool{}}
+	return &copyChecker{
+		lister:    lister,
+		data:      n.Data,
+		store:     n.ConfirmedCopies,
+		marks:     n.SyncMarks,
+		log:       n.Log,
+		fetch:     n.Fetch,
+		started:   time.Now(),
+		fetched:   make(chan struct{}),
+		targets:   map[string]targetCheck{},
+		unchecked: map[string]bool{},
+		locked:    map[string]bool{},
+	}
 }
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.

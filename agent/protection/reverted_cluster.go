@@ -34,11 +34,7 @@ func (c *copyChecker) isUnchecked(engineName string) bool {
 // repository, because a reverted cluster does not know the newest backup settings.
 func (c *copyChecker) checkBeforeStart(ctx context.Context, engineName string) error {
 	if !c.syncedAt(ctx, &cluster.Volume{DockerName: engineName}).IsZero() {
-		c.fetched.Do(func() {
-			ctx, cancel := context.WithTimeout(ctx, revertCheckTimeout)
-			defer cancel()
-			c.fetch(ctx)
-		})
+		c.fetchOnce(ctx)
 	}
 	first := c.targetCheck(engineName) == targetNotChecked
 	err := c.checkCopy(ctx, engineName)
@@ -48,6 +44,21 @@ func (c *copyChecker) checkBeforeStart(ctx context.Context, engineName string) e
 		c.unchecked[engineName] = true
 	}
 	return err
+}
+
+// fetchOnce lets the cluster fetch the repository on its first call. Other calls wait for that fetch, or until their context ends.
+func (c *copyChecker) fetchOnce(ctx context.Context) {
+	if c.fetchStarted.Swap(true) {
+		select {
+		case <-c.fetched:
+		case <-ctx.Done():
+		}
+		return
+	}
+	defer close(c.fetched)
+	ctx, cancel := context.WithTimeout(ctx, revertCheckTimeout)
+	defer cancel()
+	c.fetch(ctx)
 }
 
 func (c *copyChecker) targetCheck(engineName string) targetCheck {

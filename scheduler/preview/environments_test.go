@@ -141,7 +141,7 @@ func TestPlanRefusalsWithEnvironments(t *testing.T) {
 	}{
 		{"a broken cluster file", "", fleet{"clusters/prod.yaml": "snyc: {}\n"}, nil, "clusters/prod.yaml "},
 		{"production's volume by its Docker name", `{deployment: shop, privileges: ["volume:jaco_shop_data"]}`, fleet{override: volume("external: true, name: jaco_shop_data")}, oneCluster,
-			`- {deployment: shop, environments: [staging], privileges: ["volume:jaco_shop_data"]}`},
+			"give this service a volume of its own"},
 		{"production's volume by its deployment", "", fleet{override: volume("x-jaco-from: shop--prod/data")}, stagingFirst, "belongs to the environment prod"},
 		{"production's backup by its deployment", "", fleet{override: volume("x-jaco-restore: {backup: latest, volume: shop--prod/data}")}, stagingFirst, "belongs to the environment prod"},
 		{"production's backup from a folder without environments", "", fleet{"deployments/thief/compose.yaml": volume(restore)}, []string{"staging"}, "restore:0123456789abcdef/shop/data"},

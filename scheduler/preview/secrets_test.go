@@ -82,7 +82,7 @@ func TestUnencryptedValues(t *testing.T) {
 
 func TestClusterValues(t *testing.T) {
 	const file = "registries:\n  example.com:\n    username: ci\n    password: |\n      -----BEGIN AGE ENCRYPTED FILE-----\n      YWdl\n      -----END AGE ENCRYPTED FILE-----\n"
-	for opens, refused := range map[bool]string{true: "", false: "age --armor --recipient age1cluster"} {
+	for opens, refused := range map[bool]string{true: "", false: "jaco bootstrap secret cluster"} {
 		plan := offline(t, fileTree(t, "trust.yaml", trust1), fileTree(t, "trust.yaml", trust1, "cluster.yaml", file), func(in *Input) {
 			in.Key = func(context.Context, string) (Key, error) {
 				return Key{Recipient: "age1cluster", Opens: func(string) bool { return opens }}, nil

@@ -62,7 +62,7 @@ func copyProductionToStaging(m *month) {
 	_, failures := m.customer.waitForOrders()
 	m.alice.Run("cd deployments/shop/env && cp -r prod staging && rm staging/secrets.sops.env")
 	m.edit(m.staging.ownFile("jaco.yaml"), `shop\.test`, "shop--staging.test")
-	m.mustPrint("echo staging | jaco bootstrap secret "+m.staging.ownFile("secrets.sops.env")+" DB_PASSWORD", `Readers: shop@staging, alice, bob\n`)
+	m.mustPrint("echo staging | jaco bootstrap secret "+m.staging.ownFile("secrets.sops.env")+" DB_PASSWORD", `Readers: shop@staging, alice, bob$`)
 	patch := m.mustPrint("jaco status plan; test $? = 4", `(?s)shop@prod/db keeps its data in .*(jaco status plan --patch)`)[1]
 	advice := m.alice.Run(patch + " | git apply")
 	if policy := m.alice.Run("git diff -U0 trust.yaml | grep '^+'"); strings.Contains(policy, "bind:") || strings.Contains(policy, "volume:") {

@@ -37,7 +37,7 @@ func TestPlanCatchesWhatCanNeverRun(t *testing.T) {
 		return map[string]string{"cluster.yaml": "registries:\n  example.com:\n    username: ci\n    password: |\n      " + strings.ReplaceAll(armored, "\n", "\n      ") + "\n"}
 	}
 	s.Check(s.Repo.Write(registry("shop")))
-	wantRefused("age --armor --recipient " + recipient("cluster"))
+	wantRefused("jaco bootstrap secret cluster")
 	s.Check(s.Repo.Write(registry("cluster")))
 	plan(t, s, 0)
 
