@@ -152,7 +152,7 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 		v := &volumes[i]
 		if draft, found := drafts[v.deployment.Name]; found && v.problem == "" && hasFailed(v.deployment) {
 			if err := compareRelease(ctx, dir, st, v.deployment, draft).check(v.deployment, draft); err != nil {
-				v.problem = err.Error() + "; to see what to revert, run: jaco bootstrap restore volume " + v.label
+				v.problem = err.Error()
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -108,7 +109,7 @@ func checkRestoreVolume(f *fleet) {
 	}
 	for _, unit := range f.shops() {
 		previous := f.containers()[unit+"/db"].volume()
-		r := f.run(f.alice, "jaco bootstrap restore volume "+f.name(unit)+"/data")
+		r := f.runRestore("jaco bootstrap restore volume " + f.name(unit) + "/data")
 		f.wantText(r, "They stay in volume "+previous+" ")
 		f.land()
 		f.wantApproved(r)
@@ -144,7 +145,7 @@ func checkRestoreVolumes(f *fleet) {
 			return st.Sync.PendingOf(shop) == nil && f.deployment(shop).Target != target
 		})
 	}
-	r := f.run(f.alice, command)
+	r := f.runRestore(command)
 	head := f.commit()
 	for _, p := range f.approvers[1:] {
 		f.pushTag(p, "approve/shop", head)
@@ -153,4 +154,18 @@ func checkRestoreVolumes(f *fleet) {
 	f.settle()
 	f.wantApproved(r)
 	f.wantData(f.backedUp, r)
+}
+
+// runRestore runs a restore command. After a rollback, the command must first refuse, and print how to undo the release.
+func (f *fleet) runRestore(command string) result {
+	f.t.Helper()
+	if f.deployment(shop).RolledBackOnRequest {
+		refused := f.try(f.alice, command)
+		undo := regexp.MustCompile(`git restore .*`).FindString(refused.String())
+		if refused.code == 0 || undo == "" {
+			f.t.Fatalf("the command must not bring the withdrawn release back:\n%s", refused)
+		}
+		f.alice.Run(undo)
+	}
+	return f.run(f.alice, command)
 }
