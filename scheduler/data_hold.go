@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // dataHolds applies the verdicts of the verified.DataGate. A held revision is recorded as rolled back before any of it
@@ -207,11 +208,17 @@ func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse
 	return hold.String()
 }
 
-// previousNeverRan reports whether the previous spec of s mounts a volume that has never had data. Its revision may
+// previousNeverRan reports whether the previous spec of s mounts a volume or a host path that it has never used. Its revision may
 // have been held, so a paused rollout must not fall back to it.
 func (h *dataHolds) previousNeverRan(s *service) bool {
 	if s.accepted.RollsBackTo != nil {
 		return false
+	}
+	isUnwritten := func(m verified.DataMount) bool {
+		return m.HostPath != "" && s.accepted.Rules >= signing.RulesRelease6 && !h.gate.HasWritten(s.key, m.HostPath)
+	}
+	if slices.ContainsFunc(verified.DataMounts(s.accepted.Fallback().Desired, s.previous), isUnwritten) {
+		return true
 	}
 	return slices.ContainsFunc(verified.VolumesOf(s.accepted.Fallback().Desired, s.previous), func(u verified.VolumeUse) bool {
 		return s.accepted.VolumeOf(u.DockerName) == nil && h.gate.Of(u.DockerName).State == ""

@@ -296,7 +296,8 @@ func (h *hostPaths) describeWriters(r *pathRecord) {
 		if a := h.in.View.Deployments[w.Deployment]; a != nil && a.Desired != nil && a.Desired.Service(w.Service) != nil {
 			w.ReleasedAt = time.Time{}
 			for _, m := range verified.DataMounts(a.Desired, a.Desired.Service(w.Service)) {
-				if m.HostPath == r.Path {
+				// Until a revision has converged, the data belongs to the earlier mount.
+				if m.HostPath == r.Path && (w.Writer == cluster.Writer{} || h.in.statusOf(a.Name).Converged == a.Revision) {
 					w.Writer = m.Writer
 				}
 			}
@@ -335,24 +336,16 @@ func nodesOf(records []*pathRecord, matches func(*pathRecord) bool) []string {
 	return slices.Sorted(maps.Keys(nodes))
 }
 
-// awaitsWriter returns a reason to wait if u has a verified.WriteConflict with a replica that has not ended. The gate compares
-// only the newest revisions, but that replica's deployment may be held or rolled back.
+// awaitsWriter returns a reason to wait if u has a verified.WriteConflict with a service that runs, or that may run again. The gate
+// compares only the newest revisions, but the other deployment may be held or rolled back.
 func (h *hostPaths) awaitsWriter(u *pathUser) reason {
 	if u.accepted.Rules < signing.RulesRelease6 || !u.isWriter() {
 		return reason{}
 	}
 	view := h.in.View
 	own := verified.Spec{Deployment: u.accepted.Desired, Service: u.spec}
-	for i := range h.in.Replicas {
-		r := &h.in.Replicas[i]
-		if !active(r) || r.Deployment == u.key.Deployment || u.named != "" && u.named != r.Node {
-			continue
-		}
-		spec, a := view.Spec(r.Deployment, r.Service, r.SpecHash)
-		if spec == nil {
-			continue
-		}
-		for _, c := range verified.WriteConflicts(view.Environments, own, verified.Spec{Deployment: a.Desired, Service: spec}) {
+	for _, other := range h.possibleWriters(u) {
+		for _, c := range verified.WriteConflicts(view.Environments, own, other) {
 			if c.Own.HostPath != "" && u.writes(c.Own.HostPath) && !u.accepted.AlreadyWrites(h.in.statusOf(u.key.Deployment), &c.Own) {
 				return reasonf(cluster.ServiceVolumeUnavailable,
 					"host path %s is still in use by %s; see `jaco status`", c.Own.HostPath, c.OtherName(view.Environments))
@@ -360,4 +353,46 @@ func (h *hostPaths) awaitsWriter(u *pathUser) reason {
 		}
 	}
 	return reason{}
+}
+
+// possibleWriters returns the specs that other deployments run on the nodes that u may use. It adds the specs to which a
+// rollout in progress would roll a service back.
+func (h *hostPaths) possibleWriters(u *pathUser) (specs []verified.Spec) {
+	for i := range h.in.Replicas {
+		r := &h.in.Replicas[i]
+		if r.Deployment == u.key.Deployment || u.named != "" && u.named != r.Node {
+			continue
+		}
+		if spec, a := h.in.View.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil && active(r) {
+			specs = append(specs, verified.Spec{Deployment: a.Desired, Service: spec})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(h.in.View.Deployments)) {
+		for _, spec := range h.rollbackSpecs(name) {
+			if node := verified.NamedNode(spec.Deployment, spec.Service); u.named == "" || node == "" || node == u.named {
+				specs = append(specs, spec)
+			}
+		}
+	}
+	return specs
+}
+
+// rollbackSpecs returns the last converged specs of the services that a deployment's rollout is updating or renaming.
+func (h *hostPaths) rollbackSpecs(deployment string) (specs []verified.Spec) {
+	newest := h.in.View.Deployments[deployment]
+	good := newest.Find(h.in.statusOf(deployment).Converged)
+	if good == nil || good == newest || good.Desired == nil || newest.Desired == nil {
+		return nil
+	}
+	for i := range good.Desired.Services {
+		old := &good.Desired.Services[i]
+		continues := func(s desired.Service) bool {
+			hasSameImage := desired.ImageRepository(s.Container.Image) == desired.ImageRepository(old.Container.Image)
+			return s.Name == old.Name || hasSameImage && good.Desired.Service(s.Name) == nil
+		}
+		if slices.ContainsFunc(newest.Desired.Services, continues) {
+			specs = append(specs, verified.Spec{Deployment: good.Desired, Service: old})
+		}
+	}
+	return specs
 }

@@ -374,16 +374,24 @@ func otherCopyNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry, de
 // node that was cut off.
 func (w *Witness) withoutReplaced(entries []cluster.BackupEntry, deployment string, v *desired.Volume) []cluster.BackupEntry {
 	engine := v.EngineName(deployment)
-	own := slices.DeleteFunc(slices.Clone(entries), func(e cluster.BackupEntry) bool { return e.DockerName != engine })
+	own := slices.DeleteFunc(slices.Clone(entries), func(e cluster.BackupEntry) bool { return e.DockerName != engine && !w.wasLatest(v, engine, &e) })
 	if v.Restore == nil && engine == desired.BaseVolume(engine) && !slices.Contains(w.View.PastChoices.Originals, engine) ||
 		!slices.ContainsFunc(own, func(e cluster.BackupEntry) bool { return !e.Verification.Doubtful() }) {
 		return entries
 	}
 	// A return to an earlier copy was rolled back if only another copy has been backed up since that commit.
-	if selected := w.View.Deployments[deployment].RequestedAt; own[0].At.Before(selected) && entries[0].At.After(selected) {
+	if selected := w.View.Deployments[deployment].RequestedAt; own[0].DockerName == engine && own[0].At.Before(selected) && entries[0].At.After(selected) {
 		return entries
 	}
 	return own
+}
+
+// wasLatest reports whether `x-jaco-restore: latest` has restored a backup into a Docker volume. It may have skipped a newer
+// backup of another copy, whose verification was pending.
+func (w *Witness) wasLatest(v *desired.Volume, engine string, e *cluster.BackupEntry) bool {
+	return v.Restores() && v.Restore.At.IsZero() && slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
+		return o.DockerName == engine && o.Origin == cluster.OriginBackup && o.AsOf.Equal(e.At)
+	})
 }
 
 // Predates reports whether a volume may have been used before the last recovery.

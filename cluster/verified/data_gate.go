@@ -196,6 +196,12 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 		sameImage := c.Binding.Writer.Image == "" || c.Binding.Writer.Image == writer.Image
 		c.moved = c.sameChange && sameImage && (c.Service == m.service || c.Binding.Writer.Target == m.Path && c.Name == m.Name)
 	}
+	// Another mount of the revision has the candidate's service and name, and its own verdict.
+	found = slices.DeleteFunc(found, func(c candidate) bool {
+		return c.sameChange && c.Deployment != a.Name && c.Service != m.service && slices.ContainsFunc(mountPoints(a.Desired), func(o mountPoint) bool {
+			return o.service == c.Service && o.Name == c.Name && o.DockerName != m.DockerName && g.byName[o.DockerName] == nil
+		})
+	})
 	if hasMoved(found) { // what other deployments have released earlier is then unrelated
 		found = slices.DeleteFunc(found, func(c candidate) bool { return !c.sameChange && !c.undecided && c.Deployment != a.Name })
 	}

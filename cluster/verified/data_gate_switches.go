@@ -50,7 +50,7 @@ func (g *DataGate) Switches(deployment string) (all []Switch) {
 // the same image repository and the same data.
 func (g *DataGate) isContinuedElsewhere(a *Accepted, s *Switch) bool {
 	key := cluster.ServiceKey{Deployment: a.Name, Service: s.Service.Name}
-	return key != s.From.ServiceKey && slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
+	return key != s.From.ServiceKey && !g.isMoved(a, s) && slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
 		if m.ServiceKey == key || m.Storage != s.From.Storage || m.Image != s.From.Image {
 			return false
 		}
@@ -58,6 +58,20 @@ func (g *DataGate) isContinuedElsewhere(a *Accepted, s *Switch) bool {
 		return running == nil || running.Service(m.Service) == nil
 	})
 }
+
+// isMoved reports whether the service of a switch continues a removed service with the same image repository, even if other
+// deployments declare its data. It must have left another deployment in the same change and kept its name, or have been renamed.
+func (g *DataGate) isMoved(a *Accepted, s *Switch) bool {
+	if s.From.Image != desired.ImageRepository(s.Service.Container.Image) {
+		return false
+	}
+	if s.From.Deployment == a.Name {
+		return !a.writes(s.From.Storage) || slices.ContainsFunc(DataMounts(a.Desired, s.Service), s.From.hasStorageOf)
+	}
+	return s.From.Service == s.Service.Name && g.changesWith(a, s.From.Deployment)
+}
+
+func (m *DataMount) hasStorageOf(other DataMount) bool { return m.Storage == other.Storage }
 
 // imageVolumeSwitches returns the switches by which a service of d mounts other storage in place of a VOLUME of its image.
 func (g *DataGate) imageVolumeSwitches(running, d *desired.Deployment, s *desired.Service) (found []Switch) {
@@ -75,7 +89,7 @@ func (g *DataGate) imageVolumeSwitches(running, d *desired.Deployment, s *desire
 	return found
 }
 
-// formerMount is a data mount of a service that the branch no longer has.
+// formerMount is a data mount of a service that the branch no longer has, or that has returned and does not run yet.
 type formerMount struct {
 	DataMount
 	releasedAt time.Time
@@ -85,7 +99,7 @@ type formerMount struct {
 func (g *DataGate) findFormerMounts() (all []formerMount) {
 	seen := map[DataMount]bool{}
 	add := func(m DataMount, releasedAt time.Time) {
-		if m.Image != "" && !seen[m] && !g.view.hasService(m.ServiceKey) {
+		if m.Image != "" && !seen[m] && (!g.view.hasService(m.ServiceKey) || g.hasReturned(m.ServiceKey)) {
 			seen[m] = true
 			all = append(all, formerMount{m, cmp.Or(releasedAt, g.now)})
 		}
@@ -103,7 +117,8 @@ func (g *DataGate) findFormerMounts() (all []formerMount) {
 		if v.Unnamed() {
 			m.Storage = Storage{UnnamedOf: m.ServiceKey}
 		}
-		if v.Binding.State == cluster.BindingCurrent && v.Backing.Device == "" && !g.onBranch(v) {
+		isAddedAgain := g.hasReturned(m.ServiceKey) || g.view.Deployments[v.Deployment] != nil && g.running(v.Deployment) == nil
+		if v.Binding.State == cluster.BindingCurrent && v.Backing.Device == "" && (!g.onBranch(v) || isAddedAgain) {
 			add(m, v.Binding.ReleasedAt)
 		}
 	}
@@ -115,10 +130,17 @@ func (g *DataGate) findFormerMounts() (all []formerMount) {
 	return all
 }
 
+// hasReturned reports whether the branch has a service that the running revision of its deployment lacks.
+func (g *DataGate) hasReturned(key cluster.ServiceKey) bool {
+	running := g.running(key.Deployment)
+	return g.view.hasService(key) && (running == nil || running.Service(key.Service) == nil)
+}
+
 // arrivalSwitches compares a service that is new to revision a with the removed services that it may continue.
 //
-// A removed service that had the same image repository, and the same name or deployment, counts as the same service. All its
-// paths are compared. A service that only resembles s counts if s would start on other storage at one of its paths.
+// A removed service that had the same image repository, and the same name, deployment or commit, counts as the same service.
+// So does one that still runs for a hold. All its paths are compared. A service that only resembles s counts if s would start
+// on other storage at one of its paths.
 func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Switch) {
 	key := cluster.ServiceKey{Deployment: a.Name, Service: s.Name}
 	image := desired.ImageRepository(s.Container.Image)
@@ -126,6 +148,9 @@ func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Swi
 	for _, old := range g.former() {
 		_, itsEnvironment := signing.SplitUnitName(g.view.Environments, old.Deployment)
 		isOwn := old.Deployment == a.Name
+		if old.ServiceKey != key && g.view.hasService(old.ServiceKey) {
+			continue
+		}
 		if itsEnvironment != environment || !isOwn && !g.releasedShortlyBefore(a, old.releasedAt) {
 			continue
 		}
@@ -133,7 +158,8 @@ func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Swi
 		if change.Mount == nil && old.UnnamedOf != (cluster.ServiceKey{}) { // the image declares the volume
 			change.To = Storage{UnnamedOf: key}
 		}
-		isSame := old.Image == image && (old.Service == s.Name || isOwn) || old.ServiceKey == key
+		isAwaited := len(g.status(old.Deployment).Awaits) > 0 || slices.Contains(g.status(a.Name).Awaits, g.dataName(&old.DataMount))
+		isSame := old.Image == image && (old.Service == s.Name || isOwn || isAwaited || g.changesWith(a, old.Deployment)) || old.ServiceKey == key
 		startsInItsPlace := change.Mount != nil && !change.Mount.ReadOnly && change.To != Storage{} && !g.isWritten(old.Storage)
 		hasOwnData := g.dataName(&DataMount{key, old.Writer, change.To}) != "" && change.To != old.Storage
 		if differs && (isSame || startsInItsPlace) && !hasOwnData {
@@ -171,6 +197,11 @@ func (g *DataGate) dataName(m *DataMount) string {
 	return ""
 }
 
+// HasWritten reports whether a service has ever been placed with write access to a host path.
+func (g *DataGate) HasWritten(key cluster.ServiceKey, path string) bool {
+	return g.finder().hasWritten(key, path)
+}
+
 // pathRecord returns the record of the host path in which a mount has data, or nil.
 func (g *DataGate) pathRecord(m *DataMount) *cluster.HostPath {
 	for i := range g.state.HostPaths {
@@ -187,6 +218,22 @@ func (g *DataGate) isWritten(s Storage) bool {
 		return g.written[s.Volume]
 	}
 	return slices.ContainsFunc(g.mounts(), func(m DataMount) bool { return m.Storage == s })
+}
+
+// keepsWriter reports whether another service writes to the storage of a mount once revision a runs. A service that has been
+// waiting as a second writer does not count.
+func (g *DataGate) keepsWriter(a *Accepted, from *DataMount) bool {
+	if from.Volume != "" {
+		return g.isWritten(from.Storage)
+	}
+	return slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
+		if m.Storage != from.Storage {
+			return false
+		}
+		other := g.view.Deployments[m.Deployment]
+		arrivesTogether := g.hasOpenRevision(a, func(own *Accepted) bool { return own.Claim == g.firstClaim(&m) })
+		return other == a || arrivesTogether || other.AlreadyWrites(g.status(other.Name), &m)
+	})
 }
 
 // checkSwitch adds a cause to the hold if a switch of revision a lacks a request. It leaves a switch to a new volume to
@@ -218,7 +265,7 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 			return
 		}
 	case s.OnlyReadOnly():
-		if g.isWritten(s.From.Storage) || isConverted(a.Desired, s.From.HostPath) {
+		if g.keepsWriter(a, &s.From) || isConverted(a.Desired, s.From.HostPath) {
 			return
 		}
 	case s.Copies(a.Desired):
@@ -226,8 +273,8 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 	case s.From.Service != s.Service.Name || s.From.Deployment != a.Name:
 		// The service may be unrelated. For example, it shares its image with a removed service whose data stays in use.
 		isSameImage := s.From.Image == desired.ImageRepository(s.Service.Container.Image)
-		keepsData := slices.ContainsFunc(DataMounts(a.Desired, s.Service), func(m DataMount) bool { return m.Storage == s.From.Storage })
-		if !keepsData && (!isSameImage || g.isWritten(s.From.Storage)) {
+		keepsData := slices.ContainsFunc(DataMounts(a.Desired, s.Service), s.From.hasStorageOf)
+		if !keepsData && !g.isMoved(a, s) && (!isSameImage || g.isWritten(s.From.Storage)) {
 			return
 		}
 	}

@@ -88,15 +88,14 @@ func DeploymentConflicts(environments []string, settings *desired.Cluster, d, ot
 // AlreadyWrites reports whether both the last converged and the newest revision of a deployment write to a mount's
 // storage. Such a deployment keeps running despite a conflict. The receiver may be nil.
 func (a *Accepted) AlreadyWrites(status cluster.DeploymentStatus, m *DataMount) bool {
-	writes := func(r *Accepted) bool {
-		if r == nil || r.Desired == nil {
-			return false
-		}
-		return slices.ContainsFunc(r.Desired.Services, func(s desired.Service) bool {
-			return slices.ContainsFunc(DataMounts(r.Desired, &s), func(o DataMount) bool { return o.Storage == m.Storage })
-		})
-	}
-	return writes(a) && writes(a.Find(status.Converged))
+	return a.writes(m.Storage) && a.Find(status.Converged).writes(m.Storage)
+}
+
+// writes reports whether a service of a revision, which may be nil, writes to the storage.
+func (a *Accepted) writes(storage Storage) bool {
+	return a != nil && a.Desired != nil && slices.ContainsFunc(a.Desired.Services, func(s desired.Service) bool {
+		return slices.ContainsFunc(DataMounts(a.Desired, &s), func(m DataMount) bool { return m.Storage == storage })
+	})
 }
 
 // checkSecondWriters adds a cause for each conflict in which revision a comes second.
@@ -127,29 +126,34 @@ func (g *DataGate) checkSecondWriters(hold *DataHold, a *Accepted) {
 	for _, name := range slices.Compact(others) {
 		for _, c := range DeploymentConflicts(g.view.Environments, &settings, a.Desired, g.view.Deployments[name].Desired) {
 			if slices.Contains(added, c.Own) && g.comesFirst(&c.Other, &c.Own) {
-				hold.add(HoldCause{Service: c.Own.Service, Verdict: c.Verdict(g.view.Environments, a.Desired)}, c.Own.awaited())
+				hold.add(HoldCause{Service: c.Own.Service, Verdict: c.Verdict(g.view.Environments, a.Desired)}, cmp.Or(c.Own.HostPath, c.Own.Volume))
 			}
 		}
 	}
 }
 
-// awaited returns the entry of DataHold.Awaits for a mount.
-func (m *DataMount) awaited() string { return cmp.Or(m.HostPath, m.Volume) }
-
 // comesFirst reports whether the service of x has a better right to its data than the service of y. That is the service
-// that already writes there, then the service of the cluster's first environment, then the service that was not held before,
-// and then the service that was pushed first.
+// that already writes there, then the service of the cluster's first environment, and then the service that was
+// pushed first.
 func (g *DataGate) comesFirst(x, y *DataMount) bool {
 	rank := func(m *DataMount) int {
 		folder, _ := signing.SplitUnitName(g.view.Environments, m.Deployment)
 		alreadyWrites := g.view.Deployments[m.Deployment].AlreadyWrites(g.status(m.Deployment), m)
-		return rankOf(alreadyWrites, g.hasReplicaOn(m), folder == m.Deployment, !slices.Contains(g.status(m.Deployment).Awaits, m.awaited()))
+		return rankOf(alreadyWrites, g.hasReplicaOn(m), folder == m.Deployment)
 	}
 	return cmp.Or(
 		cmp.Compare(rank(x), rank(y)),
-		cmp.Compare(g.view.Deployments[y.Deployment].Claim, g.view.Deployments[x.Deployment].Claim),
+		cmp.Compare(g.firstClaim(y), g.firstClaim(x)),
 		cmp.Compare(y.Deployment, x.Deployment),
 	) > 0
+}
+
+// firstClaim returns the claim since which a deployment's known revisions have written to the storage of a mount.
+func (g *DataGate) firstClaim(m *DataMount) (claim uint64) {
+	for a := g.view.Deployments[m.Deployment]; a.writes(m.Storage); a = a.Previous {
+		claim = a.Claim
+	}
+	return claim
 }
 
 // hasReplicaOn reports whether a replica of a mount's service has been given the mount's storage.

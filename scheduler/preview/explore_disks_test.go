@@ -61,10 +61,8 @@ func (b *branch) reportDisks() bool {
 		}
 		b.devices = maps.Collect(maps.All(b.devices))
 		b.devices[key] = declared.Options["device"]
-		if b.devices[key] != "" {
-			v.Backing, v.ModifyIndex = cluster.NewBacking("", declared.Options), w.state.Index()+1
-			changed.Volumes = append(changed.Volumes, v)
-		}
+		v.Backing, v.ModifyIndex = cluster.NewBacking("", declared.Options), w.state.Index()+1
+		changed.Volumes = append(changed.Volumes, v)
 	}
 	records := w.state.HostPaths()
 	for _, node := range []string{"node-1", "node-2"} {
@@ -123,16 +121,20 @@ func (e *explorer) checkMountRemedies(b branch) bool {
 		for name, hold := range holds {
 			for _, v := range hold.Verdicts() {
 				isCopy := name == next[appCopy].folder
-				arriveTogether := !next[appCopy].absent && b.view.Deployments[name].Claim == b.view.Deployments[next[appCopy].folder].Claim
+				isNotFirst := !next[appCopy].absent && b.view.Deployments[name].Claim >= b.view.Deployments[next[appCopy].folder].Claim
 				isNew := !slices.ContainsFunc(b.sim.state.Replicas(), func(r cluster.Replica) bool { return r.Deployment == name })
-				if v.Code == verified.WouldShareData && !isCopy && arriveTogether && isNew { // one commit has moved and copied the database
+				if v.Code == verified.WouldShareData && !isCopy && isNotFirst && isNew { // the database has moved, and its copy was there first
 					e.counts["ambiguous"]++
 					return true
 				}
 				if isCopy && v.Code != verified.WouldShareData { // its user wants no data
 					slices.Reverse(v.Remedies)
 				}
-				if i := slices.IndexFunc(v.Remedies, status.IsEdit); i >= 0 {
+				fits := func(r verified.Remedy) bool {
+					isForWeb := strings.HasSuffix(r.Note, "/web") && r.Volume != next[appWeb].volume
+					return status.IsEdit(r) && !isForWeb
+				}
+				if i := slices.IndexFunc(v.Remedies, fits); i >= 0 {
 					next.follow(name, v.Remedies[i])
 				} else if !next.followManually(name, v, round) {
 					e.counts["remedies that take two commits"]++

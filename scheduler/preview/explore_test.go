@@ -46,6 +46,7 @@ func TestEveryShortHistory(t *testing.T) {
 	}
 	for _, b := range bounds {
 		t.Run(strings.TrimSpace(fmt.Sprintf("%d commits of %d edits in format %d %s", b.commits, b.edits, b.format, b.mounts)), func(t *testing.T) {
+			t.Parallel()
 			e := &explorer{t: t, compiler: compiler{}, edits: combined(layoutEdits, b.edits), counts: map[string]int{}, editsMounts: b.mounts != ""}
 			if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename
 				e.edits = slices.DeleteFunc(e.edits, func(change edit) bool { return change.name == "from none" })
@@ -112,8 +113,8 @@ type branch struct {
 	runs     [appCount]bool
 	asked    [appCount]bool // the app has a line that has not been deployed
 	mayLeave [appCount]bool // the same for x-jaco-leave-data
-	// crashedOn is the last requested volume on which the database has only crashed. It may have written there.
-	crashedOn string
+	// crashedOn lists the requested volumes on which the database has only crashed. It may have written there.
+	crashedOn []string
 	leftRows  bool // some rows have gone out of use, other than by a switch within their deployment
 }
 
@@ -314,7 +315,8 @@ func (e *explorer) write(b *branch) bool {
 	for i, r := range serving {
 		if r.ID == "" {
 			if wanted := b.layout[i]; wanted.crashes && b.asked[i] && !wanted.absent {
-				b.crashedOn, b.leftRows = declared[wanted.folder].EngineVolume(wanted.volume), true
+				b.crashedOn = append(slices.Clip(b.crashedOn), declared[wanted.folder].EngineVolume(wanted.volume))
+				b.leftRows = true
 			}
 			continue
 		}
@@ -326,7 +328,7 @@ func (e *explorer) write(b *branch) bool {
 			return e.failf(b, "ignored declaration", "app %d writes to %s", i, disk.key())
 		}
 		if b.expected[i]&^b.disks[disk.key()] != 0 {
-			if !b.asked[i] && !b.mayLeave[i] || !isDeployed {
+			if isRequested := b.asked[i] || b.mayLeave[i] || slices.Contains(b.crashedOn, disk.name); !isRequested || !isDeployed {
 				return e.failf(b, "lost rows", "app %d went from %s to %s", i, b.lastUsed[i], disk.key())
 			}
 			e.counts["requested switches"]++
@@ -340,6 +342,11 @@ func (e *explorer) write(b *branch) bool {
 			b.nextRow <<= 1
 		}
 		b.expected[i], b.lastUsed[i], b.runs[i] = b.disks[disk.key()], disk.name, true
+	}
+	// Adding a copy and then removing the original is a way to move a database.
+	if b.runs[appCopy] && !b.runs[appDB] && b.expected[appDB] != 0 && b.lastUsed[appCopy] == b.lastUsed[appDB] {
+		b.expected[appDB] = 0
+		e.counts["continued by the copy"]++
 	}
 	b.reportDisks()
 	return true
@@ -425,7 +432,7 @@ func (e *explorer) checkRemedies(b branch) bool {
 		return e.failf(&after, "useless remedy", "first %v, then %v", holds, still)
 	}
 	for i, a := range next {
-		lostRows := expected[i]&^after.expected[i] != 0 && !b.asked[i] && after.lastUsed[i] != b.crashedOn
+		lostRows := expected[i]&^after.expected[i] != 0 && !b.asked[i] && !slices.Contains(b.crashedOn, after.lastUsed[i])
 		if !a.absent && (!after.runs[i] || lostRows) {
 			return e.failf(&after, "wrong remedy", "app %d runs: %t, on %s; %v; %v", i, after.runs[i], after.lastUsed[i], holds, after.sim.reasons())
 		}

@@ -95,7 +95,9 @@ func (p *player) restore() {
 	}
 	p.archive.mu.Lock()
 	began, restores := p.archive.restored, p.archive.restores
-	known := slices.ContainsFunc(p.archive.saved[newest-1:], func(b savedBackup) bool { return b.holds == began })
+	// After a move, the old node may finish its backup last, so compare the starts.
+	last := slices.MaxFunc(p.archive.saved[:newest], func(a, b savedBackup) int { return a.At.Compare(b.At) })
+	known := slices.ContainsFunc(p.archive.saved, func(b savedBackup) bool { return b.holds == began && !b.At.Before(last.At) })
 	p.archive.mu.Unlock()
 	if !known {
 		p.fail("the database was restored with %d writes, which does not match the newest backup", began)

@@ -140,6 +140,9 @@ func (d *dataRun) obey() bool {
 		default:
 			d.say("operator: applies %q from %q", match[0], d.reasons())
 			d.count(first.event)
+			if strings.Contains(d.reasons(), "this skips the backup of") { // JACO cannot tell which copy was live, and says so
+				d.announced = append(d.announced, announcement{holds: d.live.holds})
+			}
 			c := d.withWorkingWeb(d.file())
 			if trailer := first.apply(d, &c, match); !d.submit(c, "Follow the advice"+trailer) {
 				d.fail("useless remedy: the plan refuses %q", match[0])
