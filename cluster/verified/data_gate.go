@@ -196,17 +196,23 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 		sameImage := c.Binding.Writer.Image == "" || c.Binding.Writer.Image == writer.Image
 		c.moved = c.sameChange && sameImage && (c.Service == m.service || c.Binding.Writer.Target == m.Path && c.Name == m.Name)
 	}
-	// Another mount of the revision has the candidate's service and name, and its own verdict.
-	found = slices.DeleteFunc(found, func(c candidate) bool {
-		return c.sameChange && c.Deployment != a.Name && c.Service != m.service && slices.ContainsFunc(mountPoints(a.Desired), func(o mountPoint) bool {
-			return o.service == c.Service && o.Name == c.Name && o.DockerName != m.DockerName && g.byName[o.DockerName] == nil
-		})
-	})
+	found = slices.DeleteFunc(found, func(c candidate) bool { return c.Service != m.service && g.isHeldForOwner(a, c) })
 	if hasMoved(found) { // what other deployments have released earlier is then unrelated
 		found = slices.DeleteFunc(found, func(c candidate) bool { return !c.sameChange && !c.undecided && c.Deployment != a.Name })
 	}
 	slices.SortStableFunc(found, func(x, y candidate) int { return g.compare(a, m, y, x) })
 	return found
+}
+
+// isHeldForOwner reports whether a candidate's own service has moved to revision a with the volume's name, but without a
+// request. That volume then has its own verdict.
+func (g *DataGate) isHeldForOwner(a *Accepted, c candidate) bool {
+	v := a.Desired.Volume(c.Name)
+	if v == nil || !c.sameChange || c.Deployment == a.Name || v.Engine != "" || v.From != "" || v.Restore != nil {
+		return false
+	}
+	isOwners := func(o mountPoint) bool { return o.service == c.Service && o.Name == c.Name && g.byName[o.DockerName] == nil }
+	return slices.ContainsFunc(mountPoints(a.Desired), isOwners)
 }
 
 func hasMoved(candidates []candidate) bool {
