@@ -355,8 +355,8 @@ func (h *hostPaths) awaitsWriter(u *pathUser) reason {
 	return reason{}
 }
 
-// possibleWriters returns the specs that other deployments run on the nodes that u may use. It adds the specs to which a
-// rollout in progress would roll a service back.
+// possibleWriters returns the specs that other deployments run on the nodes that u may use. It adds the specs that a
+// rollback starts, or would start.
 func (h *hostPaths) possibleWriters(u *pathUser) (specs []verified.Spec) {
 	for i := range h.in.Replicas {
 		r := &h.in.Replicas[i]
@@ -377,11 +377,11 @@ func (h *hostPaths) possibleWriters(u *pathUser) (specs []verified.Spec) {
 	return specs
 }
 
-// rollbackSpecs returns the last converged specs of the services that a deployment's rollout is updating or renaming.
+// rollbackSpecs returns the last converged specs of the services that the revision in force continues, perhaps under another name.
 func (h *hostPaths) rollbackSpecs(deployment string) (specs []verified.Spec) {
 	newest := h.in.View.Deployments[deployment]
 	good := newest.Find(h.in.statusOf(deployment).Converged)
-	if good == nil || good == newest || good.Desired == nil || newest.Desired == nil {
+	if good == nil || good.Desired == nil || newest.Desired == nil {
 		return nil
 	}
 	for i := range good.Desired.Services {
@@ -390,7 +390,7 @@ func (h *hostPaths) rollbackSpecs(deployment string) (specs []verified.Spec) {
 			hasSameImage := desired.ImageRepository(s.Container.Image) == desired.ImageRepository(old.Container.Image)
 			return s.Name == old.Name || hasSameImage && good.Desired.Service(s.Name) == nil
 		}
-		if slices.ContainsFunc(newest.Desired.Services, continues) {
+		if old.Replicas > 0 && slices.ContainsFunc(newest.Desired.Services, continues) {
 			specs = append(specs, verified.Spec{Deployment: good.Desired, Service: old})
 		}
 	}

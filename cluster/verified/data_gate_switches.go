@@ -60,13 +60,16 @@ func (g *DataGate) isContinuedElsewhere(a *Accepted, s *Switch) bool {
 }
 
 // isMoved reports whether the service of a switch continues a removed service with the same image repository, even if other
-// deployments declare its data. It must have left another deployment in the same change and kept its name, or have been renamed.
+// deployments declare its data. It must mount that data elsewhere, have been renamed within its deployment, or have kept its
+// name in a move.
 func (g *DataGate) isMoved(a *Accepted, s *Switch) bool {
-	if s.From.Image != desired.ImageRepository(s.Service.Container.Image) {
+	switch {
+	case s.From.Image != desired.ImageRepository(s.Service.Container.Image):
 		return false
-	}
-	if s.From.Deployment == a.Name {
-		return !a.writes(s.From.Storage) || slices.ContainsFunc(DataMounts(a.Desired, s.Service), s.From.hasStorageOf)
+	case slices.ContainsFunc(DataMounts(a.Desired, s.Service), s.From.hasStorageOf):
+		return true
+	case s.From.Deployment == a.Name:
+		return !a.writes(s.From.Storage)
 	}
 	return s.From.Service == s.Service.Name && g.changesWith(a, s.From.Deployment)
 }
@@ -138,9 +141,8 @@ func (g *DataGate) hasReturned(key cluster.ServiceKey) bool {
 
 // arrivalSwitches compares a service that is new to revision a with the removed services that it may continue.
 //
-// A removed service that had the same image repository, and the same name, deployment or commit, counts as the same service.
-// So does one that still runs for a hold. All its paths are compared. A service that only resembles s counts if s would start
-// on other storage at one of its paths.
+// A removed service with the same image repository counts as the same service, if it had the same name or may have been
+// renamed. All its paths are compared. A service that only resembles s counts if s would start on other storage at one of them.
 func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Switch) {
 	key := cluster.ServiceKey{Deployment: a.Name, Service: s.Name}
 	image := desired.ImageRepository(s.Container.Image)
@@ -158,8 +160,7 @@ func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Swi
 		if change.Mount == nil && old.UnnamedOf != (cluster.ServiceKey{}) { // the image declares the volume
 			change.To = Storage{UnnamedOf: key}
 		}
-		isAwaited := len(g.status(old.Deployment).Awaits) > 0 || slices.Contains(g.status(a.Name).Awaits, g.dataName(&old.DataMount))
-		isSame := old.Image == image && (old.Service == s.Name || isOwn || isAwaited || g.changesWith(a, old.Deployment)) || old.ServiceKey == key
+		isSame := old.ServiceKey == key || old.Image == image && (old.Service == s.Name || g.mayBeRenamed(a, &old.DataMount))
 		startsInItsPlace := change.Mount != nil && !change.Mount.ReadOnly && change.To != Storage{} && !g.isWritten(old.Storage)
 		hasOwnData := g.dataName(&DataMount{key, old.Writer, change.To}) != "" && change.To != old.Storage
 		if differs && (isSame || startsInItsPlace) && !hasOwnData {
@@ -173,6 +174,18 @@ func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Swi
 		return nil
 	}
 	return found
+}
+
+// mayBeRenamed reports whether revision a may continue a removed service under another name. That is so if the service was in
+// the same deployment, was removed in the same change, or still runs for a hold.
+func (g *DataGate) mayBeRenamed(a *Accepted, old *DataMount) bool {
+	if a.Desired.Service(old.Service) != nil {
+		return false
+	}
+	other := g.view.Deployments[old.Deployment]
+	runsForHold := other != nil && other.Leaving || len(g.status(old.Deployment).Awaits) > 0
+	isAwaited := slices.Contains(g.status(a.Name).Awaits, g.dataName(old))
+	return old.Deployment == a.Name || runsForHold || isAwaited || g.changesWith(a, old.Deployment)
 }
 
 // dataName returns the Docker volume or the host path in which a mount has data, or "".

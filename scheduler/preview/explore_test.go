@@ -158,7 +158,9 @@ func (e *explorer) walk(b branch, commits int) {
 		}
 		seen[next] = true
 		e.counts["histories"]++
-		if after, ok := e.push(b, change.name, next); ok && e.checkHolds(&b, &after) {
+		// If one commit moves and copies the database, either can continue its data, and later edits are edits of the other.
+		movesAndCopies := next[appDB].folder != b.layout[appDB].folder && next[appCopy].absent != b.layout[appCopy].absent
+		if after, ok := e.push(b, change.name, next); ok && e.checkHolds(&b, &after) && !movesAndCopies {
 			e.walk(after, commits-1)
 		}
 	}
