@@ -33,7 +33,8 @@ func (d *differ) needsRouteNetwork(r *cluster.Replica) bool {
 		return false
 	}
 	running := a
-	if i := slices.IndexFunc(d.deployments, func(s cluster.DeploymentStatus) bool { return s.Name == r.Deployment }); i >= 0 && a.RunsEarlierRevision(d.deployments[i]) {
+	isOwn := func(s cluster.DeploymentStatus) bool { return s.Name == r.Deployment }
+	if i := slices.IndexFunc(d.deployments, isOwn); i >= 0 && a.RunsEarlierRevision(d.deployments[i]) {
 		running = a.RollbackTarget(d.deployments[i])
 	}
 	source := cmp.Or(running.WithSpec(r.Service, r.SpecHash), a.WithSpec(r.Service, r.SpecHash)) // nil for a one-off command

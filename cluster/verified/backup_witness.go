@@ -380,7 +380,9 @@ func (w *Witness) withoutReplaced(entries []cluster.BackupEntry, deployment stri
 		return entries
 	}
 	// A return to an earlier copy was rolled back if only another copy has been backed up since that commit.
-	if selected := w.View.Deployments[deployment].RequestedAt; own[0].DockerName == engine && own[0].At.Before(selected) && entries[0].At.After(selected) {
+	selected := w.View.Deployments[deployment].RequestedAt
+	hasOnlyEarlierBackups := own[0].DockerName == engine && own[0].At.Before(selected)
+	if hasOnlyEarlierBackups && entries[0].At.After(selected) {
 		return entries
 	}
 	return own

@@ -60,7 +60,9 @@ func hasFailed(d *status.Deployment) bool {
 		return true
 	}
 	isPaused := slices.ContainsFunc(d.Services, func(s status.Service) bool { return s.Rollout == cluster.RolloutPaused })
-	return d.Target != d.Revision && (isPaused || d.RolledBackOnRequest || d.Code == status.CodeRolledBack || d.Sync == status.AxisHeld && d.Code != status.CodeDataHeld)
+	isHeldForFailure := d.Sync == status.AxisHeld && d.Code != status.CodeDataHeld
+	isRolledBack := d.RolledBackOnRequest || d.Code == status.CodeRolledBack || isHeldForFailure
+	return d.Target != d.Revision && (isPaused || isRolledBack)
 }
 
 // check returns an error if the commit of a restore would bring a release back.
