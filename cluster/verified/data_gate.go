@@ -211,7 +211,9 @@ func (g *DataGate) isHeldForOwner(a *Accepted, c candidate) bool {
 	if v == nil || !c.sameChange || c.Deployment == a.Name || v.Engine != "" || v.From != "" || v.Restore != nil {
 		return false
 	}
-	isOwners := func(o mountPoint) bool { return o.service == c.Service && o.Name == c.Name && g.byName[o.DockerName] == nil }
+	isOwners := func(o mountPoint) bool {
+		return o.service == c.Service && o.Name == c.Name && g.byName[o.DockerName] == nil
+	}
 	return slices.ContainsFunc(mountPoints(a.Desired), isOwners)
 }
 
