@@ -208,8 +208,8 @@ func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse
 	return hold.String()
 }
 
-// previousNeverRan reports whether the previous spec of s mounts a volume or a host path that it has never used. Its revision may
-// have been held, so a paused rollout must not fall back to it.
+// previousNeverRan reports whether the previous spec of s mounts a volume or a host path that it has never used, or lacks
+// a mount of the current spec. Its revision may have been held, so a paused rollout must not fall back to it.
 func (h *dataHolds) previousNeverRan(s *service) bool {
 	if s.accepted.RollsBackTo != nil {
 		return false
@@ -217,7 +217,12 @@ func (h *dataHolds) previousNeverRan(s *service) bool {
 	isUnwritten := func(m verified.DataMount) bool {
 		return m.HostPath != "" && s.accepted.Rules >= signing.RulesRelease6 && !h.gate.HasWritten(s.key, m.HostPath)
 	}
-	if slices.ContainsFunc(verified.DataMounts(s.accepted.Fallback().Desired, s.previous), isUnwritten) {
+	mounts := verified.DataMounts(s.accepted.Fallback().Desired, s.previous)
+	isLacking := func(m verified.DataMount) bool {
+		hasTarget := slices.ContainsFunc(mounts, func(o verified.DataMount) bool { return o.Target == m.Target })
+		return !hasTarget && s.accepted.Rules >= signing.RulesRelease6
+	}
+	if slices.ContainsFunc(mounts, isUnwritten) || slices.ContainsFunc(verified.DataMounts(s.accepted.Desired, s.spec), isLacking) {
 		return true
 	}
 	return slices.ContainsFunc(verified.VolumesOf(s.accepted.Fallback().Desired, s.previous), func(u verified.VolumeUse) bool {

@@ -1,14 +1,27 @@
 package status
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/liveness"
+)
 
 // addUnreported marks a healthy deployment as degraded if a node cannot report a change of one of its serving
-// replicas, for example because the node's disk is full. The log then says that the replica is healthy, whatever it does.
+// replicas, for example because the node's disk is full. It does the same if a node is silent, but the leader cannot
+// record that. The log then says that the replica is healthy, whatever it does.
 func addUnreported(in Input, status *Status) {
 	reasons := map[string]string{} // by deployment
 	for i := range status.Nodes {
 		node := status.Nodes[i].Name
 		last, _ := lastHeartbeat(in, node)
+		if isSilent := last.Age > liveness.DefaultConfig().DownUnconfirmed && !last.Stopping; isSilent && status.Nodes[i].State == cluster.NodeReady {
+			for _, r := range in.Snapshot.ReplicasOnNode(node) {
+				if r.Phase.Live() && !r.Stop {
+					reasons[r.Deployment] = fmt.Sprintf("%s: slot %d is not known to be running, because node %s does not respond", r.Service, r.Slot, node)
+				}
+			}
+		}
 		for _, id := range last.Unreported {
 			r, known := in.Snapshot.Replica(id)
 			if serves := known && r.Node == node && r.Phase.Live() && !r.Stop; serves {

@@ -348,7 +348,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	if advice.Backup.Verification.Doubtful() {
 		restore.Purpose += " (verification: " + advice.Backup.Verification.Describe() + ")"
 	}
-	advice.Note = otherCopyNote(all, advice.Backup, deployment, v)
+	advice.Note = cmp.Or(otherCopyNote(all, advice.Backup, deployment, v), unverifiedNote(entries, advice.Backup))
 	restore.Note = advice.Note
 	advice.Remedies = []Remedy{restore.Edit(w.View.definition(deployment), volume, []Setting{{KeyRestore, w.restoreValue(deployment, v, advice.Restore)}}, advice.Remove)}
 	if kept := w.keptCopyAdvice(deployment, v, all, advice.Backup); kept != nil {
@@ -364,6 +364,17 @@ func otherCopyNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry, de
 		selected := e.DockerName == v.EngineName(deployment)
 		if e.DockerName != chosen.DockerName && !e.Verification.Doubtful() && (e.At.After(chosen.At) || selected) {
 			return fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy, %s", e.At.UTC().Format(time.DateTime), e.DockerName)
+		}
+	}
+	return ""
+}
+
+// unverifiedNote names a backup that is newer than the chosen backup, and whose verification has not finished. The node may
+// have been lost during that verification.
+func unverifiedNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry) string {
+	for _, e := range entries {
+		if e.At.After(chosen.At) && e.Verification == cluster.VerificationPending {
+			return "this skips the backup of " + e.At.UTC().Format(time.DateTime) + " UTC, whose verification has not finished"
 		}
 	}
 	return ""

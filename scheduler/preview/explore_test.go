@@ -71,6 +71,20 @@ func TestEveryShortHistory(t *testing.T) {
 	}
 }
 
+// TestPausedRolloutSkipsHeldRevision follows two histories that are too long for the short form of TestEveryShortHistory. A
+// held revision lacks the database's mount, and its fix crashes.
+func TestPausedRolloutSkipsHeldRevision(t *testing.T) {
+	for _, mistake := range []string{"change only the target", "remove or add the mount"} {
+		e := &explorer{t: t, compiler: compiler{}, counts: map[string]int{}, editsMounts: true}
+		b := e.start(cluster.FormatNewest, app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", hostPath: "/srv/a"})
+		for _, name := range []string{"split or merge and " + mistake, "break or fix and " + mistake} {
+			edits, next := combined(mountEdits, 2), b.layout
+			edits[slices.IndexFunc(edits, func(change edit) bool { return change.name == name })].apply(&next)
+			b, _ = e.push(b, name, next) // reports lost rows
+		}
+	}
+}
+
 // combined returns the edits, and with n = 2 also their pairs.
 func combined(edits []edit, n int) []edit {
 	all := slices.Clone(edits)

@@ -208,7 +208,8 @@ func (p *planner) divergence(view *verified.View, old, next *cluster.Volume) *ti
 		// The source of an earlier move has the same branch ID as the backup, but lacks the writes
 		// since that move.
 		movedBefore := was.State == cluster.VolumeSuperseded && was.Since.Before(e.At)
-		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch && !movedBefore
+		mayHaveMoved := p.State.Era.Recovered && e.At.Before(p.State.Era.Since) // a recovery can lose the record of a move
+		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch && !movedBefore && !mayHaveMoved
 	}
 	if old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.DockerName) && old.Branch == was.Branch ||
 		old.Origin == cluster.OriginBackup && slices.ContainsFunc(record.Entries, restoredFrom) {

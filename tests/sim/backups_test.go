@@ -95,9 +95,15 @@ func (p *player) restore() {
 	}
 	p.archive.mu.Lock()
 	began, restores := p.archive.restored, p.archive.restores
-	// After a move, the old node may finish its backup last, so compare the starts.
-	last := slices.MaxFunc(p.archive.saved[:newest], func(a, b savedBackup) int { return a.At.Compare(b.At) })
-	known := slices.ContainsFunc(p.archive.saved, func(b savedBackup) bool { return b.holds == began && !b.At.Before(last.At) })
+	// After a move, the old node may finish its backup last, so compare the starts. The value latest skips a backup whose
+	// verification was interrupted.
+	var last time.Time
+	for _, b := range p.archive.saved[:newest] {
+		if !b.passedAt.IsZero() && b.At.After(last) {
+			last = b.At
+		}
+	}
+	known := slices.ContainsFunc(p.archive.saved, func(b savedBackup) bool { return b.holds == began && !b.At.Before(last) })
 	p.archive.mu.Unlock()
 	if !known {
 		p.fail("the database was restored with %d writes, which does not match the newest backup", began)

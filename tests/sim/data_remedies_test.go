@@ -86,6 +86,16 @@ var remedies = []remedy{
 		c.removeSettings(match[0])
 		return ""
 	}},
+	{regexp.MustCompile(`undo the changes of web since commit`), eventRemedyOther, func(d *dataRun, c *composeFile, _ []string) string {
+		for _, deployment := range d.status().Deployments {
+			for _, s := range deployment.Services {
+				if deployment.Name == c.name() && s.Name == "web" {
+					c.web = s.Image
+				}
+			}
+		}
+		return ""
+	}},
 	{regexp.MustCompile(`docker volume rm`), eventRemedyOther, func(d *dataRun, _ *composeFile, _ []string) string {
 		d.cleanUp()
 		return ""
