@@ -251,6 +251,6 @@ func TestRestartKeepsTheImage(t *testing.T) {
 			t.Errorf("the restarted replica is %s with image %s: %s", got.Phase, got.ImageDigest, got.Reason)
 		}
 		w.state.drop("restarted")
-		r.expect("without a tag", 1, 2)
+		r.expect("scaled", 1, 1)
 	})
 }

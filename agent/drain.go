@@ -27,16 +27,10 @@ type Traffic interface {
 // leader waits up to liveness.ReleaseTimeout for each node, and needs some time itself.
 const releaseTimeout = liveness.ReleaseTimeout + time.Second
 
-// lastRequestsTimeout limits the wait for requests in flight while the ingress holds new requests. An
-// event stream never ends, and must not use up the hold. The limit exceeds desired.DefaultDrain, after which
-// the ingress closes WebSockets.
-const lastRequestsTimeout = desired.DefaultDrain + 2*time.Second
-
 // drainPolicy describes how a running replica's traffic is drained before the replica stops.
 type drainPolicy struct {
 	delay      time.Duration // keep serving for this long
 	waitForDNS bool          // also wait for clients' DNS caches to expire
-	timeout    time.Duration // for requests in flight; 0 means the default drain time plus the grace period
 }
 
 // drainPolicyOf returns how to drain r's traffic. It returns false if r has no traffic, or if
@@ -60,7 +54,7 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 	case !d.wanted(r):
 		return drainPolicy{}, true // there is no replacement, so only wait for requests in flight
 	case !d.covered[r.ID] && receivesIngress(d.view, r):
-		return drainPolicy{timeout: lastRequestsTimeout}, true // the ingress holds new requests meanwhile
+		return drainPolicy{}, true // the ingress holds new requests meanwhile
 	case !d.covered[r.ID]:
 		return drainPolicy{}, false // the replacement is waiting for this replica to stop
 	}
@@ -145,7 +139,7 @@ func (x *executor) drain(ctx context.Context, a action) (d actionResult) {
 		// Wait for requests in flight. The result is ignored: the container handles any remaining
 		// connections when it receives its stop signal.
 		request.Replica, request.Named = a.replica.ID, a.drain.waitForDNS
-		_ = x.release(ctx, cmp.Or(a.drain.timeout, desired.DefaultDrain+a.container.StopGrace), request)
+		_ = x.release(ctx, desired.DefaultDrain+a.container.StopGrace, request)
 	}
 	d.err = ctx.Err()
 	return d

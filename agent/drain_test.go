@@ -42,14 +42,14 @@ func TestDrainPolicy(t *testing.T) {
 		{"replacement waits for the stop", func(s *scene, _ *cluster.Replica, _ *engine.Container, _ *desired.Service) { s.covered = nil }, drainPolicy{}, false},
 		{"only replica of a route", func(s *scene, r *cluster.Replica, _ *engine.Container, web *desired.Service) {
 			s.covered, web.Drain, s.view.Deployments["shop"].Desired.Routes = nil, &second, []desired.Route{{Service: r.Service}}
-		}, drainPolicy{timeout: lastRequestsTimeout}, true},
+		}, drainPolicy{}, true},
 		{"only replica of an earlier revision's route", func(s *scene, r *cluster.Replica, _ *engine.Container, _ *desired.Service) {
 			s.covered, r.Ports.Open = nil, "80"
-		}, drainPolicy{timeout: lastRequestsTimeout}, true},
+		}, drainPolicy{}, true},
 		{"only replica of an auth service", func(s *scene, r *cluster.Replica, _ *engine.Container, _ *desired.Service) {
 			auth := &desired.RouteAuth{Forward: &desired.ForwardAuth{Deployment: "shop", Service: r.Service}}
 			s.covered, s.view.Deployments["blog"] = nil, &verified.Accepted{Desired: &desired.Deployment{Routes: []desired.Route{{Auth: auth}}}}
-		}, drainPolicy{timeout: lastRequestsTimeout}, true},
+		}, drainPolicy{}, true},
 		{"only replica, named like another deployment's routed service", func(s *scene, r *cluster.Replica, _ *engine.Container, _ *desired.Service) {
 			s.covered, s.view.Deployments["blog"] = nil, &verified.Accepted{Desired: &desired.Deployment{Routes: []desired.Route{{Service: r.Service}}}}
 		}, drainPolicy{}, false},

@@ -1,5 +1,9 @@
 package cluster
 
+import (
+	"time"
+)
+
 // Downgrade returns c in a form that every member can read. In an older format, it returns a copy
 // without the fields that only add detail, such as reason codes. The texts then carry the same facts.
 // Every proposal passes through Downgrade, except for the records that have a method ForFormat.
@@ -70,6 +74,9 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 
 // ForFormat is like Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatRelease6 {
+		d.RollbackSignedAt = time.Time{}
+	}
 	if format < FormatRelease5 {
 		d.Releases, d.Awaits = d.Releases[:min(len(d.Releases), 1)], nil
 	}

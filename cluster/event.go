@@ -134,3 +134,9 @@ const (
 // EventManualExec reports that a command was started in a container with docker exec. A leader that
 // cannot read FormatRelease3 refuses this type from other nodes.
 const EventManualExec EventType = "docker-exec"
+
+// The events for a service whose replicas fail their requests; see package traffic.
+const (
+	EventRequestsFailing   EventType = "requests-failing"
+	EventRequestsRecovered EventType = "requests-recovered"
+)

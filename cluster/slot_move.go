@@ -73,6 +73,14 @@ func (r *Rollout) SetMove(m SlotMove) { r.Reason, r.SlotMove = m.String(), m }
 // SetReason replaces the rollout's reason, and clears its move.
 func (r *Rollout) SetReason(text string) { r.Reason, r.SlotMove = text, SlotMove{} }
 
+// CanaryNote returns the reason of a finished rollout that was no move. Only a canary leaves such a reason.
+func (r *Rollout) CanaryNote() string {
+	if r.State != RolloutDone || r.Move() != nil {
+		return ""
+	}
+	return r.Reason
+}
+
 // MovesTo returns the services that have a replica moving to the node.
 func (s *Snapshot) MovesTo(node string) []Service {
 	return services().list(s.tables, indexed(moveTargetIndex, node))

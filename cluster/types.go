@@ -365,6 +365,8 @@ type DeploymentStatus struct {
 	// otherwise. Both are written from FormatRelease4 on.
 	OnRequest     bool
 	FailedReplica string
+	// RollbackSignedAt is the date of the tag that requested the rollback. It is written from FormatRelease6 on.
+	RollbackSignedAt time.Time
 	// FailedService is the service whose failure caused the rollback. It is empty in records from
 	// before formatTypedReasons, so read it with BlamedService.
 	FailedService string

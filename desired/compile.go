@@ -253,6 +253,7 @@ func (b *builder) deployment() *Deployment {
 	d.Networks = b.networks(d)
 	d.Volumes = b.volumes(d)
 	d.Routes = b.routes(d)
+	noteUselessCanaries(b, d)
 	b.replaceOtherProxies(d)
 	for i := range d.Services {
 		s := &d.Services[i]
@@ -283,6 +284,7 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	b.applyPlacement(&s, svc, over)
 	b.applyUpdateConfig(&s, svc)
 	s.Restart, s.Drain, s.ReplaceUnhealthy = b.restart(svc), b.drain(svc), readReplaceUnhealthy(b, svc)
+	s.Canary = readCanary(b, svc)
 	s.LeaveData = readPathList(b, svc, LeaveDataField)
 	s.ShareWrites = readPathList(b, svc, ShareWritesField)
 	if triggers := b.triggers[svc.Name]; triggers != nil {

@@ -1,6 +1,8 @@
 package desired
 
-import "slices"
+import (
+	"slices"
+)
 
 // fieldSection is a part of the field table that has its own heading in docs/reference/compose.md.
 type fieldSection struct {
@@ -134,6 +136,8 @@ func processFields() []field {
 		{path: s + ".stop_signal", verdict: honoured},
 		{path: s + ".stop_grace_period", verdict: honoured, note: "default 10s", check: checkDuration},
 		{path: s + ".x-jaco-drain", verdict: honoured, note: "how long a replica keeps serving after it stops receiving new clients; at most 10m", check: checkDrain},
+		{path: s + "." + CanaryField, verdict: honoured,
+			note: "how long to [compare the errors](../deploy/rollouts.md#roll-back-a-release-that-returns-errors) of each new replica with the old replicas; 30s to 1h"},
 		{path: s + "." + replaceUnhealthyField, verdict: honoured,
 			note: "`true`, `false`, or how long a replica may stay unhealthy before it is replaced; 30s by default, and `false` for a service with data"},
 		{path: s + "." + LeaveDataField, verdict: honoured,

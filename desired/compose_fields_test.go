@@ -58,6 +58,7 @@ func TestNoFieldIsInvented(t *testing.T) {
 		"services.*.x-jaco-replace-unhealthy": true,
 		"services.*.x-jaco-leave-data":        true,
 		"services.*.x-jaco-share-writes":      true,
+		"services.*.x-jaco-canary":            true,
 		"services.*.x-jaco-drain":             true,
 		"services.*.x-jaco-timeout":           true,
 		"services.*.x-jaco-update":            true,

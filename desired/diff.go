@@ -86,6 +86,7 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"restart_policy":        {a.Restart, b.Restart},
 		"depends_on":            {a.DependsOn, b.DependsOn},
 		"x-jaco-drain":          {a.Drain, b.Drain},
+		CanaryField:             {a.Canary, b.Canary},
 		replaceUnhealthyField:   {a.ReplaceUnhealthy, b.ReplaceUnhealthy},
 		LeaveDataField:          {a.LeaveData, b.LeaveData},
 		ShareWritesField:        {a.ShareWrites, b.ShareWrites},

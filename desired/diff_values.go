@@ -155,7 +155,7 @@ func fieldValues(d *Deployment, s *Service) map[string]any {
 		"placement.max_replicas_per_node": s.Placement.MaxReplicasPerNode, "placement.preferences": s.Placement.Preferences,
 		"update_config": s.Update, "rollback_config": s.Rollback, "restart_policy": s.Restart, "depends_on": s.DependsOn, "x-jaco-drain": s.Drain,
 		"x-jaco-timeout": s.Timeout, "x-jaco-backup": backupsOf(d, c), "rebalance": strconv.FormatBool(!s.NoRebalance), "triggers": s.Schedules,
-		replaceUnhealthyField: s.ReplaceUnhealthy.text(), LeaveDataField: s.LeaveData, ShareWritesField: s.ShareWrites,
+		replaceUnhealthyField: s.ReplaceUnhealthy.text(), LeaveDataField: s.LeaveData, ShareWritesField: s.ShareWrites, CanaryField: s.Canary,
 	}
 }
 

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
 	"regexp"
 	"slices"
@@ -183,4 +184,26 @@ func (b *builder) noteSharedDigest(first, second serviceImage) {
 	if conflict := updateConflict(u, []serviceImage{second}); conflict != "" {
 		b.notef([]string{"services", second.service, "image"}, "%s", conflict)
 	}
+}
+
+// ImageSource describes where the image of a service is written.
+type ImageSource struct {
+	Service string
+	File    string // path inside the repository
+	// Updated is set if the service has x-jaco-update.
+	Updated bool
+}
+
+// ImageSources returns the source of each service's image. See ImageUpdatesIn for the parameters.
+func ImageSources(fsys fs.FS, name, prefix, environment string) (sources []ImageSource, err error) {
+	c := newCompilation(fsys, name, prefix).in(environment)
+	_, _, tree, err := c.read()
+	if err != nil {
+		return nil, err
+	}
+	for _, image := range c.serviceImages(tree) {
+		updated := tree.child("services").child(image.service).get("x-jaco-update") != nil
+		sources = append(sources, ImageSource{Service: image.service, File: c.sourceOf(image.line).file, Updated: updated})
+	}
+	return sources, nil
 }

@@ -55,6 +55,12 @@ func (o override) changesValue() bool {
 	return o.winner.reset != o.loser.reset || o.winner.id != o.loser.id || o.winner.content != o.loser.content
 }
 
+// mountsOtherData reports whether the loser is a key of a mount, and the winner is another mount at the same target.
+func (o override) mountsOtherData() bool {
+	mount := o.loser.extension.parent
+	return mount.id == o.winner.id && mount.content != "" && mount.content != o.winner.content
+}
+
 // extensionNote returns the note about an overridden x-jaco-* key, or false if the override needs none. The note
 // is a warning if the later file drops the key without naming it.
 func (o override) extensionNote() (Note, bool) {
@@ -112,7 +118,10 @@ func (m *composer) noteOverriddenExtensions(merged *value) {
 		o.loser.field, o.winner.field = m.rep.originalField(o.loser.field), m.rep.originalField(o.winner.field)
 		note, found := o.extensionNote()
 		isEnvironmentSetting := m.environmentName != "" && strings.HasPrefix(o.winner.file, path.Join(m.prefix, m.fsys.dir)+"/")
-		if found && (note.Warning || !isEnvironmentSetting) {
+		if isEnvironmentSetting && note.Warning && o.mountsOtherData() { // the other environments need the key where it is
+			const own = "does not apply to environment %s, which mounts other data (%s); to back that up too, repeat the key there"
+			*m.rep.notes = append(*m.rep.notes, o.loser.notef(false, own, m.environmentName, o.winner.position()))
+		} else if found && (note.Warning || !isEnvironmentSetting) {
 			*m.rep.notes = append(*m.rep.notes, note)
 		}
 	}

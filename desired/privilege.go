@@ -156,7 +156,8 @@ func (d *Deployment) gate(o Options, rep *report) {
 		switch {
 		case n.Into != "" && slices.Contains(restored, n.Into):
 		case n.Privilege == UnpinnedImage && o.ImagesPinned:
-			rep.forFile(n.File).addf(n.Line, n.Field, "refused: trust.yaml sets `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
+			const unpinned = "refused: trust.yaml sets `images: pinned`, and %s has no digest; to add it, run: jaco bootstrap images --pin %s"
+			rep.forFile(n.File).addf(n.Line, n.Field, unpinned, n.Why, cmp.Or(d.Folder, d.Name))
 		case n.Privilege == forbidden:
 			rep.forFile(n.File).addf(n.Line, n.Field, "%s", refused(notPlanned, n.Why))
 		case n.Privilege == UnpinnedImage, o.grants(n):

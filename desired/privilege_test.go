@@ -150,7 +150,7 @@ func TestPinnedImages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "deployments/shop/compose.yaml:2: services.a.image: refused: trust.yaml sets `images: pinned`, and \"a:1\" has no digest; write it as NAME:TAG@sha256:…"
+	want := "deployments/shop/compose.yaml:2: services.a.image: refused: trust.yaml sets `images: pinned`, and \"a:1\" has no digest; to add it, run: jaco bootstrap images --pin shop"
 	if err := d.Gate(Options{ImagesPinned: true}); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}

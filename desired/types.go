@@ -137,6 +137,9 @@ type Service struct {
 	// Drain is how long a replica keeps serving after it stops receiving new clients. If it is nil,
 	// the replica serves while clients may have cached its address, up to DefaultDrain.
 	Drain *time.Duration
+	// Canary is how long a new replica serves beside an old replica, while their errors are compared (x-jaco-canary). It is 0
+	// if the key is absent or has no effect.
+	Canary time.Duration `json:",omitempty"`
 	// ReplaceUnhealthy is nil unless the compose file sets x-jaco-replace-unhealthy.
 	ReplaceUnhealthy *ReplaceUnhealthy `json:",omitempty"`
 	// LeaveData lists the paths in the container whose earlier data the service no longer needs (x-jaco-leave-data).

@@ -104,6 +104,8 @@ type Backend struct {
 	Stopping bool // gets no new requests; requests in flight may finish
 	// Drain is how long tunnels may stay open once the replica is Stopping. See Departures.
 	Drain time.Duration
+	// Canary is set if the replica's responses are compared with those of the other backends.
+	Canary bool
 }
 
 // Certificate is a user-supplied certificate.
@@ -171,7 +173,10 @@ func Build(state *edgestate.State) Config {
 
 // newBackend converts a backend for the ingress of the given node.
 func newBackend(b *edgestate.Backend, node string) Backend {
-	return Backend{Replica: b.Replica, Address: b.Address, HTTPS: b.HTTPS, Local: b.Node == node, Ready: b.Ready, Stopping: b.Stopping, Drain: b.Drain}
+	return Backend{
+		Replica: b.Replica, Address: b.Address, HTTPS: b.HTTPS, Local: b.Node == node,
+		Ready: b.Ready, Stopping: b.Stopping, Drain: b.Drain, Canary: b.Canary,
+	}
 }
 
 // authTargetsOf returns the replicas of each auth service.

@@ -16,7 +16,7 @@ const recloseInterval = time.Second
 
 // Departures drains departing replicas: replicas that accept no new requests, because they are
 // stopping or have disappeared from all routes. Requests in flight may finish. Tunnels (WebSockets
-// and TCP connections) are closed once the replica's Drain period is over. A WebSocket receives a
+// and TCP connections) and endless responses are closed once the replica's Drain period is over. A WebSocket receives a
 // close frame first. Departures is idle while no departing replica has a request or tunnel open.
 type Departures struct {
 	server *Server
@@ -100,6 +100,7 @@ func (d *Departures) closeExpired(leaving map[string]time.Duration, since map[st
 		left := since[replica].Add(drain).Sub(now)
 		if left <= 0 {
 			d.server.Close(replica)
+			d.server.endStreams(replica)
 			left = recloseInterval
 		}
 		if next == 0 || left < next {

@@ -66,7 +66,10 @@ func (h *holder) await(ctx context.Context, c *candidates, current func() *pool)
 			return !waited || wait.Sleep(ctx, p.releaseDelay())
 		}
 		now := h.now()
-		left := min(p.holdUntil.Sub(now), c.deadline.Sub(now))
+		left := c.deadline.Sub(now)
+		if !p.finishing {
+			left = min(left, p.holdUntil.Sub(now))
+		}
 		if !p.replacing || left <= 0 || full || h.closed.Load() {
 			return false
 		}
@@ -87,12 +90,15 @@ func (p *pool) releaseDelay() time.Duration {
 	return time.Duration(math.Sqrt(float64(earlier)) * float64(releaseInterval))
 }
 
-// follow sets holdUntil for a pool that replaces the pool before, which may be nil. An outage keeps its
-// deadline until a backend is ready again, so a service that is down never starts a new hold.
+// follow sets holdUntil for a pool that replaces the pool before, which may be nil. The deadline counts from
+// the end of the last replica, which may have needed its grace period. An outage keeps that deadline until a backend is
+// ready again, so a service that is down never starts a new hold.
 func (p *pool) follow(before *pool, now time.Time) {
 	switch {
-	case len(p.backends) > 0, before != nil && len(before.backends) > 0:
+	case len(p.backends) > 0:
 		p.holdUntil = now.Add(holdTimeout)
+	case before != nil && (len(before.backends) > 0 || before.finishing):
+		p.holdUntil, p.finishing = now.Add(holdTimeout), p.stopping > 0
 	case before != nil:
 		p.holdUntil = before.holdUntil
 	}

@@ -22,12 +22,14 @@ func TestHoldTime(t *testing.T) {
 	const step = 10 * time.Second
 	ready, down, replacing := Target{Backends: []Backend{{Ready: true}}}, Target{}, Target{Replacing: true}
 	starting, onTrial := Target{Replacing: true, Backends: []Backend{{}}}, Target{Replacing: true, Backends: ready.Backends}
+	stopping := Target{Replacing: true, Backends: []Backend{{Ready: true, Stopping: true}}}
 	for name, test := range map[string]struct {
 		before, during []Target // the request arrives with the last state of before
 		wait           time.Duration
 		served         bool
 	}{
 		"replaced":                         {[]Target{ready, replacing}, []Target{starting, ready}, 2 * step, true},
+		"a long grace period":              {[]Target{ready, stopping, stopping, stopping, stopping}, []Target{replacing, ready}, 2 * step, true},
 		"no further state":                 {[]Target{ready, replacing}, nil, holdTimeout, false},
 		"late in the outage":               {[]Target{ready, replacing, starting, replacing}, nil, step, false},
 		"after the time limit":             {[]Target{ready, replacing, starting, replacing, starting}, nil, 0, false},

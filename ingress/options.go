@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,7 +16,6 @@ import (
 	"github.com/caddyserver/certmagic"
 
 	"github.com/jaco-sh/jaco/ingress/dns01"
-
 	"github.com/jaco-sh/jaco/ingress/oidc"
 )
 
@@ -109,6 +109,8 @@ type Options struct {
 	Log       *slog.Logger // required
 	// Now is the clock for latencies, backend ejection and retry times. The default is time.Now.
 	Now func() time.Time
+	// Random returns a number from 0 to n-1, to choose a replica during a canary. The default is rand.IntN.
+	Random func(n int) int
 }
 
 // withDefaults validates the options and fills in defaults.
@@ -155,6 +157,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if !o.Webhook.IsValid() {
 		o.Webhook = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), webhookPort)
+	}
+	if o.Random == nil {
+		o.Random = rand.IntN
 	}
 	if o.Now == nil {
 		o.Now = time.Now

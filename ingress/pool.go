@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -31,6 +32,8 @@ type backendKey struct {
 // replica share this state.
 type backend struct {
 	replica string
+	// service is set once the backend belongs to a route of that service. It is guarded by Server.mu.
+	service cluster.ServiceKey
 	address string // host:port
 	https   bool
 	active  atomic.Int64
@@ -41,12 +44,16 @@ type backend struct {
 	// It is guarded by Server.mu.
 	routes int
 
+	// canaryResponses counts the part of the responses for which the backend was chosen at random.
+	responses, canaryResponses responseCounter
+
 	failures     atomic.Int32 // consecutive failures
 	ejectedUntil atomic.Int64 // end of the ejection in Unix nanoseconds; 0 if none
 
 	mu        sync.Mutex // guards the fields below
 	ejections int        // consecutive ejections
 	tunnels   map[*tunnel]struct{}
+	streams   map[*endlessBody]struct{}
 }
 
 // pool holds the backends of one route that accept new requests.
@@ -54,12 +61,15 @@ type pool struct {
 	backends   []*backend
 	local      int // backends[:local] run on this node
 	localFirst bool
-	total      int // number of all replicas, including replicas that accept no new requests
+	hasCanary  bool // one of the backends is a canary
+	total      int  // number of all replicas, including replicas that accept no new requests
 	stopping   int
 	next       atomic.Uint32
 	// If replacing is set, requests that no backend accepts are held until holdUntil.
 	replacing bool
 	holdUntil time.Time
+	// finishing is set while the last replica that served is still stopping. holdUntil does not apply until then.
+	finishing bool
 	released  atomic.Int64 // the number of held requests that this pool has taken
 }
 
@@ -79,6 +89,10 @@ func newPool(target *Target, known map[backendKey]*backend) *pool {
 			b = &backend{replica: config.Replica, address: config.Address.String(), https: config.HTTPS}
 			known[key] = b
 		}
+		if target.Deployment != "" {
+			b.service = cluster.ServiceKey{Deployment: target.Deployment, Service: target.Service}
+		}
+		p.hasCanary = p.hasCanary || config.Canary && config.Ready && !config.Stopping
 		switch {
 		case config.Stopping:
 			p.stopping++

@@ -45,6 +45,8 @@ type Server struct {
 	draining         atomic.Bool   // close each connection after its next response
 	changed          chan struct{} // capacity 1; wakes Run to apply a new plan or due retries
 	idle             chan struct{} // capacity 1; signals that a departing backend has become idle
+	hasResponses     atomic.Bool   // a response was counted since TakeResponses
+	responded        chan struct{} // capacity 1; see Responded
 
 	mu                  sync.Mutex // guards the fields below
 	backends            map[backendKey]*backend
@@ -69,7 +71,7 @@ func New(options Options) (*Server, error) {
 	}
 	s := &Server{
 		options: options, changed: make(chan struct{}, 1), idle: make(chan struct{}, 1),
-		backends: map[backendKey]*backend{},
+		responded: make(chan struct{}, 1), backends: map[backendKey]*backend{},
 	}
 	s.limits, s.basic = newLimits(s), newBasicAuth(s)
 	s.holder = &holder{limit: int64(options.Connections / holdDivisor), now: options.Now}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -20,6 +21,7 @@ type table struct {
 	wildcards map[string]*node // "*.example.com" is stored under "example.com"
 	streams   map[uint16]*stream
 	routes    []*route // all HTTP routes, each once
+	hasCanary bool     // a route's pool has a canary
 	// generation is one more than in the previous table.
 	generation uint64
 	// oidcDomains is the result of oidcDomainsOf.
@@ -105,6 +107,7 @@ func newTable(config Config, before *table, known map[backendKey]*backend, now t
 		if r.generation != t.generation {
 			r.generation, t.routes = t.generation, append(t.routes, r)
 		}
+		t.hasCanary = t.hasCanary || r.pool.hasCanary
 		t.add(r, &nodes[i])
 	}
 	for i := range config.Streams {
@@ -165,6 +168,14 @@ func (t *table) live(config Config, known map[backendKey]*backend) map[backendKe
 		keep(&config.Streams[i].Target)
 	}
 	return out
+}
+
+// awaitsReplica reports whether the requests to a service are held until its next replica is ready.
+func (t *table) awaitsReplica(service cluster.ServiceKey) bool {
+	return slices.ContainsFunc(t.routes, func(r *route) bool {
+		isService := r.config.Deployment == service.Deployment && r.config.Service == service.Service
+		return isService && r.pool.replacing && len(r.pool.backends) == 0
+	})
 }
 
 // hostNode returns the map and the key under which a route's domain is stored.

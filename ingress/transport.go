@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ type exchange struct {
 	candidates
 	first    [1]*backend // initial backing array of the slice tried; most requests need one attempt
 	last     *backend
+	random   bool          // the backend of the last attempt was chosen at random
 	prepared bool          // the request's headers are complete
 	sent     bool          // a replica may have received the request in a failed attempt
 	final    bool          // do not retry: the client is at fault, the replica timed out, or no replica is left
@@ -77,9 +79,9 @@ func (s upstreamSource) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream,
 	if x == nil || x.final {
 		return nil, nil
 	}
-	b := x.choose(s.server.options.Now())
+	b := x.choose(s.server.options.Now(), s.server.options.Random)
 	if b == nil && !x.sent && s.server.awaitReplica(r, x) {
-		b = x.choose(s.server.options.Now())
+		b = x.choose(s.server.options.Now(), s.server.options.Random)
 	}
 	if b == nil {
 		x.final = true // the proxy calls again after a dial error
@@ -90,11 +92,26 @@ func (s upstreamSource) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream,
 }
 
 // choose returns the backend for the next attempt, or nil if all were tried.
-func (x *exchange) choose(now time.Time) *backend {
+//
+// During a canary, the first attempt goes to a random backend, unless a cookie or local_first directs it. With round
+// robin, a client that alternates between a working and a broken URL would always send its errors to the same replica.
+func (x *exchange) choose(now time.Time, random func(n int) int) *backend {
+	p := x.pool
+	if x.random = p.hasCanary && len(x.tried) == 0 && !x.isDirected(); x.random {
+		if b := p.pick(p.backends, random(len(p.backends)), now.UnixNano(), nil); b != nil {
+			return b
+		}
+	}
 	if x.sticky != nil {
 		return x.sticky.choose(x.pool, now, x.tried)
 	}
 	return x.pool.choose(now, x.tried)
+}
+
+// isDirected reports whether the route's settings choose the backend of the request.
+func (x *exchange) isDirected() bool {
+	isClients := func(b *backend) bool { return b.replica == x.sticky.replica }
+	return x.pool.localFirst && x.pool.local > 0 || x.sticky != nil && slices.ContainsFunc(x.pool.backends, isClients)
 }
 
 // selectFirst selects the single upstream that upstreamSource returns.
@@ -178,7 +195,7 @@ func (t *transport) prepare(r *http.Request, x *exchange) *http.Transport {
 }
 
 // RoundTrip implements http.RoundTripper. It counts requests in flight and failures, enforces the
-// route's timeout, and registers upgraded connections as tunnels.
+// route's timeout, and registers upgraded connections and endless responses.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	x := exchangeOf(r.Context())
 	if x == nil {
@@ -212,6 +229,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	b.succeeded()
+	t.server.countResponse(x, response.StatusCode)
 	x.response = response
 	if x.sticky != nil {
 		x.sticky.setCookie(response.Header, b.replica)
@@ -223,6 +241,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if conn, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
 		response.Body = newTunnel(b, conn, isWebsocket(response), release)
+	} else if kind := streamKindOf(r, response); kind != finiteResponse {
+		response.Body = newEndlessBody(b, response.Body, kind, cancel, release)
 	} else {
 		response.Body = &responseBody{ReadCloser: response.Body, release: release}
 	}
@@ -240,6 +260,7 @@ func (t *transport) recordFailure(x *exchange, r *http.Request, err error) {
 	_, unreachable := errors.AsType[reverseproxy.DialError](err)
 	x.final, x.sent = timedOut, x.sent || !unreachable
 	x.pool.failed(x.last, t.server.options.Now())
+	t.server.countResponse(x, http.StatusBadGateway)
 	t.server.options.Metrics.UpstreamError(x.route.labels(), x.last.replica)
 	t.server.options.Log.Debug("request to a replica failed", "deployment", x.route.config.Deployment,
 		"service", x.route.config.Service, "replica", x.last.replica, "error", err)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -123,6 +124,9 @@ func (as *actions) rollBackRequested() {
 			continue // status shows the reason
 		}
 		st.Request, st.Failure = q.ID, fmt.Sprintf("%s requested it with the tag %s", strings.Join(signers, " and "), q.Tag)
+		if as.in.Format >= cluster.FormatRelease6 {
+			st.RollbackSignedAt = slices.MinFunc([]time.Time{q.SignedAt, q.CreatedAt}, time.Time.Compare) // the signer's clock may be ahead
+		}
 		as.out.status(st)
 		as.rollbacks.recordRollbackEvent(as.accepted.Deployments[q.Deployment], st, "")
 	}
@@ -169,5 +173,5 @@ func (as *actions) resumeAdvice(s *service) string {
 	if why := a.WhyNoRollback(as.in.statusOf(a.Name)); why != "" {
 		advice = "\nIt is not rolled back, because " + why + "\nTo fix it, push a commit that corrects or reverts the change"
 	}
-	return advice + "\nTo retry it, run: " + status.RetryCommand(as.accepted, a, as.in.Requests)
+	return advice + "\nTo retry it, run: " + status.RetryCommand(as.accepted, a.Name)
 }

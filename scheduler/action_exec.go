@@ -31,7 +31,10 @@ func (ss *serviceSet) declaredBy(s *service) *service {
 // indexCommandRequests finds the oldest approved request of each service that can begin now.
 func (as *actions) indexCommandRequests() {
 	for _, q := range as.open {
-		if q.Action() != signing.ActionExec || !q.Waits(as.in.Now) || verified.Overtaken(q, as.accepted) || len(q.Signers(as.in.Requests)) < q.Need {
+		if q.Action() != signing.ActionExec || !q.Waits(as.in.Now) || len(q.Signers(as.in.Requests)) < q.Need {
+			continue
+		}
+		if as.accepted.WhyObsolete(q, as.in.statusOf(q.Deployment), as.in.Requests) != "" {
 			continue
 		}
 		declared := as.services.find(q.Deployment, q.Service)

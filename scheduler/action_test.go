@@ -106,7 +106,7 @@ func TestFailedRestartPausesUntilRetry(t *testing.T) {
 	m.run()
 	m.wantRunning("v1-web:2")
 	m.wantAction(status.TagFailed, "the rollout is paused")
-	m.wantStatus("git fetch origin && git tag -s -m Retry retry/shop/")
+	m.wantStatus("jaco audit review shop --retry --sign")
 	delete(m.fate, "v1-web")
 	before := m.startsOf("v1-web")
 	m.pushTag(signing.ActionRetry, "")
@@ -122,7 +122,7 @@ func TestRetryByTag(t *testing.T) {
 	m.commit("", svc("web", "v2", 1, stopFirst))
 	m.reportImages("web:v2")
 	m.wantHeld(true)
-	m.wantStatus("git fetch origin && git tag -s -m Retry retry/shop/")
+	m.wantStatus("jaco audit review shop --retry --sign")
 	retry := func(refused ...string) {
 		m.reportImages()
 		m.pushTag(signing.ActionRetry, "")
@@ -313,5 +313,17 @@ func TestRestoreWaitsForCommand(t *testing.T) {
 	m.report(run, cluster.Failed, "", 0)
 	if !restores() {
 		t.Errorf("no restore after the command: %s", m.reasonOf("shop/db"))
+	}
+}
+
+func TestWaitingCommandFailsWithItsRevision(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	good := m.ship(webRelease("good", 1))
+	m.ship(webRelease("wrong", 1))
+	m.pushTag(signing.ActionExec, "web", func(q *cluster.TagRequest) { q.Need, q.Eligible = 2, []string{"alice", "bob"} })
+	m.requestRollback("alice", good, 1)
+	actions := status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Actions
+	if a := actions[1]; a.State != status.TagFailed || !strings.Contains(a.Reason, "no longer runs") || a.Approve+a.Review != "" {
+		t.Errorf("the command is %+v", a)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -71,6 +72,8 @@ type Input struct {
 	// Silences holds how long this leader has been unable to reach each Down node. No failover
 	// starts for a node without an entry.
 	Silences map[string]liveness.Silence
+	// Canaries holds the leader's comparisons of new and old replicas.
+	Canaries map[cluster.ServiceKey]traffic.Canary
 	// Backups are the records of volume backups.
 	Backups []cluster.Backup
 	// BackupResults are the outcomes of unscheduled backups.

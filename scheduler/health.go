@@ -259,6 +259,8 @@ func (s *service) describeProgress(h ServiceHealth) (status.Code, string) {
 	}
 	if s.rec.Rollout.State == cluster.RolloutProgressing {
 		switch {
+		case s.canary.period > 0 && h.Updated > 0:
+			text = fmt.Sprintf("%d of %d updated; %s", h.Updated, h.Desired, s.canary.progress())
 		case slices.ContainsFunc(s.slots, func(sl slot) bool { return sl.old != nil }):
 			text = fmt.Sprintf("%d of %d updated, %s", h.Updated, h.Desired, text)
 		case h.Healthy == h.Desired && monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)) > 0 && !s.spec.Job:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -65,7 +66,9 @@ type Config struct {
 	Pressure func() map[string]liveness.Pressure
 	// Silences supplies Input.Silences. If it is nil, no failover starts.
 	Silences func() map[string]liveness.Silence
-	// ReportsChanged receives a value when the result of Images, Pressure or Silences has changed.
+	// Canaries supplies Input.Canaries. If it is nil, every canary passes.
+	Canaries func() map[cluster.ServiceKey]traffic.Canary
+	// ReportsChanged receives a value when the result of Images, Pressure or Silences has changed, and when a canary fails.
 	// It may be nil.
 	ReportsChanged <-chan struct{}
 	// OthersAgree is called when this node has refused the newest claim (a log entry that names an
@@ -296,6 +299,9 @@ func (s *Scheduler) input() (Input, bool) {
 	if s.config.Silences != nil {
 		in.Silences = s.config.Silences()
 	}
+	if s.config.Canaries != nil {
+		in.Canaries = s.config.Canaries()
+	}
 	return in, true
 }
 
@@ -346,6 +352,7 @@ type reports struct {
 func (s *Scheduler) reportsMatter() bool {
 	return s.plannedFor == (cluster.SchedulingVersion{}) || s.workspace.readImages ||
 		!s.massLossUntil().Equal(s.reports.massLossUntil) ||
+		s.config.Canaries != nil && hasFailedCanary(s.config.Canaries()) ||
 		s.config.Pressure != nil && !sameReports(s.config.Pressure(), s.reports.pressure) ||
 		s.config.Silences != nil && !sameReports(s.config.Silences(), s.reports.silences)
 }

@@ -101,6 +101,7 @@ func newPass(in Input) *pass {
 	for _, s := range p.services.all {
 		s.sharesNetwork = len(p.services.networkUsers(s)) > 0
 		s.noFallback = s.previous != nil && (p.rollbacks.previousEndangersData(s) || p.holds.previousNeverRan(s))
+		s.canary = findCanary(s, p.accepted, p.in)
 	}
 	return p
 }

@@ -111,9 +111,9 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 		}
 		return []status.Step{{Text: advice}}
 	case byTag && d.PullCredentials != "":
-		return []status.Step{credentials, {Text: "After any other fix", Command: status.RetryCommand(rs.accepted, a, rs.in.Requests)}}
+		return []status.Step{credentials, {Text: "After any other fix", Command: status.RetryCommand(rs.accepted, a.Name)}}
 	case byTag:
-		return []status.Step{{Text: "To fix it, " + commit}, {Text: "To retry it unchanged", Command: status.RetryCommand(rs.accepted, a, rs.in.Requests)}}
+		return []status.Step{{Text: "To fix it, " + commit}, {Text: "To retry it unchanged", Command: status.RetryCommand(rs.accepted, a.Name)}}
 	case d.PullCredentials == "" || a.Outdated != nil:
 		return []status.Step{{Text: "To fix or retry it, " + commit}}
 	case a.CanRetry(d):

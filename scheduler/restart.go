@@ -184,6 +184,11 @@ func wasStable(r *cluster.Replica, spec *desired.Service) bool {
 	return !r.HealthyAt.IsZero() && !spec.Job && healthyFor(r) >= monitorPeriod(spec, cluster.HasHealthcheck(spec))
 }
 
+// passedTrial is like wasStable for a replica of the current spec, which must also have outlasted its canary.
+func (s *service) passedTrial(r *cluster.Replica) bool {
+	return wasStable(r, s.spec) && healthyFor(r) >= s.canary.period
+}
+
 // create places a new replica of spec in the slot, and reports whether it succeeded.
 func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecision) bool {
 	if p.out.full() || !s.withinQuota(sl) {
@@ -200,7 +205,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		return false
 	}
 	p.nodes.dropReservations(sl)
-	if s.rec.Rollout.State == cluster.RolloutProgressing && s.triedInRollout(sl.last) && !sl.last.RejectedForTime() && !wasStable(sl.last, s.spec) {
+	if s.rec.Rollout.State == cluster.RolloutProgressing && s.triedInRollout(sl.last) && !sl.last.RejectedForTime() && !s.passedTrial(sl.last) {
 		s.rec.Rollout.Failures++
 	}
 	n := &p.nodes.all[i]

@@ -22,7 +22,11 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			continue
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
-		if d.RolledBack != a.Revision {
+		switch {
+		case d.RolledBack == a.Revision:
+		case a.IsOlderThanRollback(d):
+			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because its change was signed before the rollback.", a.Revision.Short()))
+		default:
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because it would bring the withdrawn change back.", a.Revision.Short()))
 		}
 		running := "Running now: revision " + back.Revision.Short() + changedImages(a.Desired, back.Desired)
@@ -33,6 +37,9 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		p.Blocked = state == verified.Held && d.FailedService == ""
 		if state != verified.Held { // otherwise the failure has the remedies
 			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
+		}
+		if state != verified.Held && !d.OnRequest && hasAllReplicas(h) {
+			p.Summary = "the previous release is serving; " + p.Summary
 		}
 		lines := append([]string{p.Summary + ": " + parts[0], p.Running}, parts[1:]...)
 		for _, step := range p.Steps {
@@ -51,6 +58,12 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			h.State, h.Code = status.HealthDegraded, status.CodeRolledBack
 		}
 	}
+}
+
+// hasAllReplicas reports whether each service of a deployment has its healthy replicas. Failed replicas may still be stopping.
+func hasAllReplicas(h *DeploymentHealth) bool {
+	lacksReplicas := func(s ServiceHealth) bool { return s.Healthy < s.Desired || s.Updated < s.Desired }
+	return !slices.ContainsFunc(h.Services, lacksReplicas)
 }
 
 // changedImages lists the images of the services that a rollback returns to another image, as a suffix.

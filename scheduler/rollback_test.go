@@ -48,7 +48,7 @@ func TestRollback(t *testing.T) {
 				t.Errorf("recorded: %+v", st)
 			}
 			h := Health(m.input())[0]
-			if h.State != status.HealthDegraded || !strings.Contains(h.Reason, "revision "+bad.Short()+" was rolled back to "+good.Short()+": web: slot") || !strings.Contains(h.Reason, "push a commit that changes a file in deployments/shop (an empty commit has no effect)\nTo retry it unchanged, run: git fetch origin && git tag") {
+			if h.State != status.HealthDegraded || !strings.Contains(h.Reason, "revision "+bad.Short()+" was rolled back to "+good.Short()+": web: slot") || !strings.Contains(h.Reason, "push a commit that changes a file in deployments/shop (an empty commit has no effect)\nTo retry it unchanged, run: jaco audit review shop --retry --sign") {
 				t.Errorf("health %+v", h)
 			}
 			if !strings.HasSuffix(h.Problem.Running, "; all services have their replicas") {

@@ -103,6 +103,7 @@ func (p *pass) stopReplaced(s *service) {
 		case ok && !p.nodes.isReady(sl.current.Node): // the replacement may have died unnoticed
 			s.addUnresponsiveReason(sl, sl.current, p.nodes)
 		case ok:
+			s.canary.recordPass(&s.rec.Rollout)
 			p.dependOnServing(sl.current)
 			p.stopReplica(s, sl, sl.old, fmt.Sprintf("replaced by #%d", sl.current.Serial))
 		}
@@ -393,7 +394,8 @@ func (p *pass) finishRollout(s *service) {
 		passed++
 	}
 	if away == 0 || passed > 0 {
-		ro.State = cluster.RolloutDone
-		s.finishMove(p.now)
+		if ro.State = cluster.RolloutDone; ro.Reason != uncomparedCanary {
+			s.finishMove(p.now)
+		}
 	}
 }

@@ -55,8 +55,8 @@ func (p *pass) skipFailedSlots(s *service) {
 	}
 }
 
-// pauseIfFailing pauses the rollout if more slots have failed than max_failure_ratio allows. It
-// also starts a rollback if the service's failure_action is rollback. Replicas from before the
+// pauseIfFailing pauses the rollout if more slots have failed than max_failure_ratio allows, or if
+// its canary has failed. It also starts a rollback if the service's failure_action is rollback. Replicas from before the
 // rollout are ignored, so that an unhealthy replica cannot block the evacuation of a node.
 func (p *pass) pauseIfFailing(s *service) {
 	if s.spec.Update.FailureAction == desired.Continue || s.move != nil {
@@ -74,7 +74,9 @@ func (p *pass) pauseIfFailing(s *service) {
 		}
 	}
 	if failed == 0 || float64(failed) <= s.spec.Update.MaxFailureRatio*float64(len(s.slots)) {
-		return
+		if first = s.canary.failure(); first == "" {
+			return
+		}
 	}
 	ro := &s.rec.Rollout
 	ro.State = cluster.RolloutPaused
@@ -108,7 +110,8 @@ func (p *pass) rollBack(s *service, why string) {
 // failedReplica returns the ID of a replica that has failed in the rollout of s and has a log, or "".
 func (p *pass) failedReplica(s *service) string {
 	for i := range s.slots {
-		if r := cmp.Or(s.slots[i].current, s.slots[i].last); r != nil && r.ContainerID != "" && p.slotFailure(s, &s.slots[i]) != "" {
+		failed := p.slotFailure(s, &s.slots[i]) != "" || s.canary.result.Failed && s.slots[i].current != nil
+		if r := cmp.Or(s.slots[i].current, s.slots[i].last); r != nil && r.ContainerID != "" && failed {
 			return r.ID
 		}
 	}
@@ -154,7 +157,7 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 		return ""
 	}
 	if !s.decideRestart(s.spec, r).never && !p.restoreFailed(s, r) &&
-		(wasStable(r, s.spec) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
+		(s.passedTrial(r) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
 		return ""
 	}
 	goal := "become healthy"
@@ -162,7 +165,7 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 		goal = "complete"
 	} else if port := s.closedPort(r); port != 0 {
 		goal = fmt.Sprintf("open routed port %d and stay up", port)
-	} else if monitor := monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)); monitor > 0 && !r.HealthyAt.IsZero() {
+	} else if monitor := max(monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)), s.canary.period); monitor > 0 && !r.HealthyAt.IsZero() {
 		goal = fmt.Sprintf("stay up for %s", monitor)
 	}
 	cause := causeSuffix(r)

@@ -70,6 +70,7 @@ type service struct {
 	// refused is set if the spec would switch the service to other data unintentionally. The pass
 	// must then neither use nor move that data.
 	refused bool
+	canary  canary
 	gate    gateState         // only for a migration gate
 	move    *cluster.SlotMove // the rebalancing move in progress, or nil
 	booked  []int             // node indexes of the replicas that this plan creates

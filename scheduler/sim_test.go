@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -61,6 +62,7 @@ type sim struct {
 	images     map[string]*liveness.PrefetchStatus
 	pressure   map[string]liveness.Pressure
 	silences   map[string]liveness.Silence
+	canaries   map[cluster.ServiceKey]traffic.Canary
 	backups    []cluster.Backup
 	results    []cluster.BackupResult
 	noSpace    func(*cluster.Replica) bool // whether the replica's node has no disk space for it; may be nil
@@ -166,7 +168,7 @@ func (m *sim) input() Input {
 	in := inputOf(m.state.Read(), new(workspace), m.view, m.now, &m.timestamps)
 	in.Index = m.dropped // serials start at 1, which keeps the transcripts readable
 	in.MassLossUntil, in.Images, in.Pressure, in.Gap, in.Silences = m.pause, m.images, m.pressure, m.gap, m.silences
-	in.Backups, in.BackupResults = m.backups, m.results
+	in.Backups, in.BackupResults, in.Canaries = m.backups, m.results, m.canaries
 	return in
 }
 

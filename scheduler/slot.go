@@ -383,6 +383,9 @@ func (s *service) isStable(r *cluster.Replica, now time.Time) (ok bool, at time.
 	if !s.healthy(r) || s.uncheckedPort(r) != 0 || s.spec.Job { // a job is never stable; it must complete
 		return false, time.Time{}
 	}
+	if s.canary.result.Failed && r.SpecHash == s.spec.SpecHash {
+		return false, time.Time{}
+	}
 	at = stableAt(s, r)
 	return !now.Before(at), at
 }
@@ -399,7 +402,7 @@ func (b *builder) awaitStable(s *service, r *cluster.Replica) bool {
 
 // stableAt returns the time at which a healthy replica of the current spec becomes stable.
 func stableAt(s *service, r *cluster.Replica) time.Time {
-	return r.HealthyAt.Add(monitorPeriod(s.spec, r.Phase == cluster.Healthy))
+	return r.HealthyAt.Add(max(monitorPeriod(s.spec, r.Phase == cluster.Healthy), s.canary.period))
 }
 
 // monitorPeriod returns how long a replica of spec must stay healthy to be stable. The parameter

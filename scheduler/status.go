@@ -2,12 +2,13 @@ package scheduler
 
 import (
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Status is status.Build with the scheduler's assessment of deployments and drains.
 func Status(in status.Input) *status.Status {
-	now := InputOf(in.Snapshot, in.View, in.Now)
+	now := statusInput(in)
 	in.Health, in.Drains = healthByName(now), Drains(now)
 	return status.Build(in)
 }
@@ -16,8 +17,16 @@ func Status(in status.Input) *status.Status {
 func StatusOf(in status.Input, deployments []string) *status.Status {
 	whole := in.View
 	in.Snapshot, in.View = verified.Subset(in.Snapshot, in.View, deployments)
-	in.Health = healthByName(InputOf(in.Snapshot, in.View, in.Now))
+	in.Health = healthByName(statusInput(in))
 	return status.BuildPart(in, whole, deployments)
+}
+
+func statusInput(in status.Input) Input {
+	now := InputOf(in.Snapshot, in.View, in.Now)
+	if leader := in.Soft.FromLeader; leader != nil {
+		now.Canaries = traffic.CanariesOf(leader.Traffic)
+	}
+	return now
 }
 
 func healthByName(in Input) map[string]status.DeploymentHealth {

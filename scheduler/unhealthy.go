@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // healer chooses the unhealthy replicas to stop. Their nodes measure the time and the backoff, and report
@@ -88,5 +88,5 @@ func (h *healer) advice(s *service, sl *slot, r *cluster.Replica) string {
 	if h.replaces(s, sl, r) {
 		text = "\nReplicas that stay unhealthy are replaced one at a time. To restart the service now, run: "
 	}
-	return text + status.RestartCommand(h.accepted, r, h.in.Requests)
+	return text + verified.ReviewCommand(h.accepted.DisplayName(r.Deployment)+"/"+r.Service, signing.ActionRestart)
 }

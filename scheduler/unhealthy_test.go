@@ -51,7 +51,7 @@ func TestUnhealthyReplicaIsReplaced(t *testing.T) {
 			m.run()
 			stopped := m.hangAll()
 			reason := Health(m.input())[0].Reason
-			if !strings.Contains(reason, "git tag -s -m Restart restart/shop/web/") || strings.Contains(reason, "are replaced") != tt.replaced {
+			if !strings.Contains(reason, "jaco audit review shop/web --restart --sign") || strings.Contains(reason, "are replaced") != tt.replaced {
 				t.Errorf("status: %s", reason)
 			}
 			if m.run(); (stopped() == 1) != tt.replaced {

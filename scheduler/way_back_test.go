@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -196,4 +197,38 @@ func TestNoRollbackAwayFromTheData(t *testing.T) {
 	}
 	m.requestRollback("alice", first, 1)
 	m.wantAction(status.TagFailed, why)
+}
+
+// shipSigned is like ship for a change that was signed at the given times.
+func (m *rollbackSim) shipSigned(signed verified.SignatureTimes, service desired.Service) {
+	m.commit("", service)
+	m.view.Deployments["shop"].Signed = signed
+	m.rounds(60)
+}
+
+func TestRollbackOutlastsOlderSignatures(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	good := m.ship(webRelease("good", 1))
+	m.ship(webRelease("wrong", 1))
+	before := m.now.Add(-time.Minute)
+	m.requestRollback("alice", good, 1)
+
+	m.shipSigned(verified.SignatureTimes{Latest: before, Settings: before}, webRelease("still wrong", 1)) // an old pull request
+	m.wantRunning("good.1-web:1")
+	m.wantStatus("its change was signed before the rollback")
+	m.shipSigned(verified.SignatureTimes{Latest: m.now, Settings: before}, webRelease("still wrong", 2)) // the image bot
+	m.wantRunning("good.1-web:1")
+	m.shipSigned(verified.SignatureTimes{Latest: m.now, Settings: m.now}, webRelease("fixed", 2))
+	m.wantRunning("fixed.2-web:1")
+}
+
+func TestFutureDatedRollbackTagBlocksNoFix(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	good := m.ship(webRelease("good", 1))
+	m.ship(webRelease("wrong", 1))
+	m.pushTag(signing.ActionRollback, "", func(q *cluster.TagRequest) { q.Revision, q.SignedAt = good, m.now.Add(4*time.Minute) })
+	m.rounds(30)
+	m.wantRunning("good.1-web:1")
+	m.shipSigned(verified.SignatureTimes{Latest: m.now, Settings: m.now}, webRelease("fixed", 1))
+	m.wantRunning("fixed.1-web:1")
 }

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -22,6 +23,23 @@ type Command struct {
 	Line    string   // the first line of the message
 	Args    []string // the arguments in Line; never empty
 	Timeout time.Duration
+}
+
+// NewCommand returns the command for one line and a time limit, or an error if a node would refuse them. A time limit of 0
+// selects DefaultCommandTimeout.
+func NewCommand(line string, timeout time.Duration) (Command, error) {
+	if strings.Contains(line, "\n") || strings.HasPrefix(strings.TrimSpace(line), "#") { // git removes comments from a message
+		return Command{}, malformed("the command must be one line, and must not start with #")
+	}
+	return parseCommand(Command{Line: line, Timeout: cmp.Or(timeout, DefaultCommandTimeout)}.Message())
+}
+
+// Message returns the message of an exec tag that requests or approves the command.
+func (c Command) Message() string {
+	if c.Timeout == DefaultCommandTimeout {
+		return c.Line
+	}
+	return c.Line + "\n\nTimeout: " + c.Timeout.String()
 }
 
 // parseCommand reads the message of an exec tag. It refuses unknown lines, so that a script of

@@ -76,7 +76,7 @@ var heavy = map[string][]string{
 // pure lists the packages whose results must depend only on their arguments.
 var pure = []string{
 	"signing", "signing/gitobject", "signing/signature", "desired", "desired/proxyimport", "desired/secretguess", "desired/sops",
-	"cluster", "cluster/claimcheck", "cluster/edgestate", "cluster/liveness", "cluster/proof", "cluster/status", "cluster/verified",
+	"cluster", "cluster/claimcheck", "cluster/edgestate", "cluster/liveness", "cluster/proof", "cluster/status", "cluster/traffic", "cluster/verified",
 }
 
 // impure lists, by import path, the identifiers that pure packages must not use. "*" forbids the

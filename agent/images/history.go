@@ -124,6 +124,23 @@ func (h *history) imageThatRan(ctx context.Context, deployment string, s *desire
 	return pinnedImage{id: image.ID}, image, err == nil
 }
 
+// isEstablished reports whether a spec has converged, or is serving in a deployment that never has. Any other spec is new, or
+// is being retried after a failure, and its tag may point to a rebuilt image.
+func (h *history) isEstablished(deployment string, s *desired.Service) bool {
+	view, state := h.Views.View(), h.ReadState()
+	if view == nil || view.Deployments[deployment] == nil {
+		return false
+	}
+	status, _ := state.DeploymentStatus(deployment)
+	if !status.Converged.IsZero() {
+		proven := provenSpec(view.Deployments[deployment], status, s.Name)
+		return proven != nil && proven.SpecHash == s.SpecHash
+	}
+	return slices.ContainsFunc(state.ReplicasOf(deployment), func(r cluster.Replica) bool {
+		return r.Service == s.Name && r.SpecHash == s.SpecHash && r.Serving(s) && !r.Stop
+	})
+}
+
 func (h *history) record(key specKey) (SpecImage, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

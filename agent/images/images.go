@@ -147,18 +147,26 @@ type Start struct {
 	KeepImage  bool // use the recorded image, even for the newest revision
 }
 
-// Choose is like Get, for the image of a start. As under Compose, a restart runs the image that ran
-// before, even if its tag has moved. So does any other start whose pull fails.
+// Choose is like Get, for the image of a start. A restart, and a further replica of a spec that already serves, run the image
+// that the spec ran before, even if its tag has moved. So does any other start whose pull fails.
 func (m *Manager) Choose(ctx, run context.Context, s Start) (Key, engine.Image, error) {
 	key := m.Key(s.Deployment, s.Revision, s.Service)
-	if s.IsRestart && !s.Service.Job {
+	continues := !s.Service.Job && (s.IsRestart || m.history.isEstablished(s.Deployment, s.Service))
+	if continues {
 		if pinned, ran, found := m.history.imageThatRan(ctx, s.Deployment, s.Service); found {
 			key.pinned = pinned
 			return key, ran, nil
 		}
 	}
+	recorded := key
+	recorded.pinned = m.history.pinned(s.Deployment, s.Service)
 	if s.KeepImage {
-		key.pinned = m.history.pinned(s.Deployment, s.Service)
+		key = recorded
+	}
+	if continues && key != recorded { // this node has not run the spec, but has resolved its tag when the spec was new
+		if img, err := m.Get(ctx, run, recorded); !IsPullFailure(err) {
+			return recorded, img, err
+		}
 	}
 	img, err := m.Get(ctx, run, key)
 	if IsPullFailure(err) {

@@ -175,12 +175,23 @@ func (p *puller) fetch(ctx context.Context, key Key) (engine.Image, error) {
 		if errors.Is(err, engine.ErrNotFound) {
 			err = &unknownImageError{err}
 		}
-		if account == nil && p.Hint(key.reference) != "" {
-			err = fmt.Errorf("%s: %w", p.Hint(key.reference), err) // first, because a long reason is cut
+		if hint := cmp.Or(p.Hint(key.reference), loginHint(err)); account == nil && hint != "" {
+			err = fmt.Errorf("%s: %w", hint, err) // first, because a long reason is cut
 		}
 		return engine.Image{}, &pullError{key.reference, err}
 	}
 	return p.lookup(ctx, key.reference)
+}
+
+// loginHint returns the remedy for a pull without credentials that the registry has refused, or "". The engine passes the
+// registry's answer on only as text.
+func loginHint(err error) string {
+	for _, refusal := range []string{"no basic auth credentials", "unauthorized", "authentication required"} {
+		if strings.Contains(strings.ToLower(err.Error()), refusal) {
+			return "the registry needs a login; add it to `registries` in cluster.yaml"
+		}
+	}
+	return ""
 }
 
 // fetchPinned looks up or pulls the image that an earlier revision ran. It falls back to the tag

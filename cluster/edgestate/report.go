@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
 // Report is the status that the edge process sends to jacod. The edge sends the complete report
@@ -23,6 +24,8 @@ type Report struct {
 	Named []string `json:"named,omitempty"`
 	// Busy lists the stopping replicas with requests in flight through the ingress. It is sorted.
 	Busy []string `json:"busy,omitempty"`
+	// Responses is set in one report for each sample that the ingress takes.
+	Responses traffic.Sample `json:"responses,omitempty"`
 	// PublicKey, Port and MeshStatus.Mode are the values to record in MeshNode.
 	PublicKey []byte `json:"public_key"`
 	Port      uint16 `json:"port"`

@@ -43,6 +43,8 @@ type Backend struct {
 	Stopping bool `json:"stopping,omitempty"`
 	// Drain is how long a stopping replica's WebSockets and other tunnels may stay open.
 	Drain time.Duration `json:"drain,omitempty"`
+	// Canary is set if the replica has the new spec of a service with x-jaco-canary, and replicas of an earlier spec serve too.
+	Canary bool `json:"canary,omitempty"`
 }
 
 // Certificate identifies a user-supplied certificate. State is stored in plaintext, so it omits the
@@ -172,12 +174,24 @@ func (b *builder) pools(a *verified.Accepted) *pools {
 			backend: backend, address: address, specHash: r.SpecHash, ports: r.Ports, outdated: !a.HasSpec(r.Service, r.SpecHash),
 		})
 	}
-	for _, list := range p.candidates {
+	for service, list := range p.candidates {
+		markCanaries(a.Desired.Service(service), list)
 		slices.SortFunc(list, func(x, y candidate) int {
 			return cmp.Or(cmp.Compare(x.backend.Slot, y.backend.Slot), strings.Compare(x.backend.Replica, y.backend.Replica))
 		})
 	}
 	return p
+}
+
+// markCanaries sets Backend.Canary for the replicas of a service. The spec is nil if the service was removed.
+func markCanaries(spec *desired.Service, list []candidate) {
+	servesEarlierSpec := func(c candidate) bool { return c.outdated && c.backend.Ready }
+	if spec == nil || spec.Canary == 0 || !slices.ContainsFunc(list, servesEarlierSpec) {
+		return
+	}
+	for i := range list {
+		list[i].backend.Canary = !list[i].outdated
+	}
 }
 
 // backendsFor returns the backends of a route. A replica with an earlier spec uses the route's port

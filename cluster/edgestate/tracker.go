@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
 const (
@@ -60,6 +62,8 @@ type Tracker struct {
 	// lastLoggedEvent is the number of the newest edge event from the current connection that is in
 	// the audit log.
 	lastLoggedEvent uint64
+	// responses is the latest sample of the ingress, until a heartbeat takes it.
+	responses traffic.Sample
 }
 
 // NewTracker returns a tracker for a jacod process that started at the given time.
@@ -86,6 +90,9 @@ func (t *Tracker) HasReported() bool { return t.reported }
 func (t *Tracker) RecordReport(r *Report, now time.Time) (changed bool) {
 	old := t.report
 	changed = old == nil || old.Firewall != r.Firewall || old.Problem != r.Problem || old.Mode != r.Mode || !reflect.DeepEqual(old.Ingress, r.Ingress)
+	if len(r.Responses) > 0 {
+		t.responses, changed = r.Responses, true
+	}
 	if !t.reported { // this process has not configured any edge yet
 		t.initial, t.reported = r.ResumedFrom, true
 	}
@@ -219,6 +226,12 @@ func (t *Tracker) Traffic() *TrafficStatus {
 		status.Named, status.Busy = t.report.Named, t.report.Busy
 	}
 	return status
+}
+
+// TakeResponses returns the latest sample of the ingress, once.
+func (t *Tracker) TakeResponses() (sample traffic.Sample) {
+	sample, t.responses = t.responses, nil
+	return sample
 }
 
 // LastLoggedEvent returns the number of the newest of the edge's events that is known to be in the

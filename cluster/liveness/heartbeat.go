@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/desired/limit"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -85,6 +86,8 @@ type Heartbeat struct {
 	Mesh *edgestate.MeshStatus `json:"mesh,omitempty"`
 	// Traffic reports where the node sends requests. It is nil for versions that do not report it.
 	Traffic *edgestate.TrafficStatus `json:"traffic,omitempty"`
+	// Responses is set in one heartbeat for each sample of the node's ingress.
+	Responses traffic.Sample `json:"responses,omitempty"`
 	// Images reports the progress of image prefetching. It is nil for versions that do not report
 	// it.
 	Images *PrefetchStatus `json:"images,omitempty"`
@@ -153,6 +156,8 @@ type LeaderStatus struct {
 	IgnoredTags IgnoredTags `json:"ignored_tag_list,omitzero"`
 	// SOPSWarnings is set under the same condition; see Heartbeat.
 	SOPSWarnings []string `json:"sops_warnings,omitempty"`
+	// Traffic describes the services that have recent requests.
+	Traffic []traffic.Summary `json:"traffic,omitempty"`
 	// EncryptedFiles holds, by deployment, the warnings that require decrypting its files.
 	EncryptedFiles map[string][]FileWarning `json:"encrypted_files,omitempty"`
 }

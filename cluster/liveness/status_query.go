@@ -14,7 +14,7 @@ import (
 type StatusQuery struct {
 	// Brief selects only Leader, Index, and the parts that the other fields ask for.
 	Brief bool
-	// Alerts adds the state of the repository sync, and the heartbeats that AlertHeartbeats returns.
+	// Alerts adds the state of the repository sync, the services whose requests fail, and the heartbeats that AlertHeartbeats returns.
 	Alerts bool
 	// UpgradeVersion adds the UpgradeTurn for that version of jacod.
 	UpgradeVersion string

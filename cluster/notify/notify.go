@@ -195,13 +195,12 @@ func (n *Notifier) evaluate() (next time.Time) {
 	}
 	snapshot, now := n.config.State.Read(), n.config.Now()
 	in := input{view: n.config.Views.View(), nodes: snapshot.Nodes(), content: n.config.Content}
-	var due []string
+	drift, due := n.scanEvents(snapshot)
 	for _, r := range n.receivers {
 		due = append(due, r.dueDeployments(now)...)
 	}
 	in.scope = n.scoper.next(snapshot, in.view, due, now)
 	in.status, next = n.scoper.status(n.config.Statuses, in.scope), n.scoper.fullAt
-	drift := n.newDrift(snapshot)
 	for _, r := range n.receivers {
 		first := slices.IndexFunc(drift, func(e cluster.RecordedEvent) bool { return e.Number > r.scanned })
 		if in.drift = nil; first >= 0 {
@@ -218,23 +217,25 @@ func (n *Notifier) evaluate() (next time.Time) {
 	return next
 }
 
-// newDrift returns the drift corrections that are new to at least one receiver, oldest first.
-func (n *Notifier) newDrift(snapshot *cluster.Snapshot) []cluster.RecordedEvent {
+// scanEvents reads the events that are new to at least one receiver. It returns the drift corrections, oldest first, and the
+// deployments whose requests have begun or ceased to fail. Those deployments have changed although their records have not.
+func (n *Notifier) scanEvents(snapshot *cluster.Snapshot) (drift []cluster.RecordedEvent, changed []string) {
 	after := snapshot.AuditHead().Number
 	for _, r := range n.receivers {
 		after = min(after, r.scanned)
 	}
-	var found []cluster.RecordedEvent
 	for e, err := range snapshot.Events(after, false) {
-		if err != nil {
-			n.config.Logger.Warn("cannot read drift events from the audit log", "error", err)
-			return nil
-		}
-		if e.Type == cluster.EventDriftCorrected {
-			found = append(found, e)
+		switch {
+		case err != nil:
+			n.config.Logger.Warn("cannot read events from the audit log", "error", err)
+			return nil, nil
+		case e.Type == cluster.EventDriftCorrected:
+			drift = append(drift, e)
+		case e.Type == cluster.EventRequestsFailing, e.Type == cluster.EventRequestsRecovered:
+			changed = append(changed, e.Deployment)
 		}
 	}
-	return found
+	return drift, changed
 }
 
 // markUnsubscribed sets fact.unsubscribed on each fact whose notice kind is not among the given

@@ -458,3 +458,26 @@ func TestDeliveryEvents(t *testing.T) {
 		}
 	}
 }
+
+// TestFailingRequests changes only the status, because the counts are in neither the state nor the view.
+func TestFailingRequests(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newRig(t, channels(slack("ops")))
+		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
+		stop := r.lead()
+		defer stop()
+		r.want("at first")
+		report := func(event cluster.EventType, health status.HealthAxis, reason string) {
+			r.mu.Lock()
+			r.status = &status.Status{Cluster: r.status.Cluster, Deployments: []status.Deployment{shop(revisionA, revisionA, health, reason)}}
+			r.mu.Unlock()
+			r.apply(&cluster.RecordEvents{Events: []cluster.Event{{Type: event, Deployment: "shop", Service: "web"}}})
+		}
+		report(cluster.EventRequestsFailing, status.HealthDegraded, "web: 9 of 9 requests failed")
+		r.want("failing", "*degraded* [prod] deployment shop at aa0000000000 is degraded: web: 9 of 9 requests failed")
+		report(cluster.EventRequestsFailing, status.HealthDegraded, "web: 20 of 20 requests failed")
+		r.want("still failing")
+		report(cluster.EventRequestsRecovered, status.HealthHealthy, "")
+		r.want("recovered", "*converged* [prod] deployment shop at aa")
+	})
+}

@@ -19,6 +19,11 @@ func dangers(before, after *desired.Deployment) []string {
 	before, after = cmp.Or(before, &desired.Deployment{}), cmp.Or(after, &desired.Deployment{})
 	list = slices.Concat(list, loginDangers(before, after), privilegeDangers(before, after), portDangers(before, after), dataDangers(before, after))
 	list = append(list, PasswordWarnings(before, after)...)
+	for _, change := range desired.ImageChanges(before, after) {
+		if warning := change.Warning(); warning != "" {
+			list = append(list, warning)
+		}
+	}
 	for _, n := range after.Ignored {
 		if n.Warning && !slices.ContainsFunc(before.Ignored, func(old desired.Note) bool { return old.Field == n.Field && old.Message == n.Message }) {
 			list = append(list, n.String())

@@ -31,6 +31,8 @@ type Review struct {
 	Commits     []Commit `json:"commits"`
 	MoreCommits bool     `json:"more_commits"`
 	Changes     []Change `json:"changes"`
+	// Unpinned lists the services with a new image reference that has no digest.
+	Unpinned []string `json:"unpinned,omitempty"`
 	// Invalid explains why the new files would be refused, or is "". Changes is then empty.
 	Invalid string `json:"invalid"`
 	Files   []File `json:"files"`
@@ -171,6 +173,7 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 		r.Dangers = append(r.Dangers, "the old files are invalid, so the effect is shown as if the deployment were new; read the whole deployment")
 	}
 	r.Dangers = append(r.Dangers, dangers(before, after)...)
+	r.Unpinned = desired.UnpinnedChanges(before, after)
 	if before != nil && after != nil {
 		r.addCancelledEdits(c)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -24,8 +25,13 @@ type Action struct {
 	Command string `json:"command,omitempty"`
 	Need    int    `json:"need,omitempty"`    // the required number of signers
 	Approve string `json:"approve,omitempty"` // the shell command that adds an approval, if one is missing
-	Logs    string `json:"logs,omitempty"`    // the shell command that prints the logs
-	Run     *Run   `json:"run,omitempty"`     // absent until the command is assigned to a node
+	// Review is set with Approve. It is the command that shows the request, and adds the approval after a confirmation.
+	Review    string   `json:"review,omitempty"`
+	Approvals []string `json:"approvals,omitempty"` // the names of the tags that approve the command
+	Revision  string   `json:"revision,omitempty"`  // the revision in which the command runs
+	Timeout   int64    `json:"timeout,omitempty"`   // the command's time limit, in seconds
+	Logs      string   `json:"logs,omitempty"`      // the shell command that prints the logs
+	Run       *Run     `json:"run,omitempty"`       // absent until the command is assigned to a node
 }
 
 // addActions adds the pending actions and the other actions of the last day to their deployments,
@@ -69,7 +75,7 @@ func actionTagState(in Input, q *cluster.TagRequest, all []cluster.TagRequest) (
 	a := actionStatus(in, q, all)
 	switch {
 	case a.Approve != "":
-		return a.State, a.Reason + "\n" + a.Approve, false
+		return a.State, a.Reason + "\n" + cmp.Or(a.Review, a.Approve), false
 	case a.State == TagFailed && a.Logs != "" && !strings.Contains(a.Reason, a.Logs):
 		a.Reason += "\n" + a.Logs
 	}
@@ -82,10 +88,16 @@ func actionStatus(in Input, q *cluster.TagRequest, all []cluster.TagRequest) Act
 	if q.Need > 1 {
 		a.Signers = q.Signers(all)
 	}
-	begun := !q.BeganAt.IsZero()
-	switch {
-	case !begun && a.Action != signing.ActionRestart && verified.Overtaken(q, in.View):
-		a.State, a.Reason = TagFailed, "a commit changed the deployment before the tag took effect: push a new tag"
+	if a.Action == signing.ActionExec {
+		a.Revision, a.Timeout = q.Revision.String(), int64(q.Timeout/time.Second)
+		for _, approval := range q.Approvals(all) {
+			a.Approvals = append(a.Approvals, approval.Tag)
+		}
+	}
+	recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment)
+	switch begun, obsolete := !q.BeganAt.IsZero(), in.View.WhyObsolete(q, recorded, all); {
+	case !begun && obsolete != "":
+		a.State, a.Reason = TagFailed, obsolete+": push a new tag"
 	case !begun && !q.Waits(in.Now):
 		a.State, a.Reason = TagFailed, fmt.Sprintf("the tag did not take effect within %s: push a new tag", cluster.RunRequestAge)
 	case a.Action == signing.ActionRestart:
@@ -98,6 +110,7 @@ func actionStatus(in Input, q *cluster.TagRequest, all []cluster.TagRequest) Act
 		a.setRun(in, q)
 	case len(a.Signers) < q.Need:
 		a.State, a.Approve = TagPending, approveCommand(q, all)
+		a.Review = "jaco audit review " + in.View.DisplayName(q.Deployment) + " --sign"
 		a.Reason = describeApprovals("the command", a.Signers, q)
 	default:
 		service, _ := in.Snapshot.Service(q.Deployment, cluster.ExecService(q.Service))
@@ -186,15 +199,9 @@ func approveCommand(q *cluster.TagRequest, all []cluster.TagRequest) string {
 	return tagCommand(message, name, q.Revision)
 }
 
-// RetryCommand returns the shell command that retries revision a of the view. The parameter requests
-// holds the recorded tags, whose names it avoids.
-func RetryCommand(v *verified.View, a *verified.Accepted, requests []cluster.TagRequest) string {
-	deployment := signing.QualifiedName(signing.SplitUnitName(v.Environments, a.Name))
-	var name string
-	for n := 1; name == "" || slices.ContainsFunc(requests, func(o cluster.TagRequest) bool { return o.Tag == name }); n++ {
-		name = fmt.Sprintf("%s/%s/%s-%d", signing.ActionRetry, deployment, a.Revision.Short(), n)
-	}
-	return tagCommand("-m Retry", name, a.Revision)
+// RetryCommand returns the command that retries the newest revision of a deployment.
+func RetryCommand(v *verified.View, deployment string) string {
+	return verified.ReviewCommand(v.DisplayName(deployment), signing.ActionRetry)
 }
 
 // tagCommand returns the shell command that signs and pushes a tag. The command fetches first,

@@ -143,6 +143,7 @@ func Build(in Input) *Status {
 		addHostPaths(in, status)
 	}
 	addDataWarnings(in, status)
+	addImageWarnings(in, status)
 	addLoginGaps(in, status)
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)
@@ -150,6 +151,7 @@ func Build(in Input) *Status {
 	addUnreported(in, status)
 	addUnchecked(in, status)
 	addProblems(in, status)
+	addRequests(in, status.Deployments)
 	dropTraefikNotes(in.View, status.Deployments)
 	dropAssessments(in, status)
 	if own := in.Soft.AddressChange; own != nil && own.Superseded { // all other advice comes from an obsolete state
@@ -282,7 +284,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 	if in.View != nil {
 		accepted = in.View.Deployments[name]
 	}
-	services := map[string]*desired.Service{}
+	services, running := map[string]*desired.Service{}, accepted
 	if accepted != nil {
 		state.Target = hashText(accepted.Revision)
 		for _, a := range accepted.Signers {
@@ -290,7 +292,6 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		}
 		slices.Sort(state.Signers)
 		state.Signers = slices.Compact(state.Signers) // a signer may have signed several commits
-		running := accepted
 		if accepted.RunsEarlierRevision(recorded) {
 			running = accepted.RollbackTarget(recorded)
 		}
@@ -312,6 +313,9 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 	if accepted != nil {
 		for i := range state.Services {
 			s := services[state.Services[i].Name]
+			if s != nil {
+				state.Services[i].Revision = hashText(running.RevisionOf(s.Name))
+			}
 			state.Services[i].Note = cmp.Or(verified.SeparateData(accepted.Desired, s), verified.UnmergedData(accepted.Desired, s, replicas))
 		}
 	}
@@ -375,6 +379,9 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 	record, found := in.Snapshot.Service(deployment, name)
 	if found {
 		s.Rollout, s.Code, s.Reason = rolloutStatus(viewOfRollout(in, &record), &record, spec)
+	}
+	if s.Code == CodeFinished && record.Rollout.CanaryNote() != "" {
+		s.CanaryNote, s.Reason, s.Code = s.Reason, "", ""
 	}
 	if spec != nil {
 		s.Mode, s.Image, s.Desired = string(spec.Mode), spec.Container.Image, spec.Replicas
@@ -477,7 +484,7 @@ func replicaStatus(r *cluster.Replica, spec *desired.Service) Replica {
 		ID: r.ID, Slot: r.Slot, Node: r.Node, Phase: r.ShownPhase(spec), Reason: r.Reason, Code: codeIf(r.Reason, ReplicaCode(r)),
 		Revision: hashText(r.Revision), SpecHash: r.SpecHash, ContainerID: r.ContainerID, Address: r.Address, Restarts: restartStatus(r.Restarts),
 	}
-	if spec != nil {
+	if s.Digest = r.ImageDigest; spec != nil {
 		s.Image = spec.Container.Image
 	}
 	if !r.StartedAt.IsZero() {

@@ -196,6 +196,7 @@ func TestStatusService(t *testing.T) {
 	got.Replicas = nil
 	if diff := cmp.Diff(Service{
 		Name: "api", Mode: "replicated", Image: "api:2", Digest: "sha256:new", Desired: 2, Running: 3, Healthy: 2, Updated: 2, Rollout: cluster.RolloutProgressing,
+		Revision: newCommit.String(),
 	}, got); diff != "" {
 		t.Errorf("service (-want +got):\n%s", diff)
 	}

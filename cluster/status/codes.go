@@ -47,6 +47,8 @@ const (
 	CodeRemoving            Code = "removing"
 	CodeNoRelease           Code = "no-release"
 	CodeRollbackRefused     Code = "rollback-refused"
+	CodeFailingRequests     Code = "failing-requests"
+	CodeMixedImages         Code = "mixed-images"
 	CodeUnreported          Code = "unreported"
 )
 

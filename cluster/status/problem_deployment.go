@@ -170,7 +170,7 @@ func pausedProblem(in Input, a *verified.Accepted, s *Service) Problem {
 		p.Details = append(p.Details, "It is not rolled back, because "+why)
 	}
 	if in.Snapshot.Format() >= cluster.FormatRelease3 {
-		p.Steps = append(p.Steps, Step{Text: "To retry it", Command: RetryCommand(in.View, a, in.Snapshot.TagRequests())})
+		p.Steps = append(p.Steps, Step{Text: "To retry it", Command: RetryCommand(in.View, a.Name)})
 	}
 	return p
 }

@@ -210,6 +210,10 @@ type Deployment struct {
 	// Actions lists the exec, restart, retry and rollback tags that are pending or from the last day, newest
 	// first.
 	Actions []Action `json:"actions,omitempty"`
+	// Requests is set if the leader has counted requests in the last two minutes.
+	Requests *Requests `json:"requests,omitempty"`
+	// FailingRequests is set if the deployment is Degraded only because its requests fail.
+	FailingRequests bool `json:"failing_requests,omitempty"`
 	// Problems has the content of Reason in parts, if a user may have to act.
 	Problems []Problem `json:"problems,omitempty"`
 }
@@ -238,6 +242,8 @@ type Service struct {
 	Rollout cluster.RolloutState `json:"rollout"` // "" | progressing | paused | done
 	Reason  string               `json:"reason"`
 	Code    Code                 `json:"code,omitempty"`
+	// Revision is the revision whose spec the service runs, or is being updated to. It is "" while the service is being removed.
+	Revision string `json:"revision,omitempty"`
 	// Restarts and OOMKills are totals over the slots. A slot's counts start again when its replica is
 	// updated or moved.
 	Restarts  int  `json:"restarts"`
@@ -248,8 +254,10 @@ type Service struct {
 	MemoryLimit int64   `json:"memory_limit,omitempty"`
 	// Note is additional information that does not indicate a failure, for example that each
 	// replica has its own data.
-	Note     string    `json:"note"`
-	Replicas []Replica `json:"replicas"`
+	Note string `json:"note"`
+	// CanaryNote is set if the last rollout's canary has passed for lack of requests.
+	CanaryNote string    `json:"canary_note,omitempty"`
+	Replicas   []Replica `json:"replicas"`
 }
 
 // Replica is one replica.
@@ -266,6 +274,8 @@ type Replica struct {
 	ContainerID string        `json:"container_id"`
 	Address     string        `json:"address"`
 	StartedAt   *time.Time    `json:"started_at"`
+	// Digest is REPOSITORY@DIGEST of the image that the container runs, or the ID of an image that is in no registry.
+	Digest string `json:"digest,omitempty"`
 	// Restarts is null if the replica is the first to run its spec in its slot.
 	Restarts *Restarts `json:"restarts"`
 }

@@ -110,6 +110,41 @@ func Overtaken(q *cluster.TagRequest, v *View) bool {
 	return seen != a && (q.Action() != signing.ActionRollback || !a.keepsSettingsOf(seen, q.Revision))
 }
 
+// WhyObsolete returns why a request that has not begun never will, or "". The parameter s is the status of its deployment, and
+// all holds the recorded requests. Call it on the view as the node accepted it.
+func (v *View) WhyObsolete(q *cluster.TagRequest, s cluster.DeploymentStatus, all []cluster.TagRequest) string {
+	a := v.Deployments[q.Deployment]
+	if q.Action() == signing.ActionRestart {
+		return ""
+	}
+	if Overtaken(q, v) {
+		return "a commit changed the deployment before the tag took effect"
+	}
+	running := a
+	if a.RunsEarlierRevision(s) {
+		running = a.RollbackTarget(s)
+	}
+	// A retry can bring the command's revision back, but a request that has failed must not run later.
+	isLaterRetry := func(o cluster.TagRequest) bool {
+		return o.ID == s.Request && o.Action() == signing.ActionRetry && o.ModifyIndex > q.CreateIndex
+	}
+	switch {
+	case q.Action() == signing.ActionRetry && running != a && (s.OnRequest || !a.CanRetry(s)):
+		return "revision " + q.Revision.Short() + " was rolled back, and can no longer be retried"
+	case q.Action() != signing.ActionExec:
+	case running.RevisionOf(q.Service) != q.Revision:
+		return "the command is for revision " + q.Revision.Short() + ", which no longer runs"
+	case slices.ContainsFunc(all, isLaterRetry):
+		return "the deployment was retried before the command started"
+	}
+	return ""
+}
+
+// ReviewCommand returns the command that shows and signs a request. The subject is DEPLOYMENT or DEPLOYMENT/SERVICE.
+func ReviewCommand(subject string, action signing.Action) string {
+	return "jaco audit review " + subject + " --" + string(action) + " --sign"
+}
+
 // The one-off commands of a service run as the replicas of a separate service, which no compose
 // file declares. Rollouts, routes and replica limits therefore ignore them.
 

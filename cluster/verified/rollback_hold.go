@@ -3,6 +3,7 @@ package verified
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -13,15 +14,41 @@ import (
 // back. Each node derives that from the revisions in its own view, so no such revision starts while
 // the node waits for the leader's next plan.
 
-// EndsRollback reports whether the revision next ends a requested rollback from the revision withdrawn to
+// SignatureTimes holds the dates of a revision's signatures, by the signers' clocks. A date is zero if it is unknown.
+type SignatureTimes struct {
+	Latest time.Time `json:"latest,omitzero"`
+	// Settings is the date of the last signature for anything but images. A revision that changes only images inherits it.
+	Settings time.Time `json:"settings,omitzero"`
+}
+
+// ChangesOnlyImages reports whether two revisions differ in images, and in nothing else. The first may be nil.
+func ChangesOnlyImages(before, after *desired.Deployment) bool {
+	if before == nil {
+		return false
+	}
+	d := differenceOf(before, after)
+	return !d.settings && len(d.images) > 0
+}
+
+// EndsRollback reports whether the newly signed revision next ends a requested rollback from the revision withdrawn to
 // the revision target. A change of any setting does. New images do only if the rollback withdrew
 // nothing but images, and none of those would return. The services in kept were not rolled back.
 func EndsRollback(target, withdrawn, next *desired.Deployment, kept []string) bool {
+	return differenceOf(withdrawn, next).settings || replacesWithdrawnImages(target, withdrawn, next, kept)
+}
+
+func replacesWithdrawnImages(target, withdrawn, next *desired.Deployment, kept []string) bool {
 	since, undone := differenceOf(withdrawn, next), differenceOf(target, withdrawn)
 	returns := func(service string) bool {
 		return !slices.Contains(since.images, service) && !slices.Contains(kept, service)
 	}
-	return since.settings || !undone.settings && !slices.ContainsFunc(undone.images, returns)
+	return !undone.settings && !slices.ContainsFunc(undone.images, returns)
+}
+
+// predatesRollback reports whether a signature is known to be older than the requested rollback. Its signer cannot have known
+// about the fault.
+func predatesRollback(signed time.Time, s cluster.DeploymentStatus) bool {
+	return !signed.IsZero() && signed.Before(s.RollbackSignedAt)
 }
 
 // withdrawn returns the revision that was rolled back last, or nil if a later revision has converged since.
@@ -39,7 +66,14 @@ func (a *Accepted) staysRolledBack(s cluster.DeploymentStatus) bool {
 	if withdrawn == nil || a.Desired == nil || a.Rules < signing.RulesRelease5 {
 		return false
 	}
-	return !EndsRollback(a.LastConverged(s).Desired, withdrawn.Desired, a.Desired, a.keptServices(s))
+	target, kept := a.LastConverged(s).Desired, a.keptServices(s)
+	switch {
+	case predatesRollback(a.Signed.Latest, s):
+		return !runsTheSame(target, a.Desired) // a revert changes nothing that runs
+	case predatesRollback(a.Signed.Settings, s):
+		return !replacesWithdrawnImages(target, withdrawn.Desired, a.Desired, kept)
+	}
+	return !EndsRollback(target, withdrawn.Desired, a.Desired, kept)
 }
 
 // keepsSettingsOf reports whether a rollback from an earlier revision, which may be nil, to the revision target
@@ -65,9 +99,18 @@ func (a *Accepted) keptServices(s cluster.DeploymentStatus) []string {
 	return slices.Collect(maps.Keys(a.RollbackTarget(s).Kept))
 }
 
+// IsOlderThanRollback reports whether the age of its signatures is the only reason why a requested rollback holds revision a back.
+func (a *Accepted) IsOlderThanRollback(s cluster.DeploymentStatus) bool {
+	withdrawn := a.withdrawn(s)
+	return withdrawn != nil && withdrawn != a && EndsRollback(a.LastConverged(s).Desired, withdrawn.Desired, a.Desired, a.keptServices(s))
+}
+
 // HoldAdvice explains which change ends the requested rollback of revision a.
 func (a *Accepted) HoldAdvice(s cluster.DeploymentStatus) string {
 	undone := differenceOf(a.LastConverged(s).Desired, a.Find(s.RolledBack).Desired)
+	if a.IsOlderThanRollback(s) {
+		return "The next newly signed commit to the deployment ends the rollback, unless it changes only images. Revert or fix the faulty commit in it."
+	}
 	if undone.settings {
 		return "New images are not deployed. The next approved change of a setting ends the rollback, so revert or fix the faulty commit first."
 	}

@@ -42,7 +42,7 @@ func predates(snapshot *cluster.Snapshot, q *cluster.TagRequest, a *Accepted) bo
 }
 
 // RollbackCommand returns the command that shows and requests the rollback of a deployment.
-func RollbackCommand(name string) string { return "jaco audit review " + name + " --rollback --sign" }
+func RollbackCommand(name string) string { return ReviewCommand(name, signing.ActionRollback) }
 
 // RollbackToCommand is like RollbackCommand, but names the release.
 func RollbackToCommand(name string, release signing.Hash) string {

@@ -192,6 +192,8 @@ type Accepted struct {
 	// RequestedAt is the date of the commit, or the time of its approval if that needed a later claim.
 	// It is zero for a revision from before signing.RulesChanges.
 	RequestedAt time.Time
+	// Signed is zero for a revision from before signing.RulesRelease6.
+	Signed SignatureTimes
 	// Folder is the deployment's folder in deployments/, and Environment is the folder of env/ that
 	// applies. Both are empty if the revision has no environment.
 	Folder, Environment string

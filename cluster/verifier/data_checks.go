@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -19,7 +18,7 @@ func (e *Evaluation) staleRestores(src signing.Source, d *desired.Deployment, un
 		if !d.Volumes[i].Restores() || e.Rules < signing.RulesRelease6 {
 			continue
 		}
-		engine, signed := d.Volumes[i].EngineName(d.Name), e.lastSignature(src, unit)
+		engine, signed := d.Volumes[i].EngineName(d.Name), e.lastSignature(src, unit.Signers)
 		isStale := !signed.IsZero() && e.options.Now.Sub(signed) > verified.RestoreSignatureAge
 		for _, earlier := range record.Units {
 			isStale = isStale || earlier.Active != nil && slices.Contains(earlier.Active.StaleRestores, engine)
@@ -29,28 +28,6 @@ func (e *Evaluation) staleRestores(src signing.Source, d *desired.Deployment, un
 		}
 	}
 	return stale
-}
-
-// lastSignature returns the date of the newest approval of a unit, or zero if all approvals are from earlier claims. It reads
-// only the objects that the verdict has verified, because older objects may have been retired.
-func (e *Evaluation) lastSignature(src signing.Source, unit signing.Unit) (last time.Time) {
-	for _, approval := range unit.Signers {
-		var date time.Time
-		if slices.Contains(e.Verdict.Tags, approval.Commit) {
-			data, _ := signing.ReadObject(src, approval.Commit, signing.TagObject)
-			if tag, err := signing.DecodeTag(data); err == nil {
-				date = tag.Tagger.Time
-			}
-		} else if slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.Commit == approval.Commit }) {
-			if commit, err := signing.ReadCommit(src, approval.Commit); err == nil {
-				date = commit.Committer.Time
-			}
-		}
-		if date.After(last) {
-			last = date
-		}
-	}
-	return last
 }
 
 // refuseSecondWriters corrects the advice for the revisions that lack the privilege for another deployment's data.

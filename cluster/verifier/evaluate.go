@@ -231,6 +231,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			pin.Privileges = append([]string{}, privileges...)
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
 			pin.RestoreLimits = restoreLimits(result.deployment, record, options)
+			pin.Signed = e.signatureTimes(src, unit, result.deployment, cache.deployment(name, before.Active), before.Active)
 			pin.StaleRestores = e.staleRestores(src, result.deployment, unit, record)
 		}
 		if result.deployment != nil && e.Rules >= signing.RulesChanges {

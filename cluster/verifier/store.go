@@ -181,6 +181,8 @@ type Pin struct {
 	RestoreLimits map[string]time.Time `json:"restore_limits,omitempty"`
 	// StaleRestores is verified.Accepted.StaleRestores. It is set from signing.RulesRelease6 on.
 	StaleRestores []string `json:"stale_restores,omitempty"`
+	// Signed is verified.Accepted.Signed.
+	Signed verified.SignatureTimes `json:"signed,omitzero"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
 	// Standing is set if the current policy would not approve the revision.

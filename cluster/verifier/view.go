@@ -158,7 +158,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	}
 	accepted.Revision, accepted.Claim, accepted.ClaimIndex = pin.Revision, pin.Claim, pin.Index
 	accepted.Tree, accepted.RequestedAt, accepted.RestoreLimits = pin.Tree, pin.RequestedAt, pin.RestoreLimits
-	accepted.StaleRestores = pin.StaleRestores
+	accepted.StaleRestores, accepted.Signed = pin.StaleRestores, pin.Signed
 	accepted.PathDates, accepted.Rules = pin.PathDates, pin.Rules
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, result.deployment, pin.outdated()
 	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway

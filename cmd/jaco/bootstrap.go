@@ -57,7 +57,7 @@ func newBootstrap(global *cli.Flags) *cobra.Command {
 		restore.Command(global),
 		restore.BackupCommand(global),
 		newCheck(global),
-		newImages(),
+		newImages(global),
 	)
 	cmd.AddCommand(
 		cli.ContextCommand(global),

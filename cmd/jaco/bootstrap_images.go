@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/pin"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/gitsync/images"
@@ -37,16 +42,19 @@ type imagesFlags struct {
 	revision      string
 	printRevision bool
 	downgrade     bool
+
+	pin    string
+	newest bool
 }
 
 // imagesAction is the work of one run: polling, --set or --promote.
 type imagesAction func(context.Context, *images.Updater) (*images.Report, error)
 
-func newImages() *cobra.Command {
+func newImages(global *cli.Flags) *cobra.Command {
 	var flags imagesFlags
 	cmd := &cobra.Command{
 		Use:   "images",
-		Short: "Update, set or promote image tags in signed commits",
+		Short: "Pin images, or update, set or promote their tags in signed commits",
 		Long: `Check the registries for newer images of the services that have x-jaco-update.
 For each deployment with updates, change its images.env and push one commit,
 signed with --signing-key.
@@ -58,13 +66,22 @@ others are still updated, and the exit code is 1.
 With --set, write the tags of one build to services that have
 x-jaco-update: {tag: set}. With --promote, copy the tags of one environment to
 another. Both make one commit. A variable that has a newer build is skipped,
-and the exit code is still 0.`,
-		Example: "  jaco bootstrap images --repo https://git.example.com/ops/fleet.git --token-file token --signing-key bot\n" +
+and the exit code is still 0.
+
+With --pin, add digests to the images of a deployment in your clone, and commit
+nothing. That needs no bot key. Each service keeps the image that it runs, and a
+new service or tag gets the registry's image. With --newest, every service gets
+the image that its tag points to now, and no cluster is needed.`,
+		Example: "  jaco bootstrap images --pin shop\n  jaco bootstrap images --pin shop/web --newest\n" +
+			"  jaco bootstrap images --repo https://git.example.com/ops/fleet.git --token-file token --signing-key bot\n" +
 			"  jaco bootstrap images --repo git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts --dry-run\n" +
 			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --set shop@staging/WEB_TAG=sha-1a2b3c4 --order 42\n" +
 			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --promote shop/staging:prod",
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("pin") {
+				return flags.runPin(cmd, global)
+			}
 			if err := flags.check(); err != nil {
 				return err
 			}
@@ -83,7 +100,9 @@ and the exit code is still 0.`,
 			return flags.print(cmd.ErrOrStderr(), report)
 		},
 	}
-	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository (HTTPS, SSH or absolute path)")
+	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository (HTTPS, SSH or absolute path); with --pin, your clone")
+	cmd.Flags().StringVar(&flags.pin, "pin", "", "add digests in your clone, for `DEPLOYMENT[/SERVICE]`")
+	cmd.Flags().BoolVar(&flags.newest, "newest", false, "with --pin, use the images that the tags point to now")
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` that the cluster follows")
 	cmd.Flags().StringVar(&flags.signingKey, "signing-key", "", "`file` with the bot's private SSH key, without a passphrase")
 	cmd.Flags().StringVar(&flags.author, "author", "jaco images <jaco@localhost>", "commit `author`")
@@ -99,8 +118,32 @@ and the exit code is still 0.`,
 	return cmd
 }
 
+// runPin implements --pin.
+func (f *imagesFlags) runPin(cmd *cobra.Command, global *cli.Flags) error {
+	for _, name := range []string{"set", "promote", "order", "revision", "environment", "allow-downgrade", "print-revision", "signing-key"} {
+		if cmd.Flags().Changed(name) {
+			return cli.Usagef("--pin cannot be combined with --%s", name)
+		}
+	}
+	registry, err := images.NewRegistry()
+	if err != nil {
+		return err
+	}
+	readStatus := func(ctx context.Context) (st *status.Status, err error) {
+		err = cli.WithClient(global, func(client *rpc.Client) error {
+			st, err = client.Status(ctx)
+			return err
+		})
+		return st, err
+	}
+	options := pin.Options{Dir: cmp.Or(f.repo, "."), Target: f.pin, Newest: f.newest, DryRun: f.dryRun, Registry: registry, Status: readStatus}
+	return pin.Run(cmd.Context(), options, cmd.OutOrStdout())
+}
+
 func (f *imagesFlags) check() error {
 	switch {
+	case f.newest:
+		return cli.Usagef("--newest requires --pin")
 	case f.repo == "":
 		return cli.Usagef("--repo is required")
 	case f.signingKey == "" && !f.dryRun:
@@ -254,6 +297,9 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 		fmt.Fprintln(out, "Dry run: nothing was pushed.")
 	case len(report.Commits) == 0:
 		fmt.Fprintf(out, "Nothing to push: the tags were last changed in %s.\n", report.Revision.Short())
+	}
+	if n := report.Untracked; n > 0 {
+		fmt.Fprintf(out, "Skipped %d %s without x-jaco-update.\n", n, cluster.OneOrMany(n, "image", "images"))
 	}
 	for _, commit := range report.Commits {
 		fmt.Fprintf(out, "Pushed %s to %s\n", commit.Short(), f.branch)

@@ -29,6 +29,9 @@ services:
       replicas: 1
 `
 
+// exampleCanary is appended to exampleCompose if the example has a route.
+const exampleCanary = "    x-jaco-canary: 30s # rolls back an update that returns more errors than the old version\n"
+
 // plainDomain matches a domain that needs no quotes in YAML.
 var plainDomain = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
 
@@ -42,6 +45,7 @@ func exampleFiles(domain string) map[string][]byte {
 	if !plainDomain.MatchString(domain) {
 		domain = strconv.Quote(domain)
 	}
+	files[exampleFolder+"/compose.yaml"] = []byte(exampleCompose + exampleCanary)
 	files[exampleFolder+"/jaco.yaml"] = []byte("routes:\n  - domain: " + domain + "\n    service: web\n    port: 8080\n")
 	return files
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -19,7 +20,7 @@ type Registry interface {
 	// Tags lists all tags of an image.
 	Tags(ctx context.Context, image string) ([]string, error)
 	// Digest returns the digest that a tag currently points to. For a multi-platform image, that is
-	// the digest of the index.
+	// the digest of the index. Given a digest in place of the tag, it checks that the registry has that image.
 	Digest(ctx context.Context, image, tag string) (string, error)
 }
 
@@ -91,7 +92,12 @@ func (r *remoteRegistry) Digest(ctx context.Context, image, tag string) (string,
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	reference := repository.Tag(tag)
+	var reference name.Reference = repository.Tag(tag)
+	if strings.Contains(tag, ":") {
+		if reference, err = name.NewDigest(image + "@" + tag); err != nil {
+			return "", err
+		}
+	}
 	// Try HEAD first, because it does not count against pull limits. Some registries do not support
 	// it.
 	if head, err := r.puller.Head(ctx, reference); err == nil {

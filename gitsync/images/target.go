@@ -132,6 +132,22 @@ func (s *snapshot) variables(t Target) ([]desired.ImageUpdate, error) {
 	return desired.ImageVariables(files, t.Folder, prefix, t.Environment)
 }
 
+// countUntracked returns the number of the target's services without x-jaco-update. It is 0 if the files are invalid.
+func (s *snapshot) countUntracked(t Target) (count int) {
+	prefix := path.Join(deployments, t.Folder)
+	files, err := fs.Sub(s.files, prefix)
+	if err != nil {
+		return 0
+	}
+	sources, _ := desired.ImageSources(files, t.Folder, prefix, t.Environment)
+	for _, source := range sources {
+		if !source.Updated {
+			count++
+		}
+	}
+	return count
+}
+
 // text returns the content of the target's file, or "" if the file does not exist.
 func (s *snapshot) text(t Target) (string, error) {
 	data, err := fs.ReadFile(s.files, t.file())

@@ -99,6 +99,8 @@ type Report struct {
 	// Waiting has one line for each deployment whose commit needs more approvals. The line names
 	// the eligible signers.
 	Waiting []string
+	// Untracked is the number of images that Run has not checked, because their services lack x-jaco-update.
+	Untracked int
 	// Doubt is set if the run relied on a trust policy that may not be in force.
 	Doubt string
 }
@@ -245,6 +247,7 @@ func (u *Updater) readTrackedImages(head *snapshot, report *Report) ([]trackedIm
 				report.Problems = append(report.Problems, Problem{Deployment: t.String(), Err: err})
 				continue
 			}
+			report.Untracked += head.countUntracked(t)
 			tracked = append(tracked, trackVariables(t, updates, report)...)
 		}
 	}

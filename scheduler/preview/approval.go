@@ -74,6 +74,16 @@ func unpinnedImages(u signing.UnitReview, next *desired.Deployment) (warnings []
 	return warnings
 }
 
+// staleDigests returns a warning for each service of a deployment whose tag changes, but whose digest does not.
+func staleDigests(deployment string, running, next *desired.Deployment) (warnings []string) {
+	for _, c := range desired.ImageChanges(running, next) {
+		if warning := c.Warning(); warning != "" {
+			warnings = append(warnings, fmt.Sprintf("%s: %s\nTo update the digest, run: jaco bootstrap images --pin %[1]s/%[3]s --newest", deployment, warning, c.Service))
+		}
+	}
+	return warnings
+}
+
 // stricterRenames returns a warning if u is a new deployment that may replace a removed deployment with a weaker
 // rule. A commit's signature does not approve such a rename, because the diff hides the lines.
 func stricterRenames(u signing.UnitReview, changed map[string]signing.UnitReview, trust *signing.Trust, before, after signing.Position) []string {

@@ -21,6 +21,7 @@ import (
 // history plans a series of commits to the deployment shop, and applies each one with the real
 // scheduler.
 type history struct {
+	routes  string // the text of jaco.yaml, or ""
 	t       *testing.T
 	tree    *Tree
 	view    *verified.View
@@ -43,6 +44,13 @@ func newHistory(t *testing.T, file string) *history {
 	return h
 }
 
+func (h *history) treeOf(file string) *Tree {
+	if h.routes == "" {
+		return shopTree(h.t, file)
+	}
+	return fileTree(h.t, "trust.yaml", trust1, "deployments/shop/compose.yaml", file, "deployments/shop/jaco.yaml", h.routes)
+}
+
 // setVolume stores the record of a volume copy.
 func (h *history) setVolume(v cluster.Volume) {
 	h.world.store(cluster.Records{Volumes: []cluster.Volume{v}})
@@ -51,8 +59,12 @@ func (h *history) setVolume(v cluster.Volume) {
 // apply accepts a revision, runs the scheduler to the end, and lets an hour pass.
 func (h *history) apply(file string) {
 	h.t.Helper()
-	h.tree = shopTree(h.t, file)
-	d, err := desired.Compile(fstest.MapFS{"compose.yaml": {Data: []byte(file)}}, "shop", "deployments/shop")
+	h.tree = h.treeOf(file)
+	files := fstest.MapFS{"compose.yaml": {Data: []byte(file)}}
+	if h.routes != "" {
+		files["jaco.yaml"] = &fstest.MapFile{Data: []byte(h.routes)}
+	}
+	d, err := desired.Compile(files, "shop", "deployments/shop")
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -71,7 +83,7 @@ func (h *history) apply(file string) {
 // push returns the plan of a commit, and then applies the commit.
 func (h *history) push(file string) *Plan {
 	h.t.Helper()
-	p := offline(h.t, h.tree, shopTree(h.t, file), func(in *Input) {
+	p := offline(h.t, h.tree, h.treeOf(file), func(in *Input) {
 		state := h.world.input(h.view)
 		if len(h.backups) > 0 {
 			state.Backups = []cluster.Backup{{Deployment: "shop", Volume: "data", Saved: h.backups[0].At, Entries: h.backups}}

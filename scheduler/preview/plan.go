@@ -110,6 +110,8 @@ type Deployment struct {
 	Base signing.Hash `json:"base,omitzero"`
 	// Services lists the changes to each service.
 	Services []ServiceChange `json:"services"`
+	// Unpinned lists the services with a new image reference that has no digest.
+	Unpinned []string `json:"unpinned,omitempty"`
 	// Ignored lists the fields that are accepted but have no effect.
 	Ignored []Note `json:"ignored"`
 }

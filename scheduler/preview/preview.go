@@ -577,7 +577,9 @@ func (p *planner) addDeployments() {
 			}
 			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields), Values: values, StopFirst: stopsFirst(c, after)})
 		}
+		d.Unpinned = desired.UnpinnedChanges(running, after)
 		p.plan.Warn(status.CodeUnpinnedImage, unpinnedImages(p.changed[name], after)...)
+		p.plan.Warn(status.CodeUnpinnedImage, staleDigests(p.displayName(name), running, after)...)
 		p.plan.Warn(status.CodeDataRisk, imageReturns(p.displayName(name), p.accepted(name), running, after)...)
 		p.plan.Warn(status.CodeSecretRisk, passwordWarnings(p.displayName(name), running, after)...)
 		if after != nil {
@@ -660,7 +662,7 @@ func (w *simulation) reasons() map[cluster.ServiceKey]string {
 		if s.Reason != "" {
 			out[key] = s.Reason
 		}
-		if s.Rollout.Reason != "" {
+		if s.Rollout.Reason != s.Rollout.CanaryNote() {
 			out[key] = strings.TrimPrefix(out[key]+"; "+s.Rollout.Reason, "; ")
 		}
 	}

@@ -83,6 +83,9 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 	}
 	if old := view.Deployments[name]; old != nil && old.Desired != nil {
 		a.StaleRestores = old.StaleRestores
+		if verified.ChangesOnlyImages(old.Desired, d) {
+			a.Signed.Settings = old.Signed.Settings
+		}
 		a.Previous = new(*old)
 		a.Previous.Invalid, a.Previous.Leaving, a.Previous.Removed = nil, false, false
 	}

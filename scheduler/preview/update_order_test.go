@@ -18,3 +18,16 @@ func TestPlanShowsStopFirst(t *testing.T) {
 		}
 	}
 }
+
+// TestPlanIgnoresCanary checks that the simulated rollout, which has no traffic, causes no warning.
+func TestPlanIgnoresCanary(t *testing.T) {
+	file := func(tag string) string {
+		return "services:\n  web: {image: 'web:" + tag + "', x-jaco-canary: 1h, deploy: {replicas: 3}}\n"
+	}
+	h := newHistory(t, file("1"))
+	h.routes = "routes: [{domain: shop.example.com, service: web, port: 80}]\n"
+	h.apply(file("1"))
+	if p := h.push(file("2")); !p.Settled || len(p.Warnings) > 0 || len(p.Replicas) != 3 {
+		t.Errorf("the plan has the warnings %q and the replicas %+v", p.Warnings, p.Replicas)
+	}
+}

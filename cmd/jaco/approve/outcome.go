@@ -119,8 +119,7 @@ func checkSigned(out io.Writer, b *branchForecaster, tags []reviewTag, ids []sig
 		case err != nil && slices.ContainsFunc(tag.outcome.outcomes, func(o review.Outcome) bool { return o.Doubt != "" }):
 			continue // another policy may be in force
 		case err != nil:
-			return cli.WithHint(fmt.Errorf("the tag %s was not pushed, because trust.yaml does not accept its signature: %w", tag.name, err),
-				"Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key.")
+			return unacceptedSignature(tag, err)
 		case key == expected:
 			continue
 		}
@@ -131,6 +130,11 @@ func checkSigned(out io.Writer, b *branchForecaster, tags []reviewTag, ids []sig
 		}
 	}
 	return nil
+}
+
+func unacceptedSignature(tag reviewTag, err error) error {
+	return cli.WithHint(fmt.Errorf("the tag %s was not pushed, because trust.yaml does not accept its signature: %w", tag.name, err),
+		"Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key.")
 }
 
 // keyOfTag returns the fingerprint of the key that has signed a tag.

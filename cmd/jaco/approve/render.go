@@ -62,6 +62,9 @@ func effectLines(r *review.Review) (lines []string) {
 			lines = append(lines, c.Service+"  "+c.String())
 		}
 	}
+	if len(r.Unpinned) > 0 && len(r.Changes) > 0 {
+		lines = append(lines, desired.UnpinnedNote(r.Unpinned))
+	}
 	if len(lines) == 0 && r.Invalid == "" {
 		return []string{"no setting changes"}
 	}

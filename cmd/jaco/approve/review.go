@@ -1,4 +1,4 @@
-// Package approve implements "jaco audit review". It shows what an approval or a rollback covers, predicts the
+// Package approve implements "jaco audit review". It shows what an approval or a request covers, predicts the
 // effect of the tag, and signs and pushes the tag. The changes that it shows come from the user's clone,
 // and the cluster only names the commits.
 package approve
@@ -27,14 +27,19 @@ import (
 type reviewFlags struct {
 	repo, head, base, to string
 	sign, rollback       bool
+
+	restart, retry, backup, hasExec bool
+	exec                            string
+	timeout                         time.Duration
+	request                         *request // set by check
 }
 
 // Command returns the command "audit review". The parameter output points to the value of --output.
 func Command(global *cli.Flags, output *string) *cobra.Command {
 	var flags reviewFlags
 	cmd := &cobra.Command{
-		Use:   "review [DEPLOYMENT|cluster|trust]",
-		Short: "Show what an approval or a rollback covers, and sign it",
+		Use:   "review [DEPLOYMENT[/SERVICE]|cluster|trust]",
+		Short: "Show and sign an approval, a rollback or another request",
 		Long: `Show the changes that wait for approval: dangerous changes first, then the
 commits and their signers, the old and new values, and the diff. Run the command
 in your clone of the fleet repository. The cluster only names the two commits,
@@ -52,15 +57,20 @@ That needs no cluster, but uses the selected cluster's state if a node answers.
 Each environment has its own question. If piped input has only one answer, that
 answer applies to all questions.
 
+With --rollback, --restart, --retry, --backup or --exec, request that action for
+the revision that runs, and wait for its result. Without these flags, the review
+includes the one-off commands that wait for another signer.
+
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
-rollback does not complete.`,
+request does not complete.`,
 		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
-			"  jaco audit review --head origin/new-login --sign",
+			"  jaco audit review shop@prod/web --exec 'bin/rails db:seed' --sign\n  jaco audit review --head origin/new-login --sign",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			name := append(args, "")[0]
-			if err := flags.check(name, *output); err != nil {
+			name, service, _ := strings.Cut(append(args, "")[0], "/")
+			flags.hasExec = cmd.Flags().Changed("exec")
+			if err := flags.check(name, service, *output); err != nil {
 				return err
 			}
 			repo, err := cli.OpenClone(cmd.Context(), flags.repo, cmd.ErrOrStderr())
@@ -79,14 +89,25 @@ rollback does not complete.`,
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
 	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
 	cmd.Flags().StringVar(&flags.to, "to", "", "with --rollback, return to the release at this `commit` instead")
+	cmd.Flags().BoolVar(&flags.restart, "restart", false, "review a restart of the service")
+	cmd.Flags().BoolVar(&flags.retry, "retry", false, "review another attempt of the deployment's failed revision")
+	cmd.Flags().BoolVar(&flags.backup, "backup", false, "review a backup of the deployment's data")
+	cmd.Flags().StringVar(&flags.exec, "exec", "", "review running this `command` once, in a new container of the service")
+	cmd.Flags().DurationVar(&flags.timeout, "timeout", 0, "with --exec, the command's time limit (default 1h)")
 	cmd.Flags().StringVar(&flags.head, "head", "", "review the pull request that ends at this `commit`")
 	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
 	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
 	return cmd
 }
 
-func (f *reviewFlags) check(name, output string) error {
-	switch {
+func (f *reviewFlags) check(name, service, output string) (err error) {
+	switch f.request, err = f.newRequest(service); {
+	case err != nil:
+		return err
+	case f.request != nil && name == "":
+		return cli.Usagef("--%s requires a deployment", f.request.action)
+	case f.request != nil && (output == "json" || output == "yaml"):
+		return cli.Usagef("--%s cannot be combined with --output %s", f.request.action, output)
 	case f.rollback && (name == "" || f.head != ""):
 		return cli.Usagef("--rollback requires a deployment, and cannot be combined with --head")
 	case f.to != "" && !f.rollback:
@@ -148,7 +169,7 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 	return err
 }
 
-// reviewCluster reviews the waiting changes of a cluster, or a rollback. An empty name selects all changes.
+// reviewCluster reviews the waiting changes and commands of a cluster, or a request. An empty name selects all changes.
 func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, flags *reviewFlags) error {
 	if !flags.rollback {
 		awaitHead(ctx, client)
@@ -166,25 +187,62 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 		return err
 	}
 	s.branch = r.branch
-	var groups []reviewGroup
-	if flags.rollback {
-		groups, err = r.rollback(ctx, flags.to)
-	} else {
-		groups, err = r.waiting(ctx)
-		s.requests = waitingRequests(st, r.unit)
+	switch {
+	case flags.request != nil:
+		return s.reviewRequest(ctx, client, r, flags.request)
+	case flags.rollback:
+		return s.reviewRollback(ctx, client, r, flags.to)
 	}
+	return s.reviewWaiting(ctx, client, r)
+}
+
+func (s *reviewSession) reviewRollback(ctx context.Context, client *rpc.Client, r *clusterReviewer, to string) error {
+	groups, err := r.rollback(ctx, to)
 	if err != nil {
 		return err
 	}
 	pushed, err := s.present(ctx, groups)
-	switch {
-	case err != nil || len(pushed) == 0:
+	if err != nil || len(pushed) == 0 {
 		return err
-	case flags.rollback:
-		return followRollback(ctx, client, pushed[0].name, s.out)
 	}
-	_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
-	return err
+	return followRequest(ctx, client, pushed[0].name, rollbackTimeout, s.out)
+}
+
+// rollbackTimeout limits how long the command follows a rollback.
+const rollbackTimeout = 5 * time.Minute
+
+// reviewWaiting reviews the waiting changes, and then the waiting commands. It stops once a change is approved,
+// because that makes the commands of its deployment obsolete.
+func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+	groups, err := r.waiting(ctx)
+	if err != nil {
+		return err
+	}
+	s.requests = waitingRequests(r.status, r.unit)
+	commands := waitingCommands(r.status, r.unit)
+	if s.output == "json" || s.output == "yaml" {
+		commands = nil
+	}
+	if len(groups) > 0 || len(commands) == 0 {
+		pushed, err := s.present(ctx, groups)
+		if len(pushed) > 0 && err == nil {
+			_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
+		}
+		if len(pushed) > 0 || len(commands) == 0 || err != nil && !errors.Is(err, errNotSigned) {
+			return err
+		}
+	}
+	signed := false
+	for i := range commands {
+		pushed, err := s.presentRequest(ctx, client, &commands[i])
+		if signed = signed || pushed; err != nil {
+			return err
+		}
+	}
+	if s.sign && !signed {
+		return errNotSigned
+	}
+	return nil
 }
 
 // waitingRequests describes the one-off commands and rollbacks that lack an approval. An empty unit selects all deployments.
@@ -318,7 +376,12 @@ func (s *reviewSession) confirm(g reviewGroup) bool {
 			}
 		}
 	}
-	fmt.Fprintf(s.out, "%s [y/N] ", strings.Replace(g.question, "%s", strings.Join(scopes, ", "), 1))
+	return s.ask(strings.Replace(g.question, "%s", strings.Join(scopes, ", "), 1))
+}
+
+// ask prints a question, and reports whether the answer is yes.
+func (s *reviewSession) ask(question string) bool {
+	fmt.Fprintf(s.out, "%s [y/N] ", question)
 	answer := s.readAnswer()
 	fmt.Fprintln(s.out)
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))

@@ -3,16 +3,12 @@ package approve
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/review"
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -130,56 +126,4 @@ func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deploymen
 		return nil
 	}
 	return slices.Insert(lines, 0, "To choose another release, add one of:")
-}
-
-// rollbackTimeout limits how long the command follows a rollback.
-const rollbackTimeout = 5 * time.Minute
-
-// followRollback waits until the rollback that a tag requests has ended, or needs another signer.
-func followRollback(ctx context.Context, client *rpc.Client, tag string, out io.Writer) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, rollbackTimeout, cli.ErrTimeout)
-	defer cancel()
-	var last status.Action
-	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
-	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
-		now, found := rollbackProgress(st, tag)
-		switch {
-		case !found:
-			return nil
-		case now.Approve != "":
-			fmt.Fprintln(out, terminal.Sanitize(now.Reason+", with: "+now.Approve))
-		case now.State != status.TagFailed && now.Reason != last.Reason:
-			fmt.Fprintln(out, terminal.Sanitize(now.Reason))
-		}
-		if last = now; last.State != status.TagPending || last.Approve != "" {
-			return cli.ErrStopWatch
-		}
-		return nil
-	})
-	switch {
-	case !errors.Is(err, cli.ErrStopWatch):
-		return cli.TimeoutError(ctx, err, rollbackTimeout, cmp.Or(last.Reason, "the cluster has not seen the tag; see `jaco status`"))
-	case last.State == status.TagFailed:
-		return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: fmt.Errorf("no rollback: %s", last.Reason)}
-	case last.State == status.TagPending:
-		return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: errors.New("the rollback needs another signer")}
-	}
-	return nil
-}
-
-// rollbackProgress returns the state of a rollback tag. It prefers the deployment's actions, because the next
-// commit removes a finished tag from the sync status. A refused or ignored tag has no action.
-func rollbackProgress(st *status.Status, tag string) (_ status.Action, found bool) {
-	for i := range st.Deployments {
-		if at := slices.IndexFunc(st.Deployments[i].Actions, func(a status.Action) bool { return a.Tag == tag }); at >= 0 {
-			return st.Deployments[i].Actions[at], true
-		}
-	}
-	if at := slices.IndexFunc(st.Sync.Tags, func(t status.Tag) bool { return t.Tag == tag }); at >= 0 {
-		return status.Action{State: st.Sync.Tags[at].State, Reason: st.Sync.Tags[at].Reason}, true
-	}
-	if warning := st.Cluster.WarningAboutTag(tag); warning != "" {
-		return status.Action{State: status.TagFailed, Reason: warning}, true
-	}
-	return status.Action{}, false
 }

@@ -79,7 +79,7 @@ func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 
 func TestRollbackProgressOutlastsTheNextCommit(t *testing.T) {
 	st := &status.Status{Deployments: []status.Deployment{{Actions: []status.Action{{Tag: "rollback/blog/1", State: status.TagDone}}}}}
-	if progress, _ := rollbackProgress(st, "rollback/blog/1"); progress.State != status.TagDone {
+	if progress, _ := requestProgress(st, "rollback/blog/1"); progress.State != status.TagDone {
 		t.Errorf("the progress is %+v", progress)
 	}
 }

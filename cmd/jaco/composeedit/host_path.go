@@ -125,7 +125,7 @@ func (r *Restore) replacePaths(files Files) (Files, error) {
 
 // lastFile returns the path of the compose file that is merged last. For an environment, it may add that file.
 func (r *Restore) lastFile(files Files) (string, error) {
-	source, err := desired.LocateVolume(files.asFS(), r.Deployment, r.Prefix, r.Environment, "")
+	source, err := desired.LocateVolume(files.FS(), r.Deployment, r.Prefix, r.Environment, "")
 	switch {
 	case err != nil:
 		return "", err

@@ -95,7 +95,7 @@ func (r *Restore) Apply(files Files) (Files, error) {
 	volumes, base := r.withCompanions(before), maps.Clone(files)
 	paths := make([]string, len(volumes))
 	for i, v := range volumes {
-		source, err := desired.LocateVolume(files.asFS(), r.Deployment, r.Prefix, r.Environment, v.Name)
+		source, err := desired.LocateVolume(files.FS(), r.Deployment, r.Prefix, r.Environment, v.Name)
 		switch {
 		case err != nil:
 		case source.Declaration == "" || !slices.ContainsFunc(before.Volumes, func(o desired.Volume) bool { return o.Name == v.Name }):
@@ -240,10 +240,11 @@ func (r *Restore) check(before *desired.Deployment, changes []Volume, files File
 
 // compile leaves the check of privileges to `jaco status plan`, which has the cluster's trust policy.
 func (r *Restore) compile(files Files) (*desired.Deployment, error) {
-	return fleet.NewDraft(files.asFS(), r.Deployment, path.Base(r.Prefix), r.Environment).Compile()
+	return fleet.NewDraft(files.FS(), r.Deployment, path.Base(r.Prefix), r.Environment).Compile()
 }
 
-func (f Files) asFS() fstest.MapFS {
+// FS returns the files as a file system.
+func (f Files) FS() fstest.MapFS {
 	fsys := fstest.MapFS{}
 	for name, data := range f {
 		fsys[name] = &fstest.MapFile{Data: data}

@@ -91,7 +91,7 @@ func (e *VolumeEdit) Apply(files Files) (Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	source, err := desired.LocateVolume(files.asFS(), e.Deployment, e.Prefix, e.Environment, e.Volume)
+	source, err := desired.LocateVolume(files.FS(), e.Deployment, e.Prefix, e.Environment, e.Volume)
 	if err != nil {
 		return nil, err
 	}

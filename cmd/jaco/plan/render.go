@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -43,7 +44,7 @@ func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	if err := renderUnits(out, p, wide); err != nil {
 		return err
 	}
-	for _, part := range []func(io.Writer, *preview.Plan, bool) error{renderChanges, renderIgnoredFields, renderReplicaChanges, renderVolumeChanges} {
+	for _, part := range []func(io.Writer, *preview.Plan, bool) error{renderChanges, renderUnpinned, renderIgnoredFields, renderReplicaChanges, renderVolumeChanges} {
 		if err := part(out, p, wide); err != nil {
 			return err
 		}
@@ -183,6 +184,21 @@ func planName(p *preview.Plan, unit, environment string) string {
 		return (&status.Cluster{Environments: p.Environments}).DisplayName(unit)
 	}
 	return cli.QualifiedName(unit, environment)
+}
+
+// renderUnpinned prints a line for each deployment with new image references that have no digest.
+func renderUnpinned(out io.Writer, p *preview.Plan, _ bool) error {
+	prefix := "\n"
+	for _, d := range p.Deployments {
+		if len(d.Unpinned) == 0 {
+			continue
+		}
+		if _, err := fmt.Fprintln(out, prefix+terminal.Sanitize(planName(p, d.Name, d.Environment)+": "+desired.UnpinnedNote(d.Unpinned))); err != nil {
+			return err
+		}
+		prefix = ""
+	}
+	return nil
 }
 
 // renderIgnoredFields prints the fields that JACO ignores in the changed deployments.

@@ -260,18 +260,17 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 	for i := range volumes {
 		b := &volumes[i]
 		for _, w := range b.OtherWarnings() {
-			fmt.Fprintln(out, terminal.Sanitize(fmt.Sprintf("warning: %s/%s: %s", c.DisplayName(b.Deployment), b.Volume, w)))
+			newProblemWriter(out, false).text("warning: ", "  ", fmt.Sprintf("%s/%s: %s", c.DisplayName(b.Deployment), b.Volume, w))
 		}
 	}
 	return nil
 }
 
 // renderBackupRequests prints one line per request and volume.
-func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
+func renderBackupRequests(out io.Writer, st *status.Status, _ bool) error {
 	c := &st.Cluster
 	if len(st.BackupRequests) == 0 {
-		_, err := fmt.Fprintln(out,
-			"No backup requests. To request a backup, push a signed tag backup/DEPLOYMENT/NAME, or set before_update: true (docs/data/backups.md#backups-on-demand).")
+		_, err := fmt.Fprintln(out, "No backup requests. To request a backup, run: jaco audit review DEPLOYMENT --backup --sign")
 		return err
 	}
 	t := terminal.NewTable(out, "VOLUME", "REQUEST", "SIGNER", "NODE", "STATE", "SAVED", "KEPT UNTIL", "REASON")
@@ -289,7 +288,7 @@ func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 			terminal.TextCell(string(b.State)),
 			terminal.TextCell(terminal.TimeText(b.SavedAt)),
 			terminal.TextCell(terminal.TimeText(b.KeepUntil)),
-			terminal.ReasonCell(b.Reason, wide),
+			t.Reason(c.DisplayName(b.Deployment+"/"+b.Volume), b.Reason),
 		)
 	}
 	return t.Flush()

@@ -32,7 +32,7 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 				terminal.TextCell(""),
 				terminal.TextCell(""),
 				terminal.TextCell(requester),
-				terminal.ReasonCell(reason, wide),
+				t.Reason(name, reason),
 			)
 		}
 		switch {

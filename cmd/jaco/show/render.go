@@ -201,6 +201,9 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
 		terminal.OrDash(terminal.ShortID(d.Revision)), terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
+	if d.Requests != nil {
+		fmt.Fprintf(out, "Requests %s\n", d.Requests)
+	}
 	for _, w := range d.Warnings {
 		newProblemWriter(out, false).text("Warning  ", strings.Repeat(" ", labelWidth), w.Message)
 	}
@@ -224,7 +227,7 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 	fmt.Fprintln(out)
 	header := []string{"SERVICE", "SLOT", "REPLICA", "NODE", "PHASE", "REVISION", "IMAGE"}
 	if wide {
-		header = append(header, "CONTAINER", "ADDRESS", "REASON")
+		header = append(header, "CONTAINER", "ADDRESS", "DIGEST", "REASON")
 	}
 	t := terminal.NewTable(out, header...)
 	var reasons []string
@@ -239,10 +242,11 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 			terminal.TextCell(imageText(r.Image, wide)),
 			terminal.TextCell(r.ContainerID),
 			terminal.TextCell(r.Address),
+			terminal.TextCell(status.ShortDigest(r.Digest)),
 			terminal.ReasonCell(reason, wide),
 		}
 		if t.Add(row[:len(header)]...); reason != "" && !wide {
-			reasons = append(reasons, strings.TrimSuffix(s.Name+"."+slot, ".")+": "+terminal.ReasonCell(reason, wide).Text)
+			reasons = append(reasons, strings.TrimSuffix(s.Name+"."+slot, ".")+": "+terminal.ReasonCell(reason, true).Text)
 		}
 	}
 	for i := range d.Services {
@@ -399,9 +403,10 @@ func renderActions(out io.Writer, deployments []status.Deployment, service strin
 			if a.Reason != "" {
 				text += ": " + a.Reason
 			}
-			fmt.Fprintf(out, "%sTag      %s\n", prefix, text)
+			fmt.Fprint(out, prefix)
+			newProblemWriter(out, false).text("Tag      ", strings.Repeat(" ", labelWidth), text)
 			prefix = ""
-			for _, line := range [][2]string{{"Command", a.Command}, {"Approve", a.Approve}, {"Logs", a.Logs}} {
+			for _, line := range [][2]string{{"Command", a.Command}, {"Approve", cmp.Or(a.Review, a.Approve)}, {"Logs", a.Logs}} {
 				if line[1] != "" {
 					fmt.Fprintf(out, "  %-8s %s\n", line[0]+":", line[1])
 				}

@@ -3,11 +3,8 @@ package show
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/term"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -25,13 +22,7 @@ type problemWriter struct {
 }
 
 func newProblemWriter(out io.Writer, wide bool) problemWriter {
-	w := problemWriter{out: out, wide: wide}
-	if file, ok := out.(*os.File); ok {
-		if columns, _, err := term.GetSize(int(file.Fd())); err == nil {
-			w.width = min(columns, lineWidth)
-		}
-	}
-	return w
+	return problemWriter{out: out, width: min(terminal.Columns(out), lineWidth), wide: wide}
 }
 
 // deployment prints problems of d, each after an empty line. Wide output adds the whole reason.
@@ -81,49 +72,7 @@ func (w problemWriter) step(s status.Step) {
 func (w problemWriter) text(first, rest, text string) {
 	for line := range strings.Lines(text) {
 		line = terminal.Sanitize(strings.TrimSuffix(line, "\n"))
-		fmt.Fprintln(w.out, wrapLine(first+line, rest, w.width))
+		fmt.Fprintln(w.out, terminal.Wrap(first+line, rest, w.width))
 		first = rest
 	}
-}
-
-// wrapLine breaks a line at spaces so that it fits width, and indents the continuation lines. It never breaks inside
-// backticks, which enclose commands and YAML, or after "run:". A width of 0 disables wrapping.
-func wrapLine(line, indent string, width int) string {
-	if width == 0 {
-		return line
-	}
-	var b strings.Builder
-	column := 0
-	for i, word := range unbreakableWords(line) {
-		length := utf8.RuneCountInString(word)
-		switch {
-		case i == 0:
-		case column+1+length > width && column > len(indent):
-			b.WriteString("\n" + indent)
-			column = len(indent)
-		default:
-			b.WriteByte(' ')
-			column++
-		}
-		b.WriteString(word)
-		column += length
-	}
-	return b.String()
-}
-
-func unbreakableWords(line string) (words []string) {
-	prose, command, hasCommand := strings.Cut(line, " run: ")
-	quoted := false
-	for word := range strings.SplitSeq(prose, " ") {
-		if quoted {
-			words[len(words)-1] += " " + word
-		} else {
-			words = append(words, word)
-		}
-		quoted = quoted != (strings.Count(word, "`")%2 == 1)
-	}
-	if hasCommand {
-		words = append(words, "run:", command)
-	}
-	return words
 }

@@ -3,6 +3,7 @@ package show
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
@@ -114,10 +115,15 @@ func renderNotes(out io.Writer, deployments []status.Deployment, service string)
 	prefix := "\n"
 	for i := range deployments {
 		for _, s := range deployments[i].Services {
-			if s.Note == "" || service != "" && s.Name != service {
+			note := s.CanaryNote
+			if s.Note != "" {
+				note = s.Note + " (docs/data/volumes.md)"
+			}
+			if note == "" || service != "" && s.Name != service {
 				continue
 			}
-			fmt.Fprintf(out, "%sNote     %s/%s: %s (docs/data/volumes.md)\n", prefix, deployments[i].DisplayName(), s.Name, s.Note)
+			fmt.Fprint(out, prefix)
+			newProblemWriter(out, false).text("Note     ", strings.Repeat(" ", labelWidth), deployments[i].DisplayName()+"/"+s.Name+": "+note)
 			prefix = ""
 		}
 	}

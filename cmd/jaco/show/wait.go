@@ -241,7 +241,7 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 		if t.Deployment != "" && d.Name != t.Deployment {
 			continue
 		}
-		switch name, healthy := d.DisplayName(), d.Health == status.HealthHealthy || d.Health == status.HealthSuspended; {
+		switch name, healthy := d.DisplayName(), d.IsRolledOut(); {
 		case d.Target == "" && d.Sync == status.AxisOutOfSync:
 			pending.add(name+" is being removed", name+" to be removed")
 		case d.Sync == status.AxisInvalid:

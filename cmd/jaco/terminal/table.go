@@ -5,6 +5,7 @@ package terminal
 import (
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -35,14 +36,16 @@ type Cell struct {
 type Table struct {
 	out     io.Writer
 	Colours bool
-	Rows    [][]Cell
-	Notes   []string // long reasons, printed below the rows
+	// Width is the number of columns that the table must fit, or 0 for no limit.
+	Width int
+	Rows  [][]Cell
+	Notes []string // long reasons, printed below the rows
 }
 
 // NewTable returns a table with the given header. It uses colours if out is a terminal and NO_COLOR
 // is unset or empty (see no-color.org).
 func NewTable(out io.Writer, header ...string) *Table {
-	t := &Table{out: out, Colours: IsTerminal(out) && os.Getenv("NO_COLOR") == ""}
+	t := &Table{out: out, Width: Columns(out), Colours: IsTerminal(out) && os.Getenv("NO_COLOR") == ""}
 	row := make([]Cell, len(header))
 	for i, h := range header {
 		row[i] = Cell{h, Bold}
@@ -72,21 +75,61 @@ func (t *Table) Reason(subject, reason string) Cell {
 	return TextCell("see below")
 }
 
-// Flush prints the table and its notes. The last column is not padded.
+// Flush prints the table and its notes. The last column is not padded. If the table is wider than Width, its remaining
+// columns follow as further tables, which repeat the first column.
 func (t *Table) Flush() error {
 	var widths []int
 	for _, row := range t.Rows {
 		widths = Widen(widths, row)
 	}
 	var b strings.Builder
-	for _, row := range t.Rows {
-		b.WriteString(t.Line(row, widths))
+	for i, columns := range t.splitColumns(widths) {
+		if i > 0 {
+			b.WriteByte('\n')
+		}
+		for _, row := range t.Rows {
+			b.WriteString(t.Line(selectColumns(row, columns), selectColumns(widths, columns)))
+		}
 	}
 	for _, note := range t.Notes {
-		b.WriteString("\n" + note)
+		b.WriteByte('\n')
+		for line := range strings.Lines(note) {
+			b.WriteString(Wrap(strings.TrimSuffix(line, "\n"), "    ", t.Width) + "\n")
+		}
 	}
 	_, err := io.WriteString(t.out, b.String())
 	return err
+}
+
+// splitColumns returns the indexes of the columns of each part of the table. A table that is too wide first loses its empty columns.
+func (t *Table) splitColumns(widths []int) [][]int {
+	const gap = 2
+	total := -gap
+	for _, width := range widths {
+		total += width + gap
+	}
+	isTooWide := t.Width > 0 && total > t.Width
+	parts, used := [][]int{{0}}, widths[0]
+	for i := 1; i < len(widths); i++ {
+		hasValue := func(row []Cell) bool { return i < len(row) && row[i] != TextCell("") }
+		if isTooWide && !slices.ContainsFunc(t.Rows[1:], hasValue) {
+			continue
+		}
+		if used += gap + widths[i]; isTooWide && used > t.Width && len(parts[len(parts)-1]) > 1 {
+			parts, used = append(parts, []int{0}), widths[0]+gap+widths[i]
+		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], i)
+	}
+	return parts
+}
+
+func selectColumns[T any](row []T, columns []int) (selected []T) {
+	for _, i := range columns {
+		if i < len(row) {
+			selected = append(selected, row[i])
+		}
+	}
+	return selected
 }
 
 // Widen increases the column widths so that row fits, and returns them.

@@ -61,3 +61,14 @@ func TestReasonCell(t *testing.T) {
 		}
 	}
 }
+
+func TestWideTableIsSplit(t *testing.T) {
+	var out bytes.Buffer
+	table := NewTable(&out, "NAME", "STATE", "EMPTY", "IMAGE")
+	table.Width = 24
+	table.Add(TextCell("web"), TextCell("Healthy"), TextCell(""), TextCell("example/shop:1"))
+	check(t, table.Flush())
+	if want := "NAME  STATE\nweb   Healthy\n\nNAME  IMAGE\nweb   example/shop:1\n"; out.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &out, want)
+	}
+}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
@@ -199,13 +200,18 @@ func (e *process) Feed(ctx context.Context, states <-chan *edgestate.State, repo
 	if e.last != nil {
 		kept = e.last.Summary()
 	}
+	server := e.ingress.server
+	server.TakeResponses() // these counts may be hours old
+	var responses traffic.Sample
+	var sampleDue <-chan time.Time // nil while the ingress has counted nothing
 	for {
-		changed, served, opened := e.mesh.Changed(), e.ingress.server.Changed(), e.ingress.own.Changed()
+		changed, served, opened := e.mesh.Changed(), server.Changed(), e.ingress.own.Changed()
 		busy, left := e.ingress.departures.Busy()
 		report := e.mesh.Report()
 		report.Busy, report.EnforcesLogins = busy, true
 		report.Ingress, report.Ending = e.ingress.status(), e.ingress.own.Ending(time.Now())
 		report.ResumedFrom, kept = kept, nil
+		report.Responses, responses = responses, nil
 		if err := reports(report); err != nil {
 			return err
 		}
@@ -224,6 +230,10 @@ func (e *process) Feed(ctx context.Context, states <-chan *edgestate.State, repo
 		case <-served:
 		case <-opened:
 		case <-left:
+		case <-server.Responded():
+			sampleDue = time.After(server.SampleInterval())
+		case <-sampleDue:
+			responses, sampleDue = server.TakeResponses(), nil
 		}
 	}
 }

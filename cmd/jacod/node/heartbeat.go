@@ -115,6 +115,7 @@ func (p *heartbeatSender) send(ctx context.Context) {
 		p.sentRound, p.sentLeader, p.sentTerm = noRound, leader, term
 	}
 	hb, sent := m.heartbeat(p.sentRound), m.contact.SendTime()
+	hb.Responses = m.feed.TakeResponses()
 	if leader == m.info.Node {
 		if t := m.term.Load(); t != nil {
 			t.handleHeartbeat(hb)

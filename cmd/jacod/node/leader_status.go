@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 )
@@ -47,6 +49,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 	m := t.member
 	if !query.Brief {
 		status := t.status()
+		status.Traffic = t.traffic.summaries()
 		status.EncryptedFiles = m.secrets.Differences.Find(m.state.Read(), m.verifier.View(), m.secrets.DeriveUnitKey)
 		return status
 	}
@@ -57,6 +60,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 			return liveness.AlertHeartbeats(all), len(all)
 		})
 		t.addSyncStatus(brief)
+		brief.Traffic = slices.DeleteFunc(t.traffic.summaries(), func(s traffic.Summary) bool { return s.Fault() == "" })
 	}
 	if version := query.UpgradeVersion; version != "" {
 		brief.UpgradeTurn = m.upgradeTurn.get(version, func() (*liveness.UpgradeTurn, int) {

@@ -45,6 +45,7 @@ type term struct {
 
 	images    prefetchReports
 	addresses addressReports
+	traffic   *trafficWatch
 	diverged  atomic.Pointer[liveness.Divergence] // see findDiverged
 
 	mu            sync.Mutex // guards the fields below
@@ -65,10 +66,15 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &term{
+	t := &term{
 		member: m, startedAt: now, elected: time.Now(), done: over, liveness: monitor, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
 		images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now()),
-	}, nil
+	}
+	t.traffic = &trafficWatch{
+		read: m.state.Read, view: m.verifier.View, clock: m.clock, record: m.raftLog.RecordAsLeader, logger: m.logger,
+		canaryFailed: t.images.changed, sampled: make(chan struct{}, 1),
+	}
+	return t, nil
 }
 
 // lead runs the leader's loops in every term in which this node is the leader.
@@ -93,7 +99,7 @@ func (m *member) lead(ctx context.Context) error {
 		group, ctx := errgroup.WithContext(ctx)
 		for _, part := range []func(context.Context) error{
 			t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained,
-			m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote,
+			m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote, t.traffic.run,
 		} {
 			group.Go(func() error { return part(ctx) })
 		}
@@ -104,6 +110,8 @@ func (m *member) lead(ctx context.Context) error {
 // handleHeartbeat processes a node's heartbeat.
 func (t *term) handleHeartbeat(hb liveness.Heartbeat) {
 	t.images.update(hb.Node, hb.Images)
+	t.traffic.add(hb.Node, hb.Responses)
+	hb.Responses = nil // the leader's status includes each node's last heartbeat
 	t.mu.Lock()
 	t.liveness.RecordHeartbeat(hb, t.member.clock())
 	t.unreachable.RecordHeartbeat(hb.Node, time.Now())
@@ -302,7 +310,7 @@ func (t *term) reconcile(ctx context.Context) error {
 
 // prefetchReports holds the nodes' image prefetch reports that the leader has received in its term.
 type prefetchReports struct {
-	changed chan struct{} // wakes the scheduler; also signaled for changes in resource pressure and for probes of lost nodes
+	changed chan struct{} // wakes the scheduler; also signaled for resource pressure, probes of lost nodes and failed canaries
 
 	mu      *sync.Mutex                         // guards the map
 	reports map[string]*liveness.PrefetchStatus // by node; nil if the node's version sends no report
@@ -334,6 +342,7 @@ func (t *term) schedule(ctx context.Context) error {
 	m, config := t.member, scheduler.DefaultConfig()
 	config.Clock, config.MassLossUntil, config.Silences = m.clock, t.massLossUntil, t.silences
 	config.Images, config.Pressure, config.ReportsChanged = t.images.all, t.pressure, t.images.changed
+	config.Canaries = t.traffic.canaries
 	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
 	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
 	if err != nil {

@@ -7554,9 +7554,11 @@ type DeploymentStatus struct {
 	// From format 15 on: the releases before converged_before, newest first.
 	ConvergedEarlier [][]byte `protobuf:"bytes,15,rep,name=converged_earlier,json=convergedEarlier,proto3" json:"converged_earlier,omitempty"`
 	// From format 15 on: the released volumes because of which the newest revision is held.
-	Awaits        []string `protobuf:"bytes,16,rep,name=awaits,proto3" json:"awaits,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Awaits []string `protobuf:"bytes,16,rep,name=awaits,proto3" json:"awaits,omitempty"`
+	// From format 16 on: the date of the tag that requested the rollback of taken_back.
+	RollbackSignedAt *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=rollback_signed_at,json=rollbackSignedAt,proto3" json:"rollback_signed_at,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
@@ -7697,6 +7699,13 @@ func (x *DeploymentStatus) GetConvergedEarlier() [][]byte {
 func (x *DeploymentStatus) GetAwaits() []string {
 	if x != nil {
 		return x.Awaits
+	}
+	return nil
+}
+
+func (x *DeploymentStatus) GetRollbackSignedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RollbackSignedAt
 	}
 	return nil
 }
@@ -9723,7 +9732,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xce\x04\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\x98\x05\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -9743,7 +9752,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"on_request\x18\r \x01(\bR\tonRequest\x12%\n" +
 	"\x0efailed_replica\x18\x0e \x01(\tR\rfailedReplica\x12+\n" +
 	"\x11converged_earlier\x18\x0f \x03(\fR\x10convergedEarlier\x12\x16\n" +
-	"\x06awaits\x18\x10 \x03(\tR\x06awaits\"]\n" +
+	"\x06awaits\x18\x10 \x03(\tR\x06awaits\x12H\n" +
+	"\x12rollback_signed_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x10rollbackSignedAt\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
@@ -10176,29 +10186,30 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	79,  // 150: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
 	98,  // 151: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
 	82,  // 152: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 153: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 154: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	98,  // 155: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	62,  // 156: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	86,  // 157: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	87,  // 158: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	98,  // 159: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	90,  // 160: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	98,  // 161: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	98,  // 162: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	98,  // 163: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	98,  // 164: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	98,  // 165: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	98,  // 166: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	95,  // 167: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	54,  // 168: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	98,  // 169: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	98,  // 170: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	171, // [171:171] is the sub-list for method output_type
-	171, // [171:171] is the sub-list for method input_type
-	171, // [171:171] is the sub-list for extension type_name
-	171, // [171:171] is the sub-list for extension extendee
-	0,   // [0:171] is the sub-list for field type_name
+	98,  // 153: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	2,   // 154: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 155: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	98,  // 156: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	62,  // 157: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	86,  // 158: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	87,  // 159: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	98,  // 160: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	90,  // 161: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	98,  // 162: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	98,  // 163: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	98,  // 164: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	98,  // 165: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	98,  // 166: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	98,  // 167: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	95,  // 168: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	54,  // 169: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	98,  // 170: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	98,  // 171: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	172, // [172:172] is the sub-list for method output_type
+	172, // [172:172] is the sub-list for method input_type
+	172, // [172:172] is the sub-list for extension type_name
+	172, // [172:172] is the sub-list for extension extendee
+	0,   // [0:172] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }

@@ -70,3 +70,13 @@ func checkPromote(f *fleet) {
 	f.updateImages(fmt.Sprint("--set shop@staging/WEB_TAG=3 --order ", f.next()), "web", "3", staging)
 	f.updateImages("--promote shop/staging:prod", "web", "3", shop)
 }
+
+// checkPin pins the database of each shop. The digest must be that of the running container.
+func checkPin(f *fleet) {
+	r := f.run(f.alice, "jaco bootstrap images --pin shop/db")
+	f.wantText(r, "running", "Edited "+stage.Path(shop))
+	_, digest, _ := strings.Cut(f.Digests["1"], "@")
+	if edit := f.alice.Run("git diff"); strings.Count(edit, "@"+digest+"\n") != 1 {
+		f.t.Errorf("the edit lacks %s:\n%s\n%s", digest, edit, r)
+	}
+}

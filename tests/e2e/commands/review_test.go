@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -126,4 +127,28 @@ func checkRollbackReview(f *fleet) {
 		f.wantEffects(reviewEffects(items), before, r)
 	}
 	release() // ends the rollbacks
+}
+
+// checkRestartReview restarts the service web of each deployment. Only that service gets a new container.
+func checkRestartReview(f *fleet) {
+	for _, unit := range f.deployments {
+		before := f.containers()
+		r := f.run(f.alice, "echo y | jaco audit review --restart --sign "+f.name(unit)+"/web")
+		f.settle()
+		f.wantSame("the replaced services", []string{unit + "/web"}, f.replacedSince(before), r)
+	}
+}
+
+// checkExecReview runs a command that must reach the service. Each further approver signs it with a plain review.
+func checkExecReview(f *fleet) {
+	for _, unit := range f.deployments {
+		r := f.try(f.alice, "echo y | jaco audit review --exec='-probe http://web:8080/healthz' --sign "+f.name(unit)+"/web")
+		for _, p := range f.approvers[1:] {
+			f.wantText(r, "needs another signer")
+			r = f.try(p, "echo y | jaco audit review --sign "+f.name(unit))
+		}
+		if actions := f.deployment(unit).Actions; r.code != 0 || len(actions) == 0 || actions[0].State != status.TagDone {
+			f.t.Errorf("%s has the requests %+v:\n%s", unit, actions, r)
+		}
+	}
 }

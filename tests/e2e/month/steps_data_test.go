@@ -90,14 +90,7 @@ func backUpNow(m *month) (saved int) {
 	m.t.Helper()
 	m.customer.pauseDuring(func(acknowledged int) {
 		saved = acknowledged
-		tag := fmt.Sprintf("backup/%s/order-%d", m.database.qualifiedName(), saved)
-		m.bob.Run("git pull -q --ff-only && git tag -s -m 'Back up now' " + tag + " && git push -q origin " + tag)
-		m.Deliver(m.Any())
-		m.Eventually(waitTimeout, "the requested backup", func(st *status.Status) (bool, string) {
-			return slices.ContainsFunc(st.BackupRequests, func(r status.BackupRequest) bool {
-				return r.Tag == tag && r.State == status.BackupRequestDone
-			}), fmt.Sprintf("%+v", st.BackupRequests)
-		})
+		m.bob.Run("yes | jaco audit review " + m.database.qualifiedName() + " --backup --sign")
 	})
 	checkOrders(m)
 	return saved

@@ -1,14 +1,10 @@
 package month
 
 import (
-	"context"
 	"net/http"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -48,17 +44,7 @@ func hangWithData(m *month) {
 	hung := m.shop.checkServed()
 	m.shop.mustRequest(http.MethodPost, "/hang")
 	m.shop.waitForStatus("to be Degraded", func(d *status.Deployment) bool { return d.Health == status.HealthDegraded })
-	var command string
-	rig.Eventually(m.t, waitTimeout, "status to print a restart command", func(context.Context) (bool, string) {
-		out := m.bob.Run("jaco status shop@prod")
-		command = regexp.MustCompile("git [^`\n]*restart/shop@prod/web/[^`\n]*").FindString(out)
-		return command != "", out
-	})
-	m.bob.Run(command)
-	m.Deliver(m.Any())
-	m.shop.waitForStatus("to finish the requested restart", func(d *status.Deployment) bool {
-		return len(d.Actions) > 0 && strings.Contains(command, d.Actions[0].Tag) && d.Actions[0].State == status.TagDone
-	})
+	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status shop@prod", `jaco audit review \S+ --restart --sign`)[0])
 	m.shop.waitForRestart(hung)
 }
 

@@ -1,6 +1,11 @@
 package month
 
-import "github.com/jaco-sh/jaco/cluster/status"
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
+)
 
 // rollBackSetting withdraws a release that is healthy but wrong. The rollback skips a revision that differs
 // only in notes. It lasts through builds and notes, and ends with an approved change of a setting.
@@ -48,6 +53,23 @@ func rollBackThreeReleases(m *month) {
 	m.blog.pushBuild()
 	checkRollbackLasts(m.blog, running)
 	m.blog.deploy("new-title")
+}
+
+// mergeOldChangeDuringRollback merges a pull request that was approved before a rollback. Its signers did not know about the fault.
+func mergeOldChangeDuringRollback(m *month) {
+	good := m.blog.expected
+	m.blog.deploy("wrong-footer")
+	m.alice.Run("git checkout -q -b old-change")
+	m.openYAML(m.blog.file("compose.yaml")).set("services.web.environment.THEME", "dark")
+	m.alice.Run("git commit -qaS -m 'Use the dark theme' && git push -q origin old-change && git checkout -q main")
+	m.bob.Run("git fetch -q && yes | jaco audit review --head origin/old-change --sign")
+	stage.Pass(m.t, time.Second) // the resolution of a signature's date
+
+	running := rollBack(m.blog, "", good)
+	m.alice.Run("git merge -q --ff-only old-change && git push -q")
+	checkRollbackLasts(m.blog, running)
+	m.mustPrint("jaco status blog", "signed before the rollback")
+	m.blog.deploy("right-footer")
 }
 
 // rollBack requests a rollback with only bob's signature, and checks that it leads to the given release.

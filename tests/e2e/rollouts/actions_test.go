@@ -3,6 +3,7 @@ package rollouts
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -41,18 +42,19 @@ func (a actions) pushTag(t *testing.T, key *rig.Key, name, message string) {
 	a.Check(a.Repo.Push(t.Context(), "refs/tags/"+name))
 }
 
-// follow runs the git command that "jaco status" prints for a deployment, with a signer's key.
-func (a actions) follow(t *testing.T, key *rig.Key, deployment string) {
+// follow runs the review that "jaco status" prints for a deployment, with a signer's key, and returns its output.
+func (a actions) follow(t *testing.T, key *rig.Key, deployment string) string {
 	t.Helper()
 	out := a.Any().Jaco("status", deployment)
-	_, line, found := strings.Cut(out, "git fetch origin")
-	if !found {
+	line := regexp.MustCompile(`jaco audit review .*--sign`).FindString(out)
+	if line == "" {
 		t.Fatalf("status prints no command:\n%s", out)
 	}
-	line, _, _ = strings.Cut(line, "\n")
 	a.Check(a.Repo.SignWith(t.Context(), key))
-	rig.Must[string](t)(a.Repo.Shell(t.Context(), "git fetch origin"+line))
+	out = a.Any().Obey(a.Repo, line)
 	a.Check(a.Repo.SignWith(t.Context(), a.Alice))
+	t.Logf("$ %s\n%s", line, out)
+	return out
 }
 
 func wantText(t *testing.T, out string, parts ...string) {
@@ -76,7 +78,10 @@ volumes: {data: {}}
 `, stage.PeerImage)})
 	wait := func() string { return a.Any().JacoFails(3, "status", "shop", "--wait", "--timeout", "3m") }
 
-	a.pushTag(t, a.Alice, "exec/shop/web/bad", "--unknown")
+	review := "yes | jaco audit review shop/web --exec=--unknown --sign"
+	if out, code := a.NewShell(t, a.Any(), a.Alice, a.Repo).Try(review); code != 3 || !strings.Contains(out, "| peer: usage: peer") {
+		t.Errorf("%s: exit code %d\n%s", review, code, out)
+	}
 	wantText(t, wait(), "exited with code 1")
 	wantText(t, a.Any().Jaco("status", "logs", "shop/_exec-web", "-o", "json"), "usage: peer")
 	a.pushTag(t, a.Alice, "exec/shop/web/pipe", "-idle | cat")
@@ -97,7 +102,7 @@ volumes: {data: {}}
 		d := stage.Deployment(st, "shop")
 		return d.Sync == status.AxisSynced && d.Actions[0].Approve != "", fmt.Sprintf("%+v", d)
 	}, a.Any())
-	a.follow(t, bob, "shop")
+	wantText(t, a.follow(t, bob, "shop"), "-probe 'http://web:8080/healthz'", "exited with code 0")
 	a.Converge()
 	out := a.Any().Jaco("status", "shop")
 	t.Log("\n" + out)

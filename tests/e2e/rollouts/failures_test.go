@@ -105,7 +105,7 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 	}
 	text := f.Any().Jaco("status", "shop")
 	t.Log("\n" + text)
-	for _, want := range []string{"Held", "Degraded", "revision " + bad[:12] + " was rolled back", says, "Running now:", "git tag -s -m Retry"} {
+	for _, want := range []string{"Held", "Degraded", "revision " + bad[:12] + " was rolled back", says, "Running now:", "--retry --sign"} {
 		if !slices.ContainsFunc(strings.Split(want, "|"), func(one string) bool { return strings.Contains(text, one) }) {
 			t.Errorf("status does not contain %q:\n%s", want, text)
 		}

@@ -31,6 +31,9 @@ func TestRegistries(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"rollback of a moved tag", r.movedTag},
+		{"scaling keeps the image", r.scalingKeepsImage},
+		{"pin ends mixed images", r.pinEndsMixedImages},
+		{"commit retries with a rebuilt image", r.commitRetriesWithRebuiltImage},
 		{"new password retries the held revision", r.newPassword},
 		{"credential helper", r.credentialHelper}, // last, because it protects the registry
 	} {

@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 )
@@ -360,6 +361,13 @@ func (f *Feed) Mesh() (beat *edgestate.MeshStatus) {
 func (f *Feed) Traffic() (beat *edgestate.TrafficStatus) {
 	f.read(func(t *edgestate.Tracker) { beat = t.Traffic() })
 	return beat
+}
+
+// TakeResponses returns the responses that the ingress has counted for the next heartbeat.
+func (f *Feed) TakeResponses() traffic.Sample {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.tracker.TakeResponses()
 }
 
 // RepairCount returns the number of repair events that this process has recorded.

@@ -2,7 +2,8 @@
 //
 //	BUILD     set by the image
 //	MESSAGE   a setting that releases change
-//	FAULT     "crash" exits at the start, "migration" first deletes orders, and "unhealthy" fails every request
+//	FAULT     "crash" exits at the start, "migration" first deletes orders, "unhealthy" fails every request,
+//	          "articles" fails GET /article, and "orders" fails every fourth order
 //	DATABASE  a PostgreSQL URL; if set, the application takes orders, and needs a volume at /data
 //
 // GET / returns the build, the message, the host name and a random ID of the process. POST /crash ends the
@@ -54,6 +55,11 @@ func serve(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, os.Getenv("BUILD"), os.Getenv("MESSAGE"), host, process)
+	})
+	mux.HandleFunc("GET /article", func(w http.ResponseWriter, _ *http.Request) {
+		if os.Getenv("FAULT") == "articles" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
 	})
 	mux.HandleFunc("POST /crash", func(http.ResponseWriter, *http.Request) { failed <- errors.New("crashed on request") })
 	mux.HandleFunc("POST /hang", func(http.ResponseWriter, *http.Request) { hung.Store(true) })

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 type orders struct {
 	url      string
 	receipts *os.File
+	received atomic.Int64
 
 	mu   sync.Mutex // guards conn
 	conn *pgx.Conn
@@ -59,6 +61,11 @@ func failMigration(ctx context.Context, url string) error {
 // place writes the receipt first, so that an order that arrives twice has two receipts.
 func (o *orders) place(w http.ResponseWriter, r *http.Request) {
 	number := r.PathValue("number")
+	if os.Getenv("FAULT") == "orders" && o.received.Add(1)%4 == 0 {
+		fmt.Fprintln(os.Stderr, "the order was refused:", number)
+		w.WriteHeader(http.StatusInternalServerError)
+		return
+	}
 	if _, err := fmt.Fprintln(o.receipts, number); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return

@@ -1,0 +1,61 @@
+package status
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/traffic"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// shopWithTraffic returns the status of shop, whose second release has converged.
+func shopWithTraffic(t *testing.T, health HealthAxis, s traffic.Summary) Deployment {
+	r := clustertest.Initialized(t)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
+	markConverged(r, oldCommit)
+	r.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: newCommit, Releases: []signing.Hash{oldCommit}}}})
+	shop := accepted(newCommit, spec("api", "2"))
+	shop.Previous = accepted(oldCommit, spec("api", "1"))
+	s.Deployment, s.Service = "shop", "api"
+	return Build(Input{
+		Snapshot: r.State.Read(), View: viewOf(shop), Health: map[string]DeploymentHealth{"shop": {Health: health}},
+		Soft: Soft{FromLeader: &liveness.LeaderStatus{Traffic: []traffic.Summary{s}}},
+	}).Deployments[0]
+}
+
+func TestFailingRequests(t *testing.T) {
+	recent := traffic.Counts{Requests: 200, Errors: 50}
+	regression := &traffic.Regression{Release: newCommit, Previous: oldCommit, Since: recent, Before: traffic.Counts{Requests: 1000, Errors: 4}}
+	const logs = "\nTo read the logs, run: jaco status logs shop/api --since 10m"
+	for name, test := range map[string]struct {
+		before, want HealthAxis
+		traffic      traffic.Summary
+		reason       string
+	}{
+		"some errors": {HealthHealthy, HealthHealthy, traffic.Summary{}, ""},
+		"outage":      {HealthHealthy, HealthDegraded, traffic.Summary{Failing: true}, "api: 50 of 200 requests failed in the last 2 minutes" + logs},
+		"suspended":   {HealthSuspended, HealthSuspended, traffic.Summary{Failing: true}, ""},
+		"regression": {HealthHealthy, HealthDegraded, traffic.Summary{Regression: regression},
+			"api: errors have risen since release 020000000000: 50 of 200 requests failed (25%), and 0.4% before" + logs +
+				"\nTo roll back, run: jaco audit review shop --rollback --sign"},
+	} {
+		test.traffic.Recent = recent
+		d := shopWithTraffic(t, test.before, test.traffic)
+		if d.Health != test.want || d.Reason != test.reason || !d.IsRolledOut() {
+			t.Errorf("%s: %s, rolled out: %t, with the reason %q; want %s with %q", name, d.Health, d.IsRolledOut(), d.Reason, test.want, test.reason)
+		}
+		if got := d.Requests.String(); got != "200 in the last 2 minutes, 50 errors (25%)" {
+			t.Errorf("%s: requests: %s", name, got)
+		}
+	}
+}
+
+func TestRegressionWithoutAWayBack(t *testing.T) {
+	d := shopWithTraffic(t, HealthHealthy, traffic.Summary{Regression: &traffic.Regression{Release: signing.Hash{8}, Previous: signing.Hash{7}}})
+	if !strings.Contains(d.Reason, "A rollback cannot return to 070000000000") || strings.Contains(d.Reason, "--rollback") {
+		t.Errorf("reason = %q", d.Reason)
+	}
+}

@@ -1,0 +1,125 @@
+package traffic
+
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/signing"
+)
+
+const (
+	// watchPeriod is how long after its first request a release is compared with the time before it.
+	watchPeriod = 15 * time.Minute
+	// regressionRound is the least duration of a round of that comparison.
+	regressionRound = 10 * time.Second
+	// minRegressionErrors is needed because the z-test overrates a few errors, and is repeated after each round.
+	minRegressionErrors = 6
+	// A regression ends after a round without excess errors that lasts recoveryRound and has recoveryRequests.
+	recoveryRound    = time.Minute
+	recoveryRequests = 30
+	// The baseline is halved every baselineHalfLife, as long as it keeps minBaseline requests.
+	baselineHalfLife = 15 * time.Minute
+	minBaseline      = 100
+)
+
+// Regression describes a service whose errors have risen since a release.
+type Regression struct {
+	// Release is the first revision with the errors, and Previous is the revision that served before it.
+	Release  signing.Hash `json:"release"`
+	Previous signing.Hash `json:"previous"`
+	// Since holds the counts since the newest release. Before is the baseline, in which older requests weigh less.
+	Since  Counts `json:"since"`
+	Before Counts `json:"before"`
+}
+
+// releaseWatch compares the responses after each release with the responses before it. It receives only the responses
+// of a deployment that has converged.
+type releaseWatch struct {
+	revision signing.Hash // of the last counts
+	baseline Counts
+	halvedAt time.Time
+
+	suspect     *Regression // the release that is being watched, or nil
+	confirmed   bool        // suspect is a regression
+	until       time.Time   // when an unconfirmed suspect is cleared
+	round       Counts
+	roundStart  time.Time
+	worseRounds int
+	wasWorse    bool // the result of the last round
+}
+
+// regression returns the regression of the given converged revision, or nil.
+func (w *releaseWatch) regression(converged signing.Hash) *Regression {
+	if !w.confirmed || converged != w.revision {
+		return nil
+	}
+	return new(*w.suspect)
+}
+
+// add adds the responses of a converged revision.
+func (w *releaseWatch) add(revision signing.Hash, c Counts, now time.Time) {
+	if revision != w.revision {
+		w.beginRelease(revision, now)
+	}
+	if w.suspect == nil {
+		w.addToBaseline(c, now)
+		return
+	}
+	w.suspect.Since.Add(c)
+	w.round.Add(c)
+	elapsed, isWorse := now.Sub(w.roundStart), w.round.isWorseThan(w.baseline)
+	switch {
+	case w.confirmed && (elapsed < recoveryRound || w.round.Requests < recoveryRequests), elapsed < regressionRound:
+		return
+	case w.confirmed && !isWorse:
+		w.forgetRelease()
+	case !w.confirmed && now.After(w.until):
+		w.addToBaseline(w.suspect.Since, now)
+		w.forgetRelease()
+	case isWorse:
+		w.worseRounds++
+		isLasting := w.worseRounds >= minWorseRounds && w.suspect.Since.Errors >= minRegressionErrors
+		w.confirmed = w.confirmed || isLasting && w.suspect.Since.isClearlyWorseThan(w.baseline)
+	}
+	w.round, w.roundStart, w.wasWorse = Counts{}, now, isWorse
+}
+
+// beginRelease starts to watch a new revision. If the previous release still had excess errors, it keeps the blame, because
+// the new revision probably has the same fault.
+func (w *releaseWatch) beginRelease(revision signing.Hash, now time.Time) {
+	next := &Regression{Release: revision, Previous: w.revision}
+	switch last := w.suspect; {
+	case last == nil:
+	case w.confirmed || last.Since.isClearlyWorseThan(w.baseline):
+		if w.wasWorse || w.round.isWorseThan(w.baseline) {
+			next.Release, next.Previous = last.Release, last.Previous
+		}
+	default:
+		w.addToBaseline(last.Since, now)
+	}
+	w.forgetRelease()
+	if w.revision = revision; w.baseline.Requests > 0 {
+		next.Before = w.baseline
+		w.suspect, w.until, w.round, w.roundStart = next, now.Add(watchPeriod), Counts{}, now
+	}
+}
+
+func (w *releaseWatch) forgetRelease() {
+	w.suspect, w.confirmed, w.worseRounds, w.wasWorse = nil, false, 0, false
+}
+
+// excuse moves on to a revision without watching it.
+func (w *releaseWatch) excuse(revision signing.Hash) {
+	if revision != w.revision {
+		w.revision = revision
+		w.forgetRelease()
+	}
+}
+
+func (w *releaseWatch) addToBaseline(c Counts, now time.Time) {
+	if b := w.baseline; now.Sub(w.halvedAt) >= baselineHalfLife {
+		if w.halvedAt = now; b.Requests >= 2*minBaseline {
+			w.baseline = Counts{Requests: b.Requests / 2, Errors: b.Errors / 2, Successes: b.Successes / 2}
+		}
+	}
+	w.baseline.Add(c)
+}

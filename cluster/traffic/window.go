@@ -1,0 +1,56 @@
+package traffic
+
+import (
+	"slices"
+	"time"
+)
+
+// Window is the period that Summary.Recent covers.
+const Window = 2 * time.Minute
+
+// minFailingErrors is the least number of errors in each minute of a failing service.
+const minFailingErrors = 3
+
+// window holds the counts of the last Window, and decides whether a service is failing.
+type window struct {
+	buckets []bucket // oldest first
+	failing bool
+	// judgedFrom is when the current release converged. Earlier counts are only displayed.
+	judgedFrom time.Time
+}
+
+// bucket holds the counts that arrived within SampleInterval of a time.
+type bucket struct {
+	at time.Time
+	Counts
+}
+
+func (w *window) add(c Counts, now time.Time) {
+	if len(w.buckets) == 0 || now.Sub(w.buckets[len(w.buckets)-1].at) >= SampleInterval {
+		w.buckets = append(w.buckets, bucket{at: now})
+	}
+	w.buckets[len(w.buckets)-1].Add(c)
+}
+
+// advance drops the expired counts, updates w.failing, and returns the sum of the other counts. A service starts to fail if
+// both minutes of the window are bad, and recovers once neither is.
+func (w *window) advance(now time.Time) Counts {
+	w.buckets = slices.DeleteFunc(w.buckets, func(b bucket) bool { return now.Sub(b.at) >= Window })
+	var all, earlier, later Counts
+	for _, b := range w.buckets {
+		switch all.Add(b.Counts); {
+		case b.at.Before(w.judgedFrom):
+		case now.Sub(b.at) < Window/2:
+			later.Add(b.Counts)
+		default:
+			earlier.Add(b.Counts)
+		}
+	}
+	if earlier.isOutage() == later.isOutage() {
+		w.failing = later.isOutage()
+	}
+	return all
+}
+
+// isOutage reports whether most requests have failed. It ignores redirects and client errors.
+func (c Counts) isOutage() bool { return c.Errors >= minFailingErrors && c.Errors > c.Successes }

@@ -1,0 +1,55 @@
+package verifier
+
+import (
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// signatureTimes returns the value of Pin.Signed for the new revision d. The revision before it is earlier, which was
+// compiled to was. Both may be nil.
+func (e *Evaluation) signatureTimes(src signing.Source, unit signing.Unit, d, was *desired.Deployment, earlier *Pin) verified.SignatureTimes {
+	if e.Rules < signing.RulesRelease6 {
+		return verified.SignatureTimes{}
+	}
+	times := verified.SignatureTimes{Latest: e.lastSignature(src, unit.Signers).UTC()}
+	if earlier != nil && verified.ChangesOnlyImages(was, d) {
+		times.Settings = earlier.Signed.Settings
+		return times
+	}
+	// One claim can hold an old change of the settings and a new commit of the image bot.
+	people := slices.DeleteFunc(slices.Clone(unit.Signers), func(a signing.Approval) bool { return a.ImageTags || e.isBot(a.Signer) })
+	if times.Settings = e.lastSignature(src, people).UTC(); len(people) == 0 {
+		times.Settings = times.Latest
+	}
+	return times
+}
+
+func (e *Evaluation) isBot(name string) bool {
+	return slices.ContainsFunc(e.Trust.Signers, func(s signing.Signer) bool { return s.Name == name && s.Class == signing.Bot })
+}
+
+// lastSignature returns the date of the newest of the approvals, or zero if all are from earlier claims. It reads
+// only the objects that the verdict has verified, because older objects may have been retired.
+func (e *Evaluation) lastSignature(src signing.Source, approvals []signing.Approval) (last time.Time) {
+	for _, approval := range approvals {
+		var date time.Time
+		if slices.Contains(e.Verdict.Tags, approval.Commit) {
+			data, _ := signing.ReadObject(src, approval.Commit, signing.TagObject)
+			if tag, err := signing.DecodeTag(data); err == nil {
+				date = tag.Tagger.Time
+			}
+		} else if slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.Commit == approval.Commit }) {
+			if commit, err := signing.ReadCommit(src, approval.Commit); err == nil {
+				date = commit.Committer.Time
+			}
+		}
+		if date.After(last) {
+			last = date
+		}
+	}
+	return last
+}

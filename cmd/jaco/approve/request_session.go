@@ -1,0 +1,94 @@
+package approve
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// reviewRequest shows a request to the selected deployment and, with --sign, signs it and follows its result.
+func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r *clusterReviewer, q *request) error {
+	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit, Service: q.service})
+	if err != nil {
+		return err
+	}
+	p, err := q.prepare(r.status, d)
+	if err != nil {
+		return err
+	}
+	pushed, err := s.presentRequest(ctx, client, &p)
+	if err == nil && s.sign && !pushed {
+		return errNotSigned
+	}
+	return err
+}
+
+// presentRequest prints a request. With --sign, it asks for confirmation, pushes the tag and follows the result.
+func (s *reviewSession) presentRequest(ctx context.Context, client *rpc.Client, p *preparedRequest) (pushed bool, err error) {
+	fmt.Fprintln(s.out, review.Printable(p.title))
+	for _, note := range p.notes {
+		fmt.Fprintln(s.out, "  "+review.Printable(note))
+	}
+	if !s.sign {
+		_, err = fmt.Fprint(s.out, "\nTo sign it, add --sign.\n\n")
+		return false, err
+	}
+	if p.tag.commit, err = s.repo.FetchCommit(ctx, p.revision); err != nil {
+		return false, err
+	}
+	if fmt.Fprintln(s.out); !s.ask(review.Printable(p.question)) {
+		return false, nil
+	}
+	check := func(ids []signing.Hash) error { return checkRequestKey(s.branch, p.tag, ids[0]) }
+	if _, err := pushTags(ctx, s.repo, []reviewTag{p.tag}, check); err != nil {
+		return false, err
+	}
+	fmt.Fprintf(s.out, "Pushed the tag %s\n", review.Printable(p.tag.name))
+	return true, followRequest(ctx, client, p.tag.name, p.timeout, s.out)
+}
+
+// checkRequestKey returns an error if the cluster would ignore a signed request, because trust.yaml does not list its key.
+func checkRequestKey(b *branchForecaster, tag reviewTag, id signing.Hash) error {
+	if _, err := keyOfTag(b, tag, id); err != nil && b.Node != nil { // without the node's state, another policy may be in force
+		return unacceptedSignature(tag, err)
+	}
+	return nil
+}
+
+// newRequest returns the request that the flags ask for, or nil. The parameter service comes from the argument.
+func (f *reviewFlags) newRequest(service string) (*request, error) {
+	var actions []signing.Action
+	for action, isSet := range map[signing.Action]bool{
+		signing.ActionRestart: f.restart, signing.ActionRetry: f.retry, signing.ActionBackup: f.backup, signing.ActionExec: f.hasExec,
+	} {
+		if isSet {
+			actions = append(actions, action)
+		}
+	}
+	needsService := f.restart || f.hasExec
+	switch {
+	case len(actions) > 1, len(actions) == 1 && (f.rollback || f.head != ""):
+		return nil, cli.Usagef("only one of --restart, --retry, --backup, --exec, --rollback and --head can be used")
+	case f.timeout != 0 && !f.hasExec:
+		return nil, cli.Usagef("--timeout requires --exec")
+	case needsService && service == "":
+		return nil, cli.Usagef("--%s requires DEPLOYMENT/SERVICE", actions[0])
+	case !needsService && service != "":
+		return nil, cli.Usagef("only --restart and --exec take a service")
+	case len(actions) == 0:
+		return nil, nil
+	}
+	q := &request{action: actions[0], service: service}
+	if f.hasExec {
+		var err error
+		if q.command, err = signing.NewCommand(f.exec, f.timeout.Round(time.Second)); err != nil {
+			return nil, cli.Usagef("invalid --exec: %v", err)
+		}
+	}
+	return q, nil
+}

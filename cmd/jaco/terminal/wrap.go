@@ -1,0 +1,62 @@
+package terminal
+
+import (
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Columns returns the width of the terminal to which out writes, or 0 if out is no terminal.
+func Columns(out io.Writer) int {
+	if file, ok := out.(*os.File); ok {
+		if columns, _, err := term.GetSize(int(file.Fd())); err == nil {
+			return columns
+		}
+	}
+	return 0
+}
+
+// Wrap breaks a line at spaces so that it fits width, and indents the continuation lines. It never breaks inside
+// backticks, which enclose commands and YAML, or after "run:". A width of 0 disables wrapping.
+func Wrap(line, indent string, width int) string {
+	if width == 0 {
+		return line
+	}
+	var b strings.Builder
+	column := 0
+	for i, word := range unbreakableWords(line) {
+		length := utf8.RuneCountInString(word)
+		switch {
+		case i == 0:
+		case column+1+length > width && column > len(indent):
+			b.WriteString("\n" + indent)
+			column = len(indent)
+		default:
+			b.WriteByte(' ')
+			column++
+		}
+		b.WriteString(word)
+		column += length
+	}
+	return b.String()
+}
+
+func unbreakableWords(line string) (words []string) {
+	prose, command, hasCommand := strings.Cut(line, " run: ")
+	quoted := false
+	for word := range strings.SplitSeq(prose, " ") {
+		if quoted {
+			words[len(words)-1] += " " + word
+		} else {
+			words = append(words, word)
+		}
+		quoted = quoted != (strings.Count(word, "`")%2 == 1)
+	}
+	if hasCommand {
+		words = append(words, "run:", command)
+	}
+	return words
+}

@@ -1,0 +1,82 @@
+package ingress
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"reflect"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/traffic"
+)
+
+// shopPages serves the path / and fails for the path /broken.
+func shopPages(name string) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/{$}", identify(name))
+	mux.HandleFunc("/broken", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	return mux
+}
+
+func TestResponsesAreCounted(t *testing.T) {
+	w := start(t, nil)
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", shopPages("a"))), plain("b.example", "/", dead(t, "b"))}})
+	for _, path := range []string{"/", "/", "/broken", "/missing"} {
+		w.get("a.example", path)
+	}
+	w.get("b.example", "/")
+	w.get("unknown.example", "/")
+	<-w.server.Responded()
+	want := traffic.Sample{{Deployment: "shop", Service: "web", Counts: traffic.Counts{Requests: 5, Errors: 2, Successes: 2}}}
+	if got := w.server.TakeResponses(); !reflect.DeepEqual(got, want) {
+		t.Errorf("sample = %+v, want %+v", got, want)
+	}
+	if got := w.server.TakeResponses(); got != nil || len(w.server.Responded()) > 0 {
+		t.Errorf("without further requests, the sample is %+v", got)
+	}
+}
+
+// canaryPair returns an old replica and a canary.
+func canaryPair(t *testing.T) []Backend {
+	fresh := replica(t, "new", shopPages("new"))
+	fresh.Canary = true
+	return []Backend{replica(t, "old", shopPages("old")), fresh}
+}
+
+// TestCanaryIsChosenAtRandom alternates a working and a broken URL. With round robin, one replica would get all errors.
+func TestCanaryIsChosenAtRandom(t *testing.T) {
+	w := start(t, func(o *Options) { o.Random = rand.New(rand.NewPCG(1, 2)).IntN })
+	w.set(Config{Routes: []Route{plain("a.example", "/", canaryPair(t)...)}})
+	for range 100 {
+		w.get("a.example", "/")
+		w.get("a.example", "/broken")
+	}
+	canary := w.server.TakeResponses()[0].Canary
+	for _, name := range []string{"old", "new"} {
+		if c := canary[name]; c.Requests < 70 || c.ErrorRate() < 0.35 || c.ErrorRate() > 0.65 {
+			t.Errorf("replica %s has %+v", name, c)
+		}
+	}
+	if got := w.server.SampleInterval(); got != traffic.CanarySampleInterval {
+		t.Errorf("the sample interval is %s", got)
+	}
+}
+
+func TestDirectedRequestsAreNotCompared(t *testing.T) {
+	w, pair := start(t, nil), canaryPair(t)
+	w.set(stickyConfig(pair...))
+	client := &stickyClient{}
+	name, _ := client.get(w)
+	client.stays(w, name)
+	if s := w.server.TakeResponses()[0]; s.Requests != 7 || len(s.Canary) != 1 || s.Canary[name].Requests != 1 {
+		t.Errorf("with a sticky cookie, the sample is %+v", s)
+	}
+
+	pair[1].Local = true
+	local := plain("a.example", "/", pair...)
+	local.LocalFirst = true
+	w.setEach(local)
+	w.get("a.example", "/")
+	if s := w.server.TakeResponses()[0]; s.Requests != 1 || s.Canary != nil {
+		t.Errorf("with local_first, the sample is %+v", s)
+	}
+}
