@@ -122,7 +122,6 @@ func (s *shop) push(percent int) string {
 	s.releases++
 	revision := s.Commit(map[string]string{stage.Path("shop"): databaseFile + fmt.Sprintf(webFile, s.releases, percent)})
 	s.Push()
-	s.Deliver(s.Any())
 	return revision
 }
 

@@ -23,7 +23,7 @@ import (
 func TestRegistries(t *testing.T) {
 	stage.Full(t)
 	helpers := t.TempDir()
-	r := registries{helpers: helpers, Cluster: stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Registry: true, Daemon: func(_ *rig.Node, config *rig.DaemonConfig) {
+	r := registries{helpers: helpers, Cluster: stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Transport: stage.HTTP, Registry: true, Daemon: func(_ *rig.Node, config *rig.DaemonConfig) {
 		config.Env = append(config.Env, "PATH="+helpers+":"+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	}})}
 	for _, test := range []struct {
