@@ -3,7 +3,7 @@
 #
 #   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
 #   build/deps.sh test      for "make test"
-#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap,
+#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, debootstrap,
 #                           systemd-nspawn and QEMU, and with micromamba also oauth2-proxy, Docker
 #                           Compose, Traefik, sops and Gitea
 #   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic and the programs
@@ -115,6 +115,8 @@ need_firewalld() {
 need_etcd() {
   need etcd etcd-server
   need etcdctl etcd-client
+  need patroni patroni
+  [ -d /usr/lib/python3/dist-packages/etcd ] || missing+=(python3-etcd)
 }
 
 # Installs programs that Debian lacks from conda-forge. Without micromamba, their
@@ -185,6 +187,7 @@ disable_new() {
       firewalld) units+=(firewalld.service) ;;
       docker-registry) units+=(docker-registry.service) ;;
       etcd-server) units+=(etcd.service) ;;
+      patroni) units+=(patroni.service) ;;
       prometheus | prometheus-node-exporter) units+=("$p.service") ;;
       knot) units+=(knot.service) ;;
       glewlwyd) units+=(glewlwyd.service) ;;

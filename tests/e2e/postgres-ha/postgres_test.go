@@ -1,0 +1,231 @@
+package postgresha
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
+)
+
+//rig:program database ./tests/e2e/data/database
+
+func TestMain(m *testing.M) { rig.Main(m, "postgres-ha") }
+
+const (
+	page    = "docs/data/postgres-ha.md"
+	timeout = 10 * time.Minute
+)
+
+// clientService is the application, on every node.
+const clientService = `services:
+  client:
+    <<: *common
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
+    secrets: [app_password]
+    deploy: {mode: global}
+`
+
+// recipe is a cluster that runs the example.
+type recipe struct {
+	*stage.Cluster
+	t      *testing.T
+	client client
+	lost   stage.Member // the machine that was powered off
+	rename string       // if set, the name of the next machine
+}
+
+func TestRecipe(t *testing.T) {
+	stage.Full(t)
+	r := &recipe{t: t}
+	r.Cluster = stage.NewCluster(t, stage.ClusterConfig{
+		Transport: stage.HTTP, Images: []rig.Image{newImage(t)},
+		Daemon: func(node *rig.Node, config *rig.DaemonConfig) { config.Settings["name"] = cmp.Or(r.rename, node.Name) },
+	})
+	r.deploy()
+	writing, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() { r.client.write(writing) })
+	r.checkRows("the start")
+	r.shell().Run("yes | jaco audit review pg --backup --sign")
+
+	r.pushLogLevels("warn", "WARNING")
+	r.shell().Run("jaco status pg --wait")
+	r.checkRows("an update")
+	r.powerOffPrimary()
+	r.checkRows("the primary's power cut")
+	r.pushWhileDown()
+	r.checkRows("a push while a node is down")
+	r.replaceMachine()
+	r.checkRows("the new machine and the rest of the update")
+
+	stop()
+	writer.Wait()
+	r.restore()
+}
+
+func (r *recipe) shell() *stage.Shell { return r.NewShell(r.t, r.Any(), r.Alice, r.Repo) }
+
+// follow runs the commands in a section of the page, and answers their questions with yes.
+func (r *recipe) follow(section string, placeholders ...string) {
+	r.t.Helper()
+	for _, line := range stage.SectionCommands(r.t, page, section) {
+		line = strings.NewReplacer(placeholders...).Replace(line)
+		r.t.Logf("$ %s\n%s", line, r.shell().Run("yes | { "+line+"; }"))
+	}
+}
+
+func (r *recipe) deploy() {
+	root, folder := rig.Must[string](r.t)(rig.ModuleRoot()), filepath.Join(r.Repo.Dir, "deployments/pg")
+	r.Check(os.CopyFS(folder, os.DirFS(filepath.Join(root, "examples/postgres-ha"))))
+	compose := string(rig.Must[[]byte](r.t)(os.ReadFile(filepath.Join(folder, "compose.yaml"))))
+	r.Check(r.Repo.Write(map[string]string{
+		"deployments/pg/.env": "IMAGE=" + image + "\n",
+		stage.Path("pg"):      strings.Replace(compose, "services:\n", clientService, 1),
+		"cluster.yaml":        fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", r.Rig.Dir),
+	}))
+	r.follow("Deploy")
+	r.client.uri = regexp.MustCompile(`postgres://\S+`).FindString(string(rig.Must[[]byte](r.t)(os.ReadFile(filepath.Join(root, page)))))
+	r.client.use(r.RunningContainer("pg", "client"))
+	r.query("CREATE TABLE IF NOT EXISTS orders (n int PRIMARY KEY)")
+
+	node, db := r.RunningContainer("pg", "db")
+	if out, err := node.Engine.Exec(r.t.Context(), db, "etcdctl", "--endpoints=etcd-1:2379", "get", "/"); !strings.Contains(fmt.Sprint(out, err), "user name is empty") {
+		r.t.Errorf("etcd needs no login: %s, %v", out, err)
+	}
+}
+
+// query runs a statement until it succeeds.
+func (r *recipe) query(statement string) (out string) {
+	r.t.Helper()
+	rig.Eventually(r.t, timeout, statement, func(ctx context.Context) (_ bool, _ string) {
+		var err error
+		out, err = r.client.query(ctx, statement)
+		return err == nil, fmt.Sprint(out, err)
+	}, r)
+	return out
+}
+
+func (r *recipe) storedRows() []string {
+	return strings.Fields(r.query("SELECT n FROM orders ORDER BY n"))
+}
+
+// checkRows waits for further writes, and checks that the database has all acknowledged rows.
+func (r *recipe) checkRows(after string) {
+	r.t.Helper()
+	before := len(r.client.rows())
+	rig.Eventually(r.t, timeout, "writes after "+after, func(context.Context) (bool, string) { return len(r.client.rows()) > before+3, "" }, r)
+	acknowledged := r.client.rows()
+	stored := r.storedRows()
+	for _, row := range acknowledged {
+		if !slices.Contains(stored, row) {
+			r.t.Fatalf("after %s, row %s is lost", after, row)
+		}
+	}
+	r.t.Logf("%s: %d acknowledged rows, and at most %s without writes", after, len(acknowledged), r.client.takePause())
+}
+
+// pushLogLevels pushes a change that replaces the members of both services.
+func (r *recipe) pushLogLevels(etcd, patroni string) {
+	r.shell().Run(fmt.Sprintf(`sed -i 's/ETCD_LOG_LEVEL: .*/ETCD_LOG_LEVEL: %s/; s/PATRONI_LOG_LEVEL: .*/PATRONI_LOG_LEVEL: %s/' %s && `+
+		`git commit -qS -am "Change the log levels" && git push -q`, etcd, patroni, stage.Path("pg")))
+}
+
+// members returns the nodes of the running members of db and etcd, by container ID.
+func (r *recipe) members() map[string]string {
+	all := map[string]string{}
+	for _, m := range r.Running() {
+		for _, c := range m.Containers() {
+			if service := c.Labels["sh.jaco.service"]; c.State == "running" && (service == "db" || service == "etcd") {
+				all[c.ID] = m.Name()
+			}
+		}
+	}
+	return all
+}
+
+func (r *recipe) powerOffPrimary() {
+	for _, m := range r.Running() {
+		for _, c := range m.Containers() {
+			if c.State != "running" || c.Labels["sh.jaco.service"] != "db" {
+				continue
+			}
+			out := rig.Must[string](r.t)(m.Node.Engine.Exec(r.t.Context(), c.ID, "psql", "-h", "/tmp", "-Atc", "SELECT pg_is_in_recovery()"))
+			if strings.TrimSpace(out) == "f" {
+				r.lost = m
+			}
+		}
+	}
+	for _, c := range r.Containers() {
+		if c.Labels["sh.jaco.service"] == "client" && c.Node != r.lost.Name() {
+			r.client.use(r.Named(c.Node).Node, c.ID)
+		}
+	}
+	r.checkRows("a change of the client's node")
+	r.Check(r.lost.Node.PowerOff(r.t.Context()))
+}
+
+// pushWhileDown checks that an update stops no second member.
+func (r *recipe) pushWhileDown() {
+	before := r.members()
+	r.pushLogLevels("info", "INFO")
+	r.Eventually(timeout, "the update to wait", func(st *status.Status) (bool, string) {
+		waits := func(service string) bool {
+			s := stage.FindService(st, "pg", service)
+			return s != nil && strings.Contains(s.Reason, "The update waits")
+		}
+		return waits("db") && waits("etcd"), stage.Summary(st)
+	})
+	r.t.Log("\n" + r.shell().Run("jaco status pg"))
+	if after := r.members(); len(after) != 4 || !maps.Equal(after, before) {
+		r.t.Errorf("the members have changed from %v to %v", before, after)
+	}
+}
+
+func (r *recipe) replaceMachine() {
+	r.rename = r.lost.Name()
+	before := r.members()
+	next, leader := r.AddDaemon(), r.Leader()
+	next.Jaco(stage.JoinArgs(leader.Server(), leader.Token())...)
+	rig.Eventually(r.t, timeout, "status to print the trailers", func(context.Context) (bool, string) {
+		out := r.shell().Run("jaco status pg")
+		return strings.Contains(out, "Give-Up: "+r.rename+"/jaco_pg_data") && strings.Contains(out, "Give-Up: "+r.rename+"/jaco_pg_etcd"), out
+	}, r)
+	r.t.Log("\n" + r.shell().Run("jaco status pg"))
+	if after := r.members(); !maps.Equal(after, before) {
+		r.t.Errorf("before the new member has data, the others have changed from %v to %v", before, after)
+	}
+	r.follow("Replace a member", "n1", r.rename)
+	if members := r.members(); len(members) != 6 {
+		r.t.Errorf("the members are %v", members)
+	}
+}
+
+// restore undoes an accidental deletion.
+func (r *recipe) restore() {
+	saved := r.storedRows()
+	r.shell().Run("yes | jaco audit review pg --backup --sign")
+	r.query("DELETE FROM orders WHERE n % 2 = 0")
+	r.query("CREATE TABLE IF NOT EXISTS refunds (n int REFERENCES orders)")
+	r.follow("Restore")
+	if restored := r.storedRows(); !slices.Equal(restored, saved) {
+		r.t.Errorf("the restore has %d rows, want %d", len(restored), len(saved))
+	}
+	if out, code := r.shell().Try("yes | jaco audit review pg/admin --exec 'sh /usr/local/bin/restore' --sign"); code == 0 {
+		r.t.Errorf("the backup was copied a second time:\n%s", out)
+	}
+}
