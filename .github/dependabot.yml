@@ -23,3 +23,8 @@ updates:
   - package-ecosystem: docker
     directory: /build/image
     schedule: {interval: monthly}
+  - package-ecosystem: docker-compose
+    directories: ["/examples/**"]
+    schedule: {interval: monthly}
+    groups:
+      examples: {patterns: ["*"]}

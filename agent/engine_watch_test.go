@@ -144,11 +144,11 @@ func TestSlowVolumes(t *testing.T) {
 	})
 }
 
-// TestOneShotReplicaSurvivesEngineHang checks that a replica that will not be restarted survives a
+// TestReplicaSurvivesEngineHang checks that a replica survives a
 // temporary engine hang, and starts exactly once.
-func TestOneShotReplicaSurvivesEngineHang(t *testing.T) {
+func TestReplicaSurvivesEngineHang(t *testing.T) {
 	for _, op := range []string{"create", "start"} {
-		for condition, want := range map[desired.RestartCondition]string{desired.RestartAny: "a=Failed", desired.RestartNone: "a=Running"} {
+		for _, condition := range []desired.RestartCondition{desired.RestartAny, desired.RestartNone} {
 			t.Run(fmt.Sprintf("%s, restart %s", op, condition), func(t *testing.T) {
 				inWorld(t, "", func(w *world) {
 					d := shop("1", 3)
@@ -162,13 +162,27 @@ func TestOneShotReplicaSurvivesEngineHang(t *testing.T) {
 						t.Errorf("reason while the engine hangs: %q", why)
 					}
 					w.engine.set("it answers again", func() { delete(w.engine.stuck, call) })
-					w.advance(time.Minute)
-					w.expect(want)
-					if begun := w.log.count("start a-c"); condition == desired.RestartNone && begun != 1 {
+					w.advance(time.Minute + slowEngineGrace)
+					w.expect("a=Running")
+					if begun := w.log.count("start a-c"); begun != 1 {
 						t.Errorf("the container was started %d times, want 1:\n%s", begun, w.log)
 					}
 				})
 			})
 		}
+	}
+}
+
+func TestSlowStartIsNoFailure(t *testing.T) {
+	for _, op := range []string{"create", "start"} {
+		inWorld(t, "", func(w *world) {
+			w.state.accept(accepted(rev1, shop("1", 3), nil))
+			w.engine.set(op+" is slow", func() { w.engine.lag[op] = 35 * time.Second })
+			w.state.assign(assigned("a")...)
+			w.advance(3 * time.Minute)
+			if w.expect("a=Running"); w.engine.began["a"] != 1 {
+				t.Errorf("with a slow %s, the container started %d times:\n%s", op, w.engine.began["a"], w.log)
+			}
+		})
 	}
 }

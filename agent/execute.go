@@ -207,7 +207,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		if later := (*retry.AfterError)(nil); errors.As(err, &later) {
 			return err
 		}
-		return x.classifyEngineError(ctx, a.runsOnce(), "cannot start the container", err)
+		return x.classifyEngineError(ctx, "cannot start the container", err)
 	})
 	if err == nil && !ran {
 		x.resetUDPFlows(&spec)
@@ -266,9 +266,9 @@ func (x *executor) ensureContainer(ctx context.Context, a action, spec engine.Co
 		}
 	}
 	for range 2 {
-		id, err = engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (string, error) { return x.engine.Create(ctx, spec) })
+		id, err = engine.Call(ctx, x.cfg.CallTimeout+a.engineGrace(), func(ctx context.Context) (string, error) { return x.engine.Create(ctx, spec) })
 		if !errors.Is(err, engine.ErrConflict) {
-			return id, false, x.classifyEngineError(ctx, a.runsOnce(), "cannot create the container", err)
+			return id, false, x.classifyEngineError(ctx, "cannot create the container", err)
 		}
 		id, ran, err = x.adopt(ctx, a, spec)
 		if err != nil || id != "" {
@@ -288,7 +288,7 @@ func (x *executor) ensureContainer(ctx context.Context, a action, spec engine.Co
 func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpec) (id string, ran bool, err error) {
 	c, err := engine.Call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return x.engine.Inspect(ctx, spec.Name) })
 	if err != nil {
-		return "", false, x.classifyEngineError(ctx, a.runsOnce(), "cannot inspect container "+spec.Name, err)
+		return "", false, x.classifyEngineError(ctx, "cannot inspect container "+spec.Name, err)
 	}
 	for _, label := range []string{engine.LabelCluster, engine.LabelReplica, engine.LabelSpec} {
 		if c.Labels[label] != spec.Labels[label] {
@@ -315,7 +315,7 @@ func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpe
 	if errors.Is(err, engine.ErrConflict) {
 		return c.ID, true, nil // the earlier start succeeded after all
 	}
-	return "", false, x.classifyEngineError(ctx, a.runsOnce(), "cannot replace container "+spec.Name, err)
+	return "", false, x.classifyEngineError(ctx, "cannot replace container "+spec.Name, err)
 }
 
 // signalSetupDelay is how long a program that has just started may need to install its stop signal
@@ -441,32 +441,38 @@ func (x *executor) withError(ctx context.Context, d actionResult, err error) act
 	return d
 }
 
-// classifyEngineError determines whether an engine error fails the replica. It wraps a refusal or a
-// timeout in a retry.FinalError, except in these cases, which stay retryable:
+// classifyEngineError determines whether an engine error fails the replica. It wraps a refusal in a retry.FinalError,
+// except in these cases, which stay retryable:
 //   - An object was not found.
 //   - The engine's disk is full, which is not the fault of the revision.
 //   - The engine is unreachable. An engine that is shutting down refuses every request.
-//   - The call timed out and the parameter once is true, which means that the replica would not be
-//     replaced. Its unique container name prevents it from running twice.
-func (x *executor) classifyEngineError(ctx context.Context, once bool, what string, err error) error {
-	if err == nil {
+//   - The call timed out. The engine may still complete it, so the next attempt inspects the container first.
+func (x *executor) classifyEngineError(ctx context.Context, what string, err error) error {
+	switch {
+	case err == nil:
 		return nil
+	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
+		return fmt.Errorf("%s: Docker Engine did not respond within %v", what, x.cfg.CallTimeout)
 	}
 	err = fmt.Errorf("%s: %w", what, err)
-	silent := errors.Is(err, context.DeadlineExceeded)
-	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrNoSpace) || errors.Is(err, engine.ErrUnavailable) && !silent || ctx.Err() != nil {
-		return err
-	}
-	if silent {
-		err = fmt.Errorf("%s: Docker Engine did not respond within %v", what, x.cfg.CallTimeout)
-	}
-	if silent && once {
+	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrNoSpace) || errors.Is(err, engine.ErrUnavailable) || ctx.Err() != nil {
 		return err
 	}
 	if _, away := engine.Call(ctx, x.cfg.CallTimeout, x.engine.Info); away != nil {
 		return errors.Join(err, away)
 	}
 	return &retry.FinalError{Err: err}
+}
+
+// slowEngineGrace extends the timeout of creating and starting a container after a failed attempt. An engine that aborts
+// a call when its client disconnects could otherwise never complete a slow start.
+const slowEngineGrace = 5 * time.Minute
+
+func (a *action) engineGrace() time.Duration {
+	if a.retry {
+		return slowEngineGrace
+	}
+	return 0
 }
 
 // do calls f with a timeout of CallTimeout plus the given grace period.

@@ -44,7 +44,10 @@ func setPreStopLabel(s *engine.ContainerSpec) error {
 func (x *executor) postStart(ctx context.Context, a *action, id string) error {
 	for i := range a.service.Container.PostStart {
 		if err := x.runHook(ctx, id, &a.service.Container.PostStart[i], a.accepted.Privileges, hookTimeout); err != nil {
-			return x.classifyEngineError(ctx, false, "post_start", err)
+			if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil { // the command must not run twice
+				return &retry.FinalError{Err: fmt.Errorf("post_start did not finish within %v: %w", hookTimeout, err)}
+			}
+			return x.classifyEngineError(ctx, "post_start", err)
 		}
 	}
 	return nil

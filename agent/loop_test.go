@@ -279,11 +279,11 @@ func TestLoopEngine(t *testing.T) {
 			w.advance(time.Second)
 			w.expect("a=Starting b=Failed")
 			w.advance(2 * time.Minute)
-			w.expect("a=Failed b=Failed")
+			w.expect("a=Starting b=Failed")
 			r := assigned("c")[0]
 			w.state.assign(r)
 			w.advance(time.Second)
-			w.expect("a=Failed b=Failed c=Running")
+			w.expect("a=Starting b=Failed c=Running")
 		}},
 		{"engine-does-not-let-go", func(w *world) {
 			w.state.assign(assigned("a")...)

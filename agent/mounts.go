@@ -90,7 +90,7 @@ func (x *executor) completeSpec(ctx context.Context, a *action, spec *engine.Con
 	}
 	folders := dataFolders(a.accepted.Desired, a.service)
 	err := x.do(ctx, 0, func(ctx context.Context) error { return preparer.PrepareMounts(ctx, spec, folders) })
-	return x.classifyEngineError(ctx, a.runsOnce(), "cannot prepare the mounts", err)
+	return x.classifyEngineError(ctx, "cannot prepare the mounts", err)
 }
 
 // dataFolders returns the service's volumes that replace bind mounts, by name.

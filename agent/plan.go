@@ -212,9 +212,6 @@ type action struct {
 	verifiedRequest // for actStart
 }
 
-// runsOnce reports whether the replica will not be replaced after it ends.
-func (a *action) runsOnce() bool { return a.service.Restart.Condition == desired.RestartNone }
-
 // String formats the plan for tests and debug logs, with one decision per line.
 func (p *plan) String() string {
 	var b strings.Builder

@@ -69,7 +69,7 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 	if err != nil {
 		return err
 	}
-	return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Start(ctx, id) })
+	return x.do(ctx, a.engineGrace(), func(ctx context.Context) error { return x.engine.Start(ctx, id) })
 }
 
 // checkSoleWriter checks that a replica may write to its volumes now. It returns a *retry.AfterError

@@ -25,6 +25,23 @@ type AuditEntry struct {
 	Hash [32]byte
 }
 
+// ProposedAt returns the time to display and filter by. It differs from e.Time if that is far ahead of the proposer's clock,
+// because the applied time stands still after a clock was set back.
+func (e *AuditEntry) ProposedAt() time.Time {
+	entry, err := DecodeAudited(e.Received)
+	if err != nil {
+		return e.Time
+	}
+	return displayTime(e.Time, entry.Time)
+}
+
+func displayTime(applied, proposed time.Time) time.Time {
+	if !proposed.IsZero() && applied.Sub(proposed) > ClockTolerance {
+		return proposed
+	}
+	return applied
+}
+
 // AuditHead identifies the newest entry of an audit chain.
 type AuditHead struct {
 	Number uint64

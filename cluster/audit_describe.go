@@ -62,7 +62,7 @@ func Describe(e AuditEntry) (AuditRecord, error) {
 		r.Type, r.Message = typeMalformed, fmt.Sprintf("a malformed entry of %d bytes", len(e.Received))
 		return r, nil
 	}
-	r.Actor = string(entry.Actor.Kind) + ":" + entry.Actor.Name
+	r.Time, r.Actor = displayTime(e.Time, entry.Time), string(entry.Actor.Kind)+":"+entry.Actor.Name
 	r.Type = string(entry.Command.Kind())
 	r.Message = entry.Command.describe(&r)
 	return r, nil

@@ -175,7 +175,7 @@ func (s *Snapshot) Audit(filter AuditFilter) iter.Seq2[AuditRecord, error] {
 				return
 			}
 			record, _ := Describe(e) // an undecodable entry is shown with the type "unknown"
-			if !filter.match(record) {
+			if !filter.match(record) || record.Time.Before(filter.Since) {
 				continue
 			}
 			if !yield(record, nil) {

@@ -270,7 +270,7 @@ type RecordedEvent struct {
 
 	Number uint64    // number of the audit entry
 	Index  uint64    // raft index of the audit entry
-	Time   time.Time // applied time
+	Time   time.Time // see AuditEntry.ProposedAt
 	Actor  Actor     // the author of the audit entry
 }
 
@@ -290,11 +290,18 @@ func (s *Snapshot) SearchEvents(q AuditSearch) iter.Seq2[RecordedEvent, error] {
 				return
 			}
 			actor, events := eventsOf(&e)
+			if len(events) == 0 {
+				continue
+			}
+			at := e.ProposedAt()
+			if at.Before(q.Since) {
+				continue
+			}
 			if q.NewestFirst {
 				slices.Reverse(events)
 			}
 			for _, event := range events {
-				if !yield(RecordedEvent{Event: event, Number: e.Number, Index: e.Index, Time: e.Time, Actor: actor}, nil) {
+				if !yield(RecordedEvent{Event: event, Number: e.Number, Index: e.Index, Time: at, Actor: actor}, nil) {
 					return
 				}
 			}

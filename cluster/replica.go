@@ -190,7 +190,7 @@ func (c *ReportReplicas) apply(t *applier) error {
 		if old.Phase.Final() {
 			continue
 		}
-		r := WithReport(*old, report, t.now)
+		r := WithReport(*old, report, t.clockTime())
 		if r == *old {
 			continue
 		}

@@ -83,6 +83,8 @@ const (
 	NoticeBackup      NoticeKind = "backup"     // a backup failed, is overdue or could not be restored, or a volume was restored
 	// NoticeUpgradeFailed reports a node that cannot run the jacod version set in cluster.yaml.
 	NoticeUpgradeFailed NoticeKind = "upgrade-failed"
+	// NoticeExpiring reports a signing key, a signer or a token that expires soon.
+	NoticeExpiring NoticeKind = "expiring"
 	// NoticeRepository reports that the cluster cannot fetch the fleet repository.
 	NoticeRepository NoticeKind = "repository"
 )
@@ -90,7 +92,7 @@ const (
 // NoticeKinds returns all kinds, sorted.
 func NoticeKinds() []NoticeKind {
 	return []NoticeKind{NoticeAwaiting, NoticeBackup, NoticeCertificate, NoticeConverged, NoticeDegraded, NoticeDrained,
-		NoticeDrift, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeRepository, NoticeUpgradeFailed}
+		NoticeDrift, NoticeExpiring, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeRepository, NoticeUpgradeFailed}
 }
 
 const maxChannels = 16

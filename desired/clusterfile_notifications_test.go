@@ -98,11 +98,11 @@ cluster.yaml:4: notifications.channels.a: must have exactly one of url and url_s
 cluster.yaml:4: notifications.channels.a.secret: not allowed for a Slack channel, which is authenticated by its URL
 cluster.yaml:5: notifications.channels.b.secret: must be set, because webhook requests are signed with it
 cluster.yaml:5: notifications.channels.b.url: must not contain a user name or password
-cluster.yaml:6: notifications.channels.c.events: must be a non-empty list with values from awaiting-approval, backup, certificate, converged, degraded, drained, drift, job-failed, node-down, refused, repository, upgrade-failed
+cluster.yaml:6: notifications.channels.c.events: must be a non-empty list with values from awaiting-approval, backup, certificate, converged, degraded, drained, drift, expiring, job-failed, node-down, refused, repository, upgrade-failed
 cluster.yaml:6: notifications.channels.c.type: "mail" is not one of webhook, slack
 cluster.yaml:6: notifications.channels.c.url: must not end in a #fragment
 cluster.yaml:7: notifications.channels.d: must be a mapping
-cluster.yaml:8: notifications.channels.e.events[0]: "down" is not one of awaiting-approval, backup, certificate, converged, degraded, drained, drift, job-failed, node-down, refused, repository, upgrade-failed
+cluster.yaml:8: notifications.channels.e.events[0]: "down" is not one of awaiting-approval, backup, certificate, converged, degraded, drained, drift, expiring, job-failed, node-down, refused, repository, upgrade-failed
 cluster.yaml:8: notifications.channels.e.url_secret: ` + noSecret,
 	},
 	{name: "no mapping of channels", text: "notifications: {channels: [a]}", problems: "cluster.yaml:1: notifications.channels: must be a mapping of channel names"},

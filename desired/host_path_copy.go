@@ -71,7 +71,7 @@ func (b *builder) checkFromPath(d *Deployment, v *Volume, used bool) {
 					quoted(source), v.Name)
 			case m.Volume == v.Name && v.CopiesPath() && (s.Mode == Global || s.Replicas > 1 && !v.Shared):
 				b.failf(place, "makes a single copy of the data, but each replica of service %s needs its own; "+
-					"run one replica, or set x-jaco-shared: true if the replicas share the volume", quoted(s.Name))
+					singleCopyAdvice, quoted(s.Name))
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func UnpinnedNote(services []string) string {
 func (c ImageChange) Warning() string {
 	from, oldDigest, _ := strings.Cut(c.From, "@")
 	to, digest, _ := strings.Cut(c.To, "@")
-	if digest == "" || digest != oldDigest || ImageRepository(from) != ImageRepository(to) {
+	if from == to || digest == "" || digest != oldDigest || ImageRepository(from) != ImageRepository(to) {
 		return ""
 	}
 	return fmt.Sprintf("service %s changes from %s to %s, but keeps its digest, so it still runs the old image", c.Service, from, to)

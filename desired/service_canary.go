@@ -36,7 +36,8 @@ func noteUselessCanaries(b *builder, d *Deployment) {
 	for i := range d.Services {
 		s := &d.Services[i]
 		isHTTPRoute := func(r Route) bool { return r.Service == s.Name && r.Listen == 0 }
-		report, why := b.warnf, ""
+		var why string
+		report := b.warnf
 		switch {
 		case s.Canary == 0:
 			continue

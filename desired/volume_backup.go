@@ -287,7 +287,7 @@ func (b *builder) checkBackups(d *Deployment) {
 			}
 			if !v.Shared && (s.Mode == Global || s.Replicas > 1) {
 				b.failf([]string{"volumes", v.Name, extension}, "needs a single copy of the data, but each replica of service %s has its own; "+
-					"run one replica, or set x-jaco-shared: true if the replicas share the volume", quoted(s.Name))
+					singleCopyAdvice, quoted(s.Name))
 			}
 		}
 		if v.Backup == nil || v.Backup.Dump == nil && v.Backup.Check == nil {

@@ -41,7 +41,7 @@ func (b *builder) checkNode(d *Deployment, v *Volume) {
 			b.failf(place, "names one node, and service %s has a replica on every node; remove the line", quoted(s.Name))
 		case s.Replicas > 1 && !v.Shared:
 			b.failf(place, "needs a single copy of the data, but each of the %d replicas of service %s has its own; "+
-				"run one replica, or set x-jaco-shared: true if the replicas share the volume",
+				singleCopyAdvice,
 				s.Replicas, quoted(s.Name))
 		}
 		for _, m := range mounts {
@@ -62,3 +62,7 @@ func (b *builder) checkNode(d *Deployment, v *Volume) {
 		}
 	}
 }
+
+// singleCopyAdvice is the remedy for a setting that needs a volume with one copy.
+const singleCopyAdvice = "for a clustered service, see docs/data/databases.md#run-a-clustered-service; " +
+	"otherwise run one replica, or set x-jaco-shared: true if the replicas share the volume"

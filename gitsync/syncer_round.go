@@ -22,6 +22,7 @@ type runState struct {
 	tags         []fetchedTag // the tags that were used for that result
 	selected     tagSelection // the signed tags among them
 	filter       tagFilter
+	recent       recentObjects
 	refused      map[refusalKey]bool
 	requests     map[tagRef]tagProgress // nil until the request tags are offered for the first time
 }
@@ -114,8 +115,9 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 	}
 	state.result, state.tags = announcement{}, tags
 	defer s.mirror.release()
+	defer state.recent.finish()
 	for reached := (signing.Hash{}); ; {
-		src := &fetchWatcher{Source: s.Source(ctx)}
+		src := &fetchWatcher{Source: cachedSource{s.Source(ctx), &state.recent}}
 		e, err := s.evaluate(ctx, state, src, head)
 		if failure := src.failure.Load(); failure != nil {
 			return s.fetchFailed(ctx, state, *failure)

@@ -83,7 +83,7 @@ func (s *Server) readAuthority(ctx context.Context) (authorityState, error) {
 	if err != nil {
 		return authorityState{}, err
 	}
-	if intermediate == nil || !now.Before(renewalOf(intermediate)) {
+	if intermediate == nil || !now.Before(renewalOf(intermediate)) || isEarly(intermediate, root, now) {
 		return authorityState{remove: []string{signer}, usable: intermediate != nil}, nil
 	}
 	return authorityState{usable: true}, nil

@@ -15,6 +15,8 @@ const (
 	// holdTimeout limits the wait of a request, and the part of an outage during which requests are
 	// held. It covers three failed starts and a rollback, and is below the usual timeout of a load balancer.
 	holdTimeout = 30 * time.Second
+	// finishingHold extends the wait of a request while the old replica finishes its requests.
+	finishingHold = 90 * time.Second
 	// holdDivisor limits the held requests to Options.Connections/holdDivisor, which leaves room for the
 	// other routes.
 	holdDivisor = 4
@@ -44,6 +46,7 @@ type candidates struct {
 	pool     *pool
 	tried    []*backend // of that pool
 	deadline time.Time  // the end of the request's wait; zero until it first waits
+	extended bool       // deadline includes finishingHold
 }
 
 // await gives a request a newer pool with backends, after its own pool had none that worked. It waits
@@ -64,6 +67,9 @@ func (h *holder) await(ctx context.Context, c *candidates, current func() *pool)
 		if p != c.pool && len(p.backends) > 0 {
 			c.pool, c.tried = p, c.tried[:0]
 			return !waited || wait.Sleep(ctx, p.releaseDelay())
+		}
+		if p.finishing && !c.extended {
+			c.deadline, c.extended = c.deadline.Add(finishingHold), true
 		}
 		now := h.now()
 		left := c.deadline.Sub(now)

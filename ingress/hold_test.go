@@ -30,6 +30,8 @@ func TestHoldTime(t *testing.T) {
 	}{
 		"replaced":                         {[]Target{ready, replacing}, []Target{starting, ready}, 2 * step, true},
 		"a long grace period":              {[]Target{ready, stopping, stopping, stopping, stopping}, []Target{replacing, ready}, 2 * step, true},
+		"a slow request in progress":       {[]Target{ready, stopping}, []Target{stopping, stopping, stopping, stopping, replacing, ready}, 6 * step, true},
+		"a replica that never ends":        {[]Target{ready, stopping}, nil, holdTimeout + finishingHold, false},
 		"no further state":                 {[]Target{ready, replacing}, nil, holdTimeout, false},
 		"late in the outage":               {[]Target{ready, replacing, starting, replacing}, nil, step, false},
 		"after the time limit":             {[]Target{ready, replacing, starting, replacing, starting}, nil, 0, false},

@@ -190,7 +190,7 @@ func (s *Server) Run(ctx context.Context) error {
 			case <-retry:
 				waiting = false
 			case <-stalledCheck.C:
-				waiting = !loop.queueStalled()
+				waiting = !loop.dropEarlyCertificates(ctx) && !loop.queueStalled()
 			}
 		}
 	}

@@ -41,7 +41,7 @@ func Drains(in Input) map[string]*status.Drain {
 		}
 	}
 	for _, d := range drains {
-		d.Done = d.Moving == 0
+		d.Done = d.Moving == 0 && len(d.NeededBy) == 0
 		slices.SortFunc(d.Stays, func(a, b status.StayingReplica) int { return cmp.Compare(a.Replica, b.Replica) })
 	}
 	return drains
@@ -68,10 +68,33 @@ func (p *pass) addDrainStatus(s *service, drains map[string]*status.Drain) {
 		if why != "" {
 			d.Stays = append(d.Stays, status.StayingReplica{Replica: replicaName(r), Reason: why, Code: status.CodeCannotMove})
 		}
+		d.KeepsMember = d.KeepsMember || why != "" && isClustered(s)
+		if why != "" && p.nodes.majorityNeeds(s, r) {
+			d.NeededBy = append(d.NeededBy, p.accepted.DisplayName(r.Deployment)+"/"+r.Service)
+		}
 		if why == "" || s.spec != nil && s.spec.Job { // the drain waits for a job, which may not have started yet
 			d.Moving++
 		}
 	}
+}
+
+// isClustered reports whether a service has at least three replicas, each with its own data.
+func isClustered(s *service) bool {
+	return s.spec != nil && len(s.slots) >= 3 && verified.HasSeparateData(s.accepted.Desired, s.spec)
+}
+
+// majorityNeeds reports whether a clustered service would lose its majority without r.
+func (ns *nodeSet) majorityNeeds(s *service, r *cluster.Replica) bool {
+	if !isClustered(s) || !ns.isServing(s, r) {
+		return false
+	}
+	others := 0
+	for _, o := range s.replicas {
+		if o.Node != r.Node && ns.isServing(s, o) {
+			others++
+		}
+	}
+	return others <= len(s.slots)/2
 }
 
 // drainBlocker returns why a replica stays on its drained node and what the user can do about it. It
@@ -96,6 +119,9 @@ func (p *pass) drainBlocker(s *service, r *cluster.Replica, d *status.Drain) str
 	case sl.home != nil && failsOver(p.declaration(sl.home.DockerName)):
 		return fmt.Sprintf("volume %s is on this node, and a failover may replace it with its last backup while the node is off; "+
 			"to prevent that, remove x-jaco-failover until the node is back", sl.home.DockerName)
+	case sl.home != nil && verified.HasSeparateData(s.accepted.Desired, s.spec):
+		return fmt.Sprintf("its copy of volume %s is on this node, so the replica will be down while the node is off; to replace it, see %s",
+			sl.home.DockerName, verified.ReplaceMemberGuide)
 	case sl.home != nil:
 		return fmt.Sprintf("volume %s is on this node, so the replica will be down while the node is off; to move both, set x-jaco-node to another node",
 			sl.home.DockerName)

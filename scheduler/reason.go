@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -67,6 +68,7 @@ func (s *service) addReason(kind reasonKind, r reason) {
 func (s *service) topReason() reason {
 	for _, r := range s.reasons {
 		if r.text != "" {
+			r.text = strings.TrimSuffix(r.text+"\n"+s.updateWait, "\n")
 			return r
 		}
 	}

@@ -171,6 +171,10 @@ func (p *pass) replaceNextBatch(s *service) {
 	if len(queue) == 0 || !p.delayOver(s) || s.shrinking(p.nodes) {
 		return
 	}
+	isDown := !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return p.nodes.isServing(s, r) })
+	if isDown && s.order() == desired.StopFirst && len(s.slots) > 1 && allUnhealthy(queue) {
+		parallel = len(s.slots) // a member's healthcheck may need the other members
+	}
 	for _, sl := range queue {
 		if now.inFlight >= parallel {
 			return
@@ -184,7 +188,11 @@ func (p *pass) replaceNextBatch(s *service) {
 			}
 		}
 		serving := p.nodes.isServing(s, sl.old)
-		if serving && now.serving-1 < now.slots-parallel || !p.mayStopFirst(s, sl) {
+		if serving && now.serving-1 < now.slots-parallel {
+			s.updateWait = now.quorumWait()
+			continue
+		}
+		if !p.mayStopFirst(s, sl) {
 			continue
 		}
 		p.makeRoom(s, sl)
@@ -193,6 +201,21 @@ func (p *pass) replaceNextBatch(s *service) {
 			now.serving--
 		}
 	}
+}
+
+// allUnhealthy reports whether the old replica of each slot has failed its healthcheck.
+func allUnhealthy(slots []*slot) bool {
+	return !slices.ContainsFunc(slots, func(sl *slot) bool { return sl.old.Phase != cluster.Unhealthy })
+}
+
+// quorumWait explains that the update waits for a slot without its data. It returns "" if that is not the reason.
+func (n progress) quorumWait() string {
+	if n.away == 0 || n.inFlight > 0 {
+		return ""
+	}
+	return fmt.Sprintf("The update waits, because only %d of %d replicas serve. "+
+		"To update anyway, which can take the service down, set deploy.update_config.parallelism to %d for this update.",
+		n.serving, n.slots, n.slots-n.serving+1)
 }
 
 // shrinking reports whether a stop-first service is being scaled down, and its surplus slots are
@@ -210,19 +233,23 @@ func (s *service) shrinking(nodes *nodeSet) bool {
 
 // progress holds the slot counts of a rollout.
 type progress struct {
-	slots    int // slots that can run on some node now
+	slots    int // slots that can run on some node now, or are away
+	away     int // members of a clustered service that wait for their data
 	inFlight int // runnable slots that are being replaced
 	serving  int // runnable slots that have a serving replica
 }
 
 // progress counts the slots of a rollout. Failed slots are not in flight, because a rollout that
-// has not paused is tolerating those failures. Slots that wait for data or cannot be placed are
-// left out, so that they do not block the rollout.
+// has not paused is tolerating those failures. Slots that wait or cannot be placed are left out, so
+// that they do not block the rollout. A slot with its own data does count, because the others may need it for a quorum.
 func (p *pass) progress(s *service) progress {
 	var n progress
 	for i := range s.slots {
 		sl := &s.slots[i]
 		if sl.waits || sl.unplaced {
+			if isMember(s, sl) {
+				n.slots, n.away = n.slots+1, n.away+1
+			}
 			continue
 		}
 		n.slots++
@@ -243,6 +270,12 @@ func (p *pass) progress(s *service) progress {
 		}
 	}
 	return n
+}
+
+// isMember reports whether a slot has its own data, or had it until its node was replaced.
+func isMember(s *service, sl *slot) bool {
+	hadVolume := sl.last != nil && len(s.usesOf(s.spec)) > 0
+	return s.spec.Mode != desired.Global && (sl.home != nil || sl.path.path != "" || hadVolume)
 }
 
 // addUnresponsiveReason adds the reason that a slot is waiting for the node of r to respond.

@@ -71,9 +71,11 @@ type service struct {
 	// must then neither use nor move that data.
 	refused bool
 	canary  canary
-	gate    gateState         // only for a migration gate
-	move    *cluster.SlotMove // the rebalancing move in progress, or nil
-	booked  []int             // node indexes of the replicas that this plan creates
+	// updateWait explains why the update stops no further replica while a slot is unavailable, or is "".
+	updateWait string
+	gate       gateState         // only for a migration gate
+	move       *cluster.SlotMove // the rebalancing move in progress, or nil
+	booked     []int             // node indexes of the replicas that this plan creates
 	// superseded holds the successful runs that a later run has replaced (job.go).
 	superseded map[*cluster.Replica]bool
 	// restart tracks the dependencies with restart: true, and restartsOthers is set for such a

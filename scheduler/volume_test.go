@@ -192,13 +192,13 @@ func TestVolumeOfOtherSpec(t *testing.T) {
 	}
 }
 
-// TestVolumeRollsWithoutDownNode checks that a rollout finishes without a slot that waits for its
-// node, and that the slot is updated when the node returns.
+// TestVolumeRollsWithoutDownNode checks that a rollout whose parallelism tolerates a slot that waits
+// for its node finishes without it, and that the slot is updated when the node returns.
 func TestVolumeRollsWithoutDownNode(t *testing.T) {
 	m := database(t, 3)
 	m.volumes.format = cluster.FormatNewest
 	m.node("n2", cluster.NodeDown)
-	rev := m.accept("shop", svc("db", "v2", 3, volume("data")))
+	rev := m.accept("shop", members("v2", updates(func(u *desired.Update) { u.Parallelism = 2 })))
 	m.settled(t)
 	specs := func() (out string) {
 		for slot := 1; slot <= 3; slot++ {

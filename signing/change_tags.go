@@ -57,8 +57,9 @@ type tagMatcher struct {
 	history      unitHistory
 	commitSigner func(*Commit) Approval
 
-	line   map[Hash]int  // the mainline commits since the first change, by position
-	merged map[Hash]bool // all commits since the first change; nil until needed
+	line      map[Hash]int  // the mainline commits since the first change, by position
+	merged    map[Hash]bool // all commits since the first change; nil until needed
+	explained *history      // see mergeBase; nil until needed
 }
 
 // apply adds the approvals of all matching tags and trailers to the list.
@@ -110,21 +111,27 @@ func (m *tagMatcher) statements() ([]statement, error) {
 			return nil, err
 		}
 	}
-	heads, limit := 0, maxHeadTags
+	limit := maxHeadTags
 	if m.combines() {
 		limit = maxCombinedHeadTags
 	}
+	// A tag with a future date would stay among the newest, and displace later reviews. Such tags have their own limit.
+	var timely, early int
 	for _, o := range newestFirst(tags) {
+		heads := &timely
+		if rv.rules.separatesFutureTags && o.tag.Tagger.Time.After(rv.opts.Now) {
+			heads = &early
+		}
 		_, onLine := m.line[o.tag.Object]
 		isHead := !onLine && !o.mergetag
-		if isHead && (m.heads == nil || heads == limit) {
+		if isHead && (m.heads == nil || *heads == limit) {
 			continue
 		}
 		who, valid := m.signer(o)
 		if !valid || !m.eligible(who) {
 			continue
 		}
-		heads += count(isHead)
+		*heads += count(isHead)
 		if found, err = m.match(found, statement{who: who, tag: o}, o.tag.Object); err != nil {
 			return nil, err
 		}

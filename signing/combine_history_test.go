@@ -38,3 +38,18 @@ func TestTagDoesNotCombineMergedCommitsBelowItsFork(t *testing.T) {
 	b.mergeIn("hub", base, b.commit("hub", "Squash", edits{blogFile: lines("AbcdefG")}, waiting), nil)
 	b.wantLines("blog", "abcdefg", true)
 }
+
+func TestFutureDatedTagsDisplaceNoReview(t *testing.T) {
+	b := newCombining(t)
+	b.rules = RulesRelease6
+	base, now := b.tip, b.clock
+	junk := b.commit("alice", "Junk", edits{shopFile: lines("junk")}, base)
+	b.clock = testNow.AddDate(1, 0, 0).Unix()
+	for range maxCombinedHeadTags {
+		b.approve("alice", "shop", junk)
+	}
+	b.clock = now
+	b.review("bob", "shop", base, b.commit("alice", "Change", edits{shopFile: lines("Abcdefg")}, base))
+	b.add("hub", edits{shopFile: lines("Abcdefg")})
+	b.wantLines("shop", "Abcdefg", false)
+}

@@ -90,7 +90,7 @@ func (m *tagMatcher) ignoredTags() (found []IgnoredTag, err error) {
 		}
 	}
 	for _, o := range newestFirst(tags)[:min(len(tags), maxCombinedHeadTags)] {
-		if counted[o.id] || len(found) == maxIgnoredTags || !m.concerns(o.tag.Object) {
+		if counted[o.id] || len(found) == maxIgnoredTags || !m.concerns(o) {
 			continue
 		}
 		if who, why := m.whyIgnored(o); why != "" {
@@ -141,9 +141,13 @@ func (m *tagMatcher) isOutdated(head Hash) bool {
 	return err == nil && m.list.index(content) < 0
 }
 
-// mergeBase returns a merge base of a commit and the branch before the waiting changes, or zero.
+// mergeBase returns a merge base of a commit and the branch before the waiting changes, or zero. All calls share one limit
+// on the commits that they read, so call it for the newest tags first.
 func (m *tagMatcher) mergeBase(head Hash) Hash {
-	bases, err := m.limitedHistory().mergeBases([]Hash{m.list.changes[0].Parent}, head)
+	if m.explained == nil {
+		m.explained = m.limitedHistory()
+	}
+	bases, err := m.explained.mergeBases([]Hash{m.list.changes[0].Parent}, head)
 	if err != nil || len(bases) == 0 {
 		return Hash{}
 	}
@@ -152,7 +156,8 @@ func (m *tagMatcher) mergeBase(head Hash) Hash {
 
 // concerns guesses whether a tag on a commit was meant for the waiting changes. That is so if the commit has a waiting
 // content or was merged with one, or if at least half of its edits of lines are waiting.
-func (m *tagMatcher) concerns(commit Hash) bool {
+func (m *tagMatcher) concerns(o *tagOffer) bool {
+	commit := o.tag.Object
 	tagged, err := m.contentAt(commit)
 	if err != nil || tagged == m.list.approved {
 		return false
@@ -161,7 +166,11 @@ func (m *tagMatcher) concerns(commit Hash) bool {
 	if _, onLine := m.line[commit]; m.heads == nil || onLine || before.IsZero() {
 		return onLine || m.list.index(tagged) > 0
 	}
-	own := lineEdits(*m.heads, m.mergeBase(commit), commit)
+	base, err := m.baseOf(o) // the search for the merge base of a used tag would read the history since its use
+	if base.IsZero() || err != nil {
+		base = m.mergeBase(commit)
+	}
+	own := lineEdits(*m.heads, base, commit)
 	if merged, _ := m.isMerged(commit); len(own) == 0 || merged {
 		return len(own) > 0
 	}

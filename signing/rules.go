@@ -21,8 +21,8 @@ const (
 	// commit. A revision also no longer ends a requested rollback unless it changes what would run.
 	// It adds Trust.CombineApprovals and Change.RevertedBy, and a signer no longer waits for their own moved files.
 	RulesRelease5
-	// RulesRelease6 approves the same changes as RulesRelease5. A revision that it accepts waits if a service would leave
-	// its data, or would become a second writer of a host path.
+	// RulesRelease6 keeps tags with a future date from displacing other tags. A revision that it accepts waits if a service
+	// would leave its data, or would become a second writer of a host path.
 	RulesRelease6
 )
 
@@ -61,6 +61,9 @@ type ruleSet struct {
 	exemptsOwnLines bool
 	// findsHiddenClusterEdits enables step.hiddenShareOf.
 	findsHiddenClusterEdits bool
+
+	// separatesFutureTags gives tags with a future date their own limit; see tagMatcher.statements.
+	separatesFutureTags bool
 }
 
 // ruleSet returns the behavior of a version. Each version includes the earlier versions.
@@ -88,6 +91,9 @@ func (r Rules) ruleSet() ruleSet {
 		set.marksReverted = true
 		set.exemptsOwnLines = true
 		set.findsHiddenClusterEdits = true
+	}
+	if r >= RulesRelease6 {
+		set.separatesFutureTags = true
 	}
 	return set
 }

@@ -394,8 +394,9 @@ var largestTypes = map[string]int{
 	"scheduler.pass":            158,
 	"desired.builder":           144,
 	"cluster.Snapshot":          132,
-	"cmd/jacod/node.member":     122,
+	"cmd/jacod/node.member":     92,
 	"cluster/verifier.Verifier": 96,
+	"scheduler.service":         94,
 }
 
 func TestLargestTypes(t *testing.T) {

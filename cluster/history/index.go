@@ -132,7 +132,7 @@ func (t *timeline) findOrAdd(e *cluster.AuditEntry, deployment string, commit si
 			return &all[i]
 		}
 	}
-	all = append(all[max(len(all)+1-MaxRevisions, 0):], entry{commit: commit, index: e.Index, at: e.Time, outcome: RollingOut})
+	all = append(all[max(len(all)+1-MaxRevisions, 0):], entry{commit: commit, index: e.Index, at: e.ProposedAt(), outcome: RollingOut})
 	t.entries = all
 	return &all[len(all)-1]
 }

@@ -80,9 +80,14 @@ func (i *Identity) AuthorityPEM() []byte {
 // NotAfter returns the time at which the node's certificate expires.
 func (i *Identity) NotAfter() time.Time { return i.current.Load().certificate.Leaf.NotAfter }
 
-// NeedsRenewal reports whether the node's certificate has expired or expires within 30 days of now.
+// NotBefore returns the time from which the node's certificate is valid.
+func (i *Identity) NotBefore() time.Time { return i.current.Load().certificate.Leaf.NotBefore }
+
+// NeedsRenewal reports whether the node's certificate expires within 30 days of now, or is not valid yet. Such a
+// certificate was issued while the clock was ahead. If not even the CA is valid yet, the clock is behind instead.
 func (i *Identity) NeedsRenewal(now time.Time) bool {
-	return now.After(i.NotAfter().Add(-renewBefore))
+	isEarly := now.Before(i.NotBefore()) && !now.Before(i.current.Load().issuer.NotBefore)
+	return isEarly || now.After(i.NotAfter().Add(-renewBefore))
 }
 
 // String returns the names of the node and its cluster. It omits the keys.

@@ -108,17 +108,18 @@ func (s *Store) Load() (*Identity, error) {
 // certificate:
 //   - is for another node;
 //   - was issued by an untrusted CA;
-//   - is for the current key, but expires before the old certificate.
+//   - is for the current key, but expires before the old certificate, unless that is not valid yet.
 func (s *Store) Replace(id *Identity, certPEM []byte) error {
 	old := id.current.Load()
 	f := old.files
 	f.cert = certPEM
 	c, err := parseCredentials(f)
+	isFromTheFuture := s.clock().Before(id.NotBefore())
 	switch {
 	case err != nil:
 	case c.node != id.node:
 		err = fmt.Errorf("%w: the certificate is for node %s", ErrBadCertificate, c.node)
-	case c.key.Equal(old.key) && c.certificate.Leaf.NotAfter.Before(id.NotAfter()):
+	case c.key.Equal(old.key) && c.certificate.Leaf.NotAfter.Before(id.NotAfter()) && !isFromTheFuture:
 		err = fmt.Errorf("%w: the new certificate expires on %s, before the current certificate", ErrBadCertificate, c.certificate.Leaf.NotAfter.Format(time.RFC3339))
 	default:
 		err = s.update(id, certFile, func(*files) []byte { return certPEM })

@@ -219,6 +219,9 @@ func TestRenew(t *testing.T) {
 	if id.NeedsRenewal(now) || !id.NotAfter().Equal(now.Add(90*day)) {
 		t.Errorf("renewed until %v", id.NotAfter())
 	}
+	if !id.NeedsRenewal(epoch.Add(day)) || id.NeedsRenewal(epoch.Add(-day)) {
+		t.Error("a certificate from the future must be renewed, unless the clock is before the CA's creation")
+	}
 	if id.KeyHash() != hash {
 		t.Error("renewing changed the key")
 	}
@@ -228,6 +231,10 @@ func TestRenew(t *testing.T) {
 	}
 	if !bytes.Equal(again.CertificatePEM(), id.CertificatePEM()) {
 		t.Error("the renewed certificate is not on disk")
+	}
+	now = epoch.Add(day) // the clock was wrong
+	if err := renew(s, id, a); err != nil || id.NeedsRenewal(now) {
+		t.Errorf("after the clock was corrected, the certificate is valid from %v: %v", id.NotBefore(), err)
 	}
 }
 

@@ -181,6 +181,11 @@ func channelFacts(in input) []fact {
 			facts = append(facts, f)
 		}
 	}
+	for _, e := range in.status.Expiries {
+		if e.Warning != "" {
+			add("expiry/"+string(e.Kind)+"/"+cmp.Or(e.ID, e.Name), e.At.Format(time.RFC3339), notice{Kind: desired.NoticeExpiring, Text: e.Warning})
+		}
+	}
 	if len(in.drift) > 0 {
 		facts = append(facts, driftFact(in.drift))
 	}

@@ -200,7 +200,8 @@ func (n *Notifier) evaluate() (next time.Time) {
 		due = append(due, r.dueDeployments(now)...)
 	}
 	in.scope = n.scoper.next(snapshot, in.view, due, now)
-	in.status, next = n.scoper.status(n.config.Statuses, in.scope), n.scoper.fullAt
+	in.status = n.scoper.status(n.config.Statuses, in.scope, now)
+	next = n.scoper.fullAt
 	for _, r := range n.receivers {
 		first := slices.IndexFunc(drift, func(e cluster.RecordedEvent) bool { return e.Number > r.scanned })
 		if in.drift = nil; first >= 0 {

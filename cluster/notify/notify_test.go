@@ -481,3 +481,23 @@ func TestFailingRequests(t *testing.T) {
 		r.want("recovered", "*converged* [prod] deployment shop at aa")
 	})
 }
+
+// TestExpiryIsAnnouncedInAnIdleCluster changes only the status when the notice period begins.
+func TestExpiryIsAnnouncedInAnIdleCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newRig(t, channels(slack("ops")))
+		key := status.Expiry{Kind: status.ExpiryKey, Name: "alice", ID: "ABCD", At: time.Now().Add(status.ExpiryNotice + 24*time.Hour)}
+		r.set(func(st *status.Status, _ *verified.View) { st.Expiries = []status.Expiry{key} })
+		stop := r.lead()
+		defer stop()
+		r.want("a day before the notice")
+		key.Warning = "the key expires"
+		r.mu.Lock()
+		r.status = &status.Status{Cluster: r.status.Cluster, Expiries: []status.Expiry{key}}
+		r.mu.Unlock()
+		after(24 * time.Hour)
+		r.want("the notice", "*expiring* [prod] the key expires")
+		r.apply(&cluster.UpdateNode{Node: node("node-2", cluster.NodeReady)})
+		r.want("another change")
+	})
+}

@@ -48,8 +48,8 @@ func (s *scoper) next(snapshot *cluster.Snapshot, view *verified.View, due []str
 		s.fullAt = time.Time{}
 		return nil
 	}
-	if s.fullAt.IsZero() {
-		s.fullAt = now.Add(fullInterval)
+	if soon := now.Add(fullInterval); s.fullAt.IsZero() || soon.Before(s.fullAt) {
+		s.fullAt = soon
 	}
 	more := slices.Clone(due)
 	for name := range changed {
@@ -106,11 +106,12 @@ func (s *scoper) changes(snapshot *cluster.Snapshot, view *verified.View) scope 
 }
 
 // status returns the status for a scope.
-func (s *scoper) status(source Statuses, of scope) *status.Status {
+func (s *scoper) status(source Statuses, of scope, now time.Time) *status.Status {
 	if of != nil {
 		return source.StatusOf(slices.Collect(maps.Keys(of)))
 	}
 	all := source.Status()
+	s.fullAt = all.NextExpiryWarning(now)
 	s.draining = slices.ContainsFunc(all.Nodes, func(n status.Node) bool { return n.Drain != nil && !n.Drain.Done })
 	return all
 }

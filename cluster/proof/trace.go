@@ -187,7 +187,7 @@ func forgottenReplica(s *cluster.Snapshot, id string) (cluster.Replica, error) {
 		case *cluster.ApplyPlan:
 			for _, created := range c.Create {
 				if created.ID == id {
-					created.CreatedAt = e.Time
+					created.CreatedAt = e.ProposedAt()
 					return cluster.WithReport(created, said, time.Time{}), nil
 				}
 			}

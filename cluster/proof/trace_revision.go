@@ -184,7 +184,7 @@ func (t *RevisionTrace) add(e cluster.AuditEntry, found map[string]*DeploymentTr
 		for i := range c.Create {
 			if c.Create[i].Revision == t.Revision {
 				d := of(c.Create[i].Deployment)
-				d.PlannedAt, d.Replicas = e.Time, d.Replicas+1
+				d.PlannedAt, d.Replicas = e.ProposedAt(), d.Replicas+1
 			}
 		}
 	case *cluster.RecordEvents:
@@ -195,12 +195,12 @@ func (t *RevisionTrace) add(e cluster.AuditEntry, found map[string]*DeploymentTr
 				refused[event.Node] = event.Message
 			case event.Revision != t.Revision || event.Deployment == "":
 			case event.Type == cluster.EventAwaitingApproval:
-				of(event.Deployment).WaitedAt = e.Time
+				of(event.Deployment).WaitedAt = e.ProposedAt()
 			case event.Type == cluster.EventConverged:
-				of(event.Deployment).ConvergedAt = e.Time
+				of(event.Deployment).ConvergedAt = e.ProposedAt()
 			case event.Type == cluster.EventRolledBack, event.Type == cluster.EventInvalid:
 				d := of(event.Deployment)
-				d.FailedAt, d.Reason = e.Time, event.Message
+				d.FailedAt, d.Reason = e.ProposedAt(), event.Message
 			}
 		}
 	}

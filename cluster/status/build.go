@@ -95,6 +95,10 @@ type Soft struct {
 	// Misled describes the last data that the answering node received from a leader and refused. It
 	// is "" if the node has not refused any data recently.
 	Misled string
+	// RefusedDate is set if that data was refused only because of its timestamp.
+	RefusedDate bool
+	// CertifiedAt and CertifiedUntil bound the validity of the answering node's certificate.
+	CertifiedAt, CertifiedUntil time.Time
 }
 
 // Build computes the status document from its input only. Lists have a fixed order and are
@@ -117,6 +121,7 @@ func Build(in Input) *Status {
 	}
 	addFailoverNotes(in, status.Deployments)
 	addDataWaits(in, status.Deployments)
+	adviseReanchor(in, status.Sync.Pending)
 	addActions(in, status.Deployments)
 	addRollbacks(in, status.Deployments)
 	addIgnoredTags(in, status)
@@ -134,7 +139,9 @@ func Build(in Input) *Status {
 		status.Certificates, status.Backups, status.BackupRequests = certificateStatuses(in), backupStatuses(in), backupRequestStatuses(in)
 		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), []string{}
 		status.Cluster.addWarnings(clusterWarnings(in, status.Nodes))
+		status.Expiries = expiries(in, status.Tokens)
 		if in.Soft.CutOff == "" {
+			status.Cluster.Warn(CodeExpiring, expiryWarnings(in, status.Expiries)...)
 			status.Cluster.Warn(CodeDataLost, missingVolumeWarnings(in.View, status.Volumes)...)
 			status.Cluster.Warn(CodeIgnoredSetting, unloadedConfigWarning(&in.Soft))
 			status.Cluster.Warn(CodeNoStateBackup, stateBackupWarning(in.View, status.Backups))

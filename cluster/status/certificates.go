@@ -195,6 +195,10 @@ func (s *Certificate) setManagedState(now time.Time, issued, order cluster.Certi
 	until := issued.NotAfter
 	s.Issuer, s.NotAfter = issued.Issuer, &until
 	switch {
+	case issued.NotBefore.Sub(now) > cluster.ClockTolerance:
+		s.State, s.Code = CertificateFailing, CodeClockSkew
+		s.Reason = "the certificate is not valid before " + issued.NotBefore.UTC().Format(time.RFC3339) + ", so a clock is or was wrong"
+		return
 	case !now.Before(until):
 		s.State = CertificateExpired
 	case !now.Before(RenewalDeadline(issued.NotBefore, until)):

@@ -119,6 +119,7 @@ const (
 	CodeOverQuota        Code = "over-quota"
 	CodeNoLeader         Code = "no-leader"
 	CodeNoFaultTolerance Code = "no-fault-tolerance"
+	CodeExpiring         Code = "expiring"
 	CodeKeyRotation      Code = "key-rotation"
 	CodeUndecryptable    Code = "undecryptable"
 )

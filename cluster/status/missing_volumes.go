@@ -19,8 +19,8 @@ func missingVolumeWarnings(view *verified.View, volumes []Volume) (out []string)
 		}
 		hasLiveCopy := slices.ContainsFunc(volumes, func(other Volume) bool { return other.Engine == v.Engine && other.Live })
 		if len(v.UsedBy) > 0 || !hasLiveCopy && declaresVolume(view, v.Engine) {
-			out = append(out, fmt.Sprintf("volume %s of deployment %s is missing from node %s, so no container that mounts it can start\n"+
-				"Run `jaco status volumes` to see how to restore it.", v.Engine, view.DisplayName(v.Deployment), v.Node))
+			out = append(out, fmt.Sprintf("volume %s of deployment %s is missing from node %s, so no container that mounts it can start there\n"+
+				"Run `jaco status volumes` to see what to do.", v.Engine, view.DisplayName(v.Deployment), v.Node))
 		}
 	}
 	return out

@@ -40,7 +40,7 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	s := Node{
 		Name: n.Name, Address: n.Address, Role: "non-voter", State: n.State, Availability: string(desired.NodeActive),
 		Labels: map[string]string{}, Version: n.Version, Replicas: replicas, WireGuard: wireGuardMode(in, n.Name), Peers: []edgestate.PeerStatus{},
-		Drain: in.Drains[n.Name],
+		Drain: drainOf(in, n.Name),
 	}
 	if in.Soft.Voters[n.Name] {
 		s.Role = "voter"

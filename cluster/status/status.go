@@ -32,6 +32,8 @@ type Status struct {
 	// Tokens lists the read and join tokens that have not expired.
 	Tokens []Token `json:"tokens"`
 	Keys   Keys    `json:"keys"`
+	// Expiries lists the signing keys, signers and long-lived tokens that have an expiry date.
+	Expiries []Expiry `json:"expiries,omitempty"`
 	// Partial is set if the reader may see only some deployments.
 	Partial bool `json:"partial,omitempty"`
 }

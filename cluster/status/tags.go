@@ -139,12 +139,11 @@ func backupTagState(in Input, q *cluster.TagRequest, backups []BackupRequest) (T
 		if b.State == BackupRequestDone {
 			continue
 		}
-		reason := cluster.JoinReasons("volume "+b.Volume+" is not backed up", b.Reason)
 		unverified := b.State == BackupRequestFailed && failedVerification(in.Snapshot, cluster.DataName{Deployment: b.Deployment, Volume: b.Volume})
 		if q.Waits(in.Now) && !unverified {
-			return TagPending, reason
+			return TagPending, cluster.JoinReasons("volume "+b.Volume+" is not backed up yet", b.Reason)
 		}
-		return TagFailed, reason
+		return TagFailed, cluster.JoinReasons("volume "+b.Volume+" is not backed up", b.Reason)
 	}
 	return TagDone, ""
 }

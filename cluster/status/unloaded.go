@@ -7,7 +7,7 @@ import (
 
 // localWarningCodes are the codes of the warnings that a node derives without the cluster state.
 var localWarningCodes = []Code{
-	CodeAddressChanged, CodeCutOff, CodeStateDiverged, CodeLeaderRefused, CodeNodeRemoved, CodeDiskFault, CodeNoLeader,
+	CodeAddressChanged, CodeCutOff, CodeStateDiverged, CodeLeaderRefused, CodeNodeRemoved, CodeDiskFault, CodeNoLeader, CodeClockSkew,
 }
 
 // dropAssessments removes everything that compares the desired state with the cluster state, if the answering node has

@@ -24,11 +24,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	if in.Soft.Problem != "" {
 		out.add(CodeStateDiverged, fmt.Sprintf("node %s has stopped following the cluster state: %s", in.Soft.Node, in.Soft.Problem))
 	}
-	if in.Soft.Misled != "" {
-		out.add(CodeLeaderRefused, fmt.Sprintf("node %s refused data from a leader: %s\n"+
-			"That leader may be compromised. Run `jaco audit --type %s` to find it, then replace it. See docs/reference/trust-model.md.",
-			in.Soft.Node, in.Soft.Misled, cluster.EventLeaderMisbehaviour))
-	}
+	out = append(out, refusalWarning(in)...)
 	out.add(CodeNoRecentCommit, freshnessWarning(in))
 	out = append(out, clusterFileWarnings(in.View)...)
 	if in.View != nil && verified.RemovesAll(&in.View.Cluster, in.Snapshot.Nodes()) {
@@ -57,6 +53,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 				in.Soft.Node, in.Soft.Fault))
 			return out
 		}
+		out.add(CodeClockSkew, lateClockWarning(in))
 		out.add(CodeNoLeader, noLeaderWarning(in))
 		return out
 	}
@@ -180,8 +177,12 @@ func noLeaderWarning(in Input) string {
 	}
 	text := fmt.Sprintf("no leader: the cluster cannot make changes until %s\n%s This status is from node %s%s (log index %d).",
 		until, containers, in.Soft.Node, asOf, in.Snapshot.Index())
-	if in.Soft.AddressChange != nil { // the voters have probably moved too, and a recovery would cut them off
+	if in.Soft.AddressChange != nil || lateClockWarning(in) != "" { // the voters probably run, and a recovery would cut them off
 		return text
+	}
+	if at := in.Soft.CertifiedUntil; !at.IsZero() && in.Now.After(at) {
+		text += fmt.Sprintf("\nThe clock of node %s shows %s, so its certificate has expired. If the clock is wrong, correct it, and do not recover the cluster.",
+			in.Soft.Node, in.Now.UTC().Format(time.RFC3339))
 	}
 	if len(all) > 1 {
 		text += "\nIf the voters are permanently lost, run `jaco bootstrap recover` to continue without them."

@@ -47,24 +47,29 @@ func (w *Witness) Unavailable(c *cluster.Volume, members []cluster.Node) *Verdic
 	return nil
 }
 
-// UnavailableVolumes returns a verdict for each volume of a revision whose live copy is unavailable.
+// UnavailableVolumes returns a verdict for each live copy of a revision's volumes that is unavailable.
 func (w *Witness) UnavailableVolumes(d *desired.Deployment, members []cluster.Node) (verdicts []Verdict) {
 	for i := range d.Volumes {
-		var live *cluster.Volume
-		for k := range w.Volumes {
-			c := &w.Volumes[k]
-			if c.DockerName == d.Volumes[i].EngineName(d.Name) && c.PinsService() && (live == nil || cluster.CompareCopies(c, live) > 0) {
-				live = c
+		for _, live := range w.liveCopies(d.Volumes[i].EngineName(d.Name)) {
+			if verdict := w.Unavailable(live, members); verdict != nil {
+				verdicts = append(verdicts, *verdict)
 			}
-		}
-		if live == nil {
-			continue
-		}
-		if verdict := w.Unavailable(live, members); verdict != nil {
-			verdicts = append(verdicts, *verdict)
 		}
 	}
 	return verdicts
+}
+
+// liveCopies returns the newest copy of a volume, or all copies if each replica has its own.
+func (w *Witness) liveCopies(dockerName string) (copies []*cluster.Volume) {
+	for k := range w.Volumes {
+		if c := &w.Volumes[k]; c.DockerName == dockerName && c.PinsService() {
+			copies = append(copies, c)
+		}
+	}
+	if len(copies) < 2 || w.isMemberCopy(copies[0]) {
+		return copies
+	}
+	return []*cluster.Volume{slices.MaxFunc(copies, cluster.CompareCopies)}
 }
 
 func sinceText(t time.Time) string {
@@ -114,6 +119,9 @@ func (w *Witness) restoreElsewhere(c *cluster.Volume) []Remedy {
 // removalRemedies lists the remedies for a copy whose node cluster.yaml removes.
 func (w *Witness) removalRemedies(c *cluster.Volume, node *cluster.Node, members []cluster.Node) []Remedy {
 	remedies := manualStep("revert the removal")
+	if w.isMemberCopy(c) {
+		return append(remedies, w.replaceMember(c))
+	}
 	d, v := w.declarationOf(c)
 	target := slices.IndexFunc(members, func(n cluster.Node) bool {
 		availability := w.View.Cluster.Nodes[n.Name].Availability
@@ -141,6 +149,23 @@ func (w *Witness) giveUp(c *cluster.Volume) Remedy {
 	return Remedy{Purpose: "start empty", Trailer: giveUpLine(c, w.View), HidesWrites: true}
 }
 
+// isMemberCopy reports whether a copy belongs to one of several replicas that each have their own. Such a copy can have no
+// backup, and cannot be moved.
+func (w *Witness) isMemberCopy(c *cluster.Volume) bool {
+	d := w.View.definition(c.Deployment)
+	if d == nil {
+		return false
+	}
+	_, v := w.declarationOf(c)
+	return v != nil && v.EngineName(d.Name) == c.DockerName && slices.Contains(separateVolumes(d, d.Service(c.Service)), v.Name)
+}
+
+func (w *Witness) replaceMember(c *cluster.Volume) Remedy {
+	r := w.giveUp(c)
+	r.Purpose, r.Note = "start this replica empty", "only a clustered service copies the data from its other members; see "+ReplaceMemberGuide
+	return r
+}
+
 // LostAdvice describes the remedies for a copy that is missing, or whose node has left the cluster.
 func (w *Witness) LostAdvice(lost *cluster.Volume) string {
 	return Verdict{Remedies: w.lostRemedies(lost)}.String()
@@ -148,6 +173,9 @@ func (w *Witness) LostAdvice(lost *cluster.Volume) string {
 
 // lostRemedies returns the remedies of LostAdvice. The remedy that keeps the newest data comes first.
 func (w *Witness) lostRemedies(lost *cluster.Volume) []Remedy {
+	if w.isMemberCopy(lost) {
+		return []Remedy{w.replaceMember(lost)}
+	}
 	var restore RestoreAdvice
 	if name, found := w.View.nameOf(lost.DockerName); found {
 		declared, dismiss := w.View.DeclaredVolume(name), Remedy{Purpose: "remove it from this list", Trailer: giveUpLine(lost, w.View)}

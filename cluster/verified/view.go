@@ -43,6 +43,9 @@ type View struct {
 	ImageTagRules []signing.ImageTagRule
 	// TrustNearLimits lists the limits that trust.yaml has almost reached.
 	TrustNearLimits limit.Warnings
+	// Expiries and RootExpiresAt are from the current signing.Trust.
+	Expiries      []signing.Expiry
+	RootExpiresAt time.Time
 	// Advanced is the time of the newest claim that introduced a commit other than a forge's
 	// proposal. Status warns if that is more than MaxAge ago. A MaxAge of 0 disables the warning.
 	Advanced    time.Time

@@ -173,20 +173,33 @@ func MountedInPlaceOf(all []cluster.Volume, r *cluster.Replica, u *VolumeUse) st
 	return last.DockerName
 }
 
-// SeparateData returns a warning if each replica of a service writes to its own volume on its own
-// node, so that the replicas do not share data. It returns "" otherwise, and for a global service,
-// where per-node data is intended.
-func SeparateData(d *desired.Deployment, s *desired.Service) string {
+// ReplaceMemberGuide is the page for a service whose replicas each have their own copy of a volume.
+const ReplaceMemberGuide = "docs/data/databases.md#replace-a-member"
+
+// separateVolumes returns the volumes of which each replica of a service writes to its own copy. It returns none for a
+// global service, where per-node data is intended. The deployment and the service may be nil.
+func separateVolumes(d *desired.Deployment, s *desired.Service) (names []string) {
 	if d == nil || s == nil || s.Mode == desired.Global || s.Replicas < 2 {
-		return ""
+		return nil
 	}
-	var names []string
 	for _, u := range VolumesOf(d, s) {
 		if !u.ReadOnly && !u.Shared {
 			names = append(names, u.Name)
 		}
 	}
-	if len(names) == 0 {
+	return names
+}
+
+// HasSeparateData reports whether each replica of a service writes to its own copy of a volume.
+func HasSeparateData(d *desired.Deployment, s *desired.Service) bool {
+	return len(separateVolumes(d, s)) > 0
+}
+
+// SeparateData returns a warning if the replicas of a service do not share their data, or "". A host name for each slot
+// shows that this is intended.
+func SeparateData(d *desired.Deployment, s *desired.Service) string {
+	names := separateVolumes(d, s)
+	if len(names) == 0 || strings.Contains(s.Container.Hostname, ".Task.Slot") {
 		return ""
 	}
 	return fmt.Sprintf("each of the %d replicas has separate data (%s %s) on its own node; this suits a clustered database, but not a single-instance database",

@@ -108,7 +108,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		for name, a := range view.Deployments {
 			a.Allowed = trust.UnitPrivileges(record.Position, name)
 		}
-		view.DeclaredEnvironments = trust.Environments
+		view.DeclaredEnvironments, view.Expiries, view.RootExpiresAt = trust.Environments, trust.Expiries(), trust.RootExpiresAt()
 		viewHolders(view, record, trust)
 		list, err = trust.Reapprovals(v.config.Objects, outdatedPart(view, record.Position), options)
 	}

@@ -159,18 +159,21 @@ func verifyCommand(
 // to a recently accepted commit. A tag from another repository therefore cannot be replayed.
 func checkTaggedCommit(check *claimcheck.RequestCheck, unit string, commit signing.Hash) error {
 	head := check.Position.Commit
-	if !commit.IsZero() && !check.Revision(unit, commit).Tree.IsZero() || searchAncestors(check.Objects, head, commit, maxTagDepth) {
+	if !commit.IsZero() && !check.Revision(unit, commit).Tree.IsZero() || searchAncestors(check.Objects, head, maxTagDepth, commit) {
 		return nil
 	}
 	return fmt.Errorf("commit %s is not among the last %d accepted commits: tag an accepted commit, such as %s", commit.Short(), maxTagDepth, head.Short())
 }
 
-// searchAncestors reports whether the commit "wanted" is the commit "from" or an ancestor of it. It
+// searchAncestors reports whether each of the wanted commits is the commit "from" or an ancestor of it. It
 // searches at most "limit" commits, breadth first.
-func searchAncestors(src signing.Source, from, wanted signing.Hash, limit int) bool {
-	seen := map[signing.Hash]bool{from: true}
+func searchAncestors(src signing.Source, from signing.Hash, limit int, wanted ...signing.Hash) bool {
+	seen, missing := map[signing.Hash]bool{from: true}, map[signing.Hash]bool{}
+	for _, id := range wanted {
+		missing[id] = true
+	}
 	for open := []signing.Hash{from}; len(open) > 0; open = open[1:] {
-		if open[0] == wanted {
+		if delete(missing, open[0]); len(missing) == 0 {
 			return true
 		}
 		commit, err := signing.ReadCommit(src, open[0])

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
@@ -27,11 +28,9 @@ func (v *Verifier) Retirements(snapshot *cluster.Snapshot, retention cluster.Ret
 	for _, replica := range snapshot.Replicas() { // the agent looks up the commits of its containers
 		inUse.ids[replica.Revision] = true
 	}
-	for _, request := range snapshot.TagRequests() {
-		if request.Refused == "" && !errors.Is(claimcheck.CheckTagTime(request.SignedAt, v.config.Now(), cluster.ClockTolerance), claimcheck.ErrTagTooOld) {
-			inUse.addRequest(&record, &request)
-		}
-	}
+	inUse.addRequests(&record, slices.DeleteFunc(snapshot.TagRequests(), func(q cluster.TagRequest) bool {
+		return q.Refused != "" || errors.Is(claimcheck.CheckTagTime(q.SignedAt, v.config.Now(), cluster.ClockTolerance), claimcheck.ErrTagTooOld)
+	}))
 	if inUse.err != nil {
 		return nil, fmt.Errorf("find the git objects in use: %w", inUse.err)
 	}
@@ -166,7 +165,7 @@ func (s *objectSet) addTree(root signing.Hash) {
 // addRecentCommits adds the commits that a request tag may point to, and those that
 // verified.CommitsSince lists.
 func (s *objectSet) addRecentCommits(head signing.Hash, limit int) {
-	searchAncestors(s, head, signing.Hash{}, limit)
+	searchAncestors(s, head, limit, signing.Hash{})
 	for range limit {
 		commit, err := signing.ReadCommit(s, head)
 		if err != nil || len(commit.Parents) == 0 {
@@ -176,13 +175,15 @@ func (s *objectSet) addRecentCommits(head signing.Hash, limit int) {
 	}
 }
 
-// addRequest adds the objects that a node reads to verify a request tag.
-func (s *objectSet) addRequest(r *Record, request *cluster.TagRequest) {
-	tag, err := signing.DecodeTag(request.Content)
-	if err != nil {
-		return
-	}
-	searchAncestors(s, r.Position.Commit, tag.Object, maxTagDepth)
+// addRequests adds the objects that a node reads to verify request tags.
+func (s *objectSet) addRequests(r *Record, requests []cluster.TagRequest) {
 	check := claimcheck.RequestCheck{Objects: s, Position: r.Position, Revision: r.revision}
-	check.HasContentOf(request.Deployment, tag.Object, request.Revision)
+	var tagged []signing.Hash
+	for i := range requests {
+		if tag, err := signing.DecodeTag(requests[i].Content); err == nil {
+			tagged = append(tagged, tag.Object)
+			check.HasContentOf(requests[i].Deployment, tag.Object, requests[i].Revision)
+		}
+	}
+	searchAncestors(s, r.Position.Commit, maxTagDepth, tagged...)
 }

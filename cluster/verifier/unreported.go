@@ -69,11 +69,11 @@ func missingReports(reported map[reportKey]int, journal []JournalEntry) []cluste
 }
 
 // Misled describes the last claim, assignment or log that this node refused, for status output. It
-// returns "" if the node has no refusal from the last 24 hours.
-func (v *Verifier) Misled() string {
+// returns "" if the node has no refusal from the last 24 hours. The result isDate is set if only a timestamp was refused.
+func (v *Verifier) Misled() (text string, isDate bool) {
 	last := v.LastRefused()
-	if last == nil || v.config.Now().Sub(last.Time) > refusalDisplayPeriod {
-		return ""
+	if last == nil || v.config.Now().Sub(last.Time).Abs() > refusalDisplayPeriod {
+		return "", false
 	}
-	return fmt.Sprintf("%s (%s)", last.Event().Message, last.Time.Format(time.RFC3339))
+	return fmt.Sprintf("%s (%s)", last.Event().Message, last.Time.Format(time.RFC3339)), last.Reason == ReasonClock
 }

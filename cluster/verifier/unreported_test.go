@@ -82,7 +82,7 @@ func TestMisled(t *testing.T) {
 		refusalDisplayPeriod: "claim 4 refused (unsigned): no signature (2026-11-23T12:00:00Z)", refusalDisplayPeriod + 1: "",
 	} {
 		v.config.Now = func() time.Time { return at.Add(after) }
-		if got := v.Misled(); got != want {
+		if got, _ := v.Misled(); got != want {
 			t.Errorf("after %s: %q, want %q", after, got, want)
 		}
 	}

@@ -32,10 +32,11 @@ func TestExampleDeployments(t *testing.T) {
 		allow   string
 		secrets []string
 	}{
-		"admin":     {"allow:\n  - {deployment: admin, privileges: [\"network:databases\"]}\n", []string{"users"}},
-		"app":       {secrets: []string{"db_password"}},
-		"etcd":      {},
-		"wordpress": {secrets: []string{"db_password", "root_password"}},
+		"admin":       {"allow:\n  - {deployment: admin, privileges: [\"network:databases\"]}\n", []string{"users"}},
+		"app":         {secrets: []string{"db_password"}},
+		"etcd":        {},
+		"postgres-ha": {secrets: []string{"etcd_password", "api_password", "superuser_password", "replication_password", "app_password"}},
+		"wordpress":   {secrets: []string{"db_password", "root_password"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer

@@ -64,6 +64,8 @@ func (r *proxyRoute) applyTraefikOption(middleware, option string, options map[s
 		return r.limitBody(value)
 	case kind == "buffering":
 		return name == "memrequestbodybytes" || name == "memresponsebodybytes" || name == "retryexpression"
+	case option == "ratelimit.sourcecriterion.ipstrategy.ipv6subnet":
+		return value == "64" // the ingress counts an IPv6 /64 as one client
 	case option == "ratelimit.average":
 		return r.applyTraefikRateLimit(options)
 	case option == "redirectregex.regex":

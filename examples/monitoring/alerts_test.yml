@@ -279,3 +279,59 @@ tests:
             exp_annotations:
               summary: Node a has under 10% available memory.
               runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#nodememorylow
+
+  - interval: 1m
+    input_series:
+      - {series: 'jaco_backup_warning{job="jaco", node="a", deployment="shop", volume="data", kind="shrank"}', values: 1x90}
+    alert_rule_test:
+      - {alertname: JacoBackupWarning, eval_time: 4m}
+      - alertname: JacoBackupWarning
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, deployment: shop, volume: data, kind: shrank}
+            exp_annotations:
+              summary: The newest backup of shop/data has the warning shrank.
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupwarning
+
+  - interval: 1m
+    input_series:
+      - {series: 'jaco_backup_state{job="jaco", node="a", deployment="shop", volume="data", state="ok"}', values: 1x9 stale}
+      - {series: 'jaco_backup_state{job="jaco", node="a", deployment="removed", volume="data", state="ok"}', values: 1x9 stale}
+      - {series: 'jaco_data_unprotected{job="jaco", node="a", deployment="shop", volume="data"}', values: _x10 1x80}
+    alert_rule_test:
+      - {alertname: JacoBackupsEnded, eval_time: 20m}
+      - alertname: JacoBackupsEnded
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, deployment: shop, volume: data}
+            exp_annotations:
+              summary: shop/data is no longer backed up.
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupsended
+
+  - interval: 1m
+    input_series:
+      - {series: 'jaco_job_failed{job="jaco", node="a", deployment="shop", service="report"}', values: 1x90}
+      - {series: 'jaco_job_failed{job="jaco", node="a", deployment="shop", service="migrate"}', values: 0x90}
+    alert_rule_test:
+      - {alertname: JacoJobFailed, eval_time: 0m}
+      - alertname: JacoJobFailed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, deployment: shop, service: report}
+            exp_annotations:
+              summary: The last run of job shop/report failed.
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacojobfailed
+
+  - interval: 1m
+    input_series:
+      - {series: 'jaco_expires_timestamp_seconds{job="jaco", node="a", kind="signer", name="alice"}', values: 86400x90}
+      - {series: 'jaco_expires_timestamp_seconds{job="jaco", node="a", kind="signer", name="bob"}', values: 8640000x90}
+    alert_rule_test:
+      - {alertname: JacoExpiresSoon, eval_time: 59m}
+      - alertname: JacoExpiresSoon
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: signer, name: alice}
+            exp_annotations:
+              summary: The signer alice expires within 30 days, or has expired.
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacoexpiressoon

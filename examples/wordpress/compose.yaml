@@ -2,6 +2,7 @@
 # restoring it. ../README.md lists the secrets and the backup target that you must add.
 services:
   wordpress:
+    # A newer tag does not upgrade an existing site, whose files are in the volume. Update WordPress in its dashboard.
     image: wordpress:6.8-apache
     environment:
       WORDPRESS_DB_HOST: db

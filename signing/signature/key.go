@@ -49,6 +49,22 @@ func (k Key) SSHPublicKey() string {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(k.ssh)))
 }
 
+// ExpiresAt returns the time after which the key can no longer sign, or zero for never.
+func (k Key) ExpiresAt() (last time.Time) {
+	for _, part := range k.openpgp {
+		if part.expires.IsZero() {
+			return time.Time{}
+		}
+		if part.expires.After(last) {
+			last = part.expires
+		}
+	}
+	if k.ssh != nil {
+		return k.notAfter
+	}
+	return last
+}
+
 // Names reports whether a fingerprint from the revoked list in trust.yaml refers to this key. For
 // OpenPGP, the fingerprint of a signing subkey also matches, and case and spaces are ignored.
 func (k Key) Names(fingerprint string) bool {

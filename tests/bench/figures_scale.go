@@ -49,6 +49,11 @@ var scaleFigures = []figure{
 		parts: []string{"cpu-s/verify", "cpu-s/trace", "cpu-s/trace-young"}},
 	{name: "age-export-memory", directory: "tests/bench/age", ours: "Age", budget: 100, unit: "MiB/export", scale: 1, want: 1, suite: true, times: 1, once: true,
 		parts: []string{"MiB/export-node", "MiB/export-node-young"}},
+	// One run of the benchmark Tags yields these three figures: 3,000 commits and 1,000 used tags, against a tenth of both.
+	{name: "tags-push", directory: "tests/bench/age", ours: "Tags", unit: "cpu-s/push", against: "cpu-s/push-young", scale: 1, want: 2, suite: true, times: 1, once: true},
+	{name: "tags-push-waiting", directory: "tests/bench/age", ours: "Tags", unit: "cpu-s/push-waiting", against: "cpu-s/push-waiting-young", scale: 1, want: 2,
+		suite: true, times: 1, once: true},
+	{name: "tags-review", directory: "tests/bench/age", ours: "Tags", unit: "cpu-s/review", against: "cpu-s/review-young", scale: 1, want: 2, suite: true, times: 1, once: true},
 	{name: "token-entry", directory: "cmd/jacod/node", ours: "TokenEntry", budget: 10_000, unit: "bytes", scale: 1, want: 1, times: 1, once: true,
 		parts: []string{"bytes-checkpoint", "bytes-file"}},
 	// A join at 10,000 deployments, against a join at 1,000.

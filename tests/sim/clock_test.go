@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // TestLeaderWithWrongClock skews the leader's clock. Another node must take over, and the other
@@ -94,5 +96,37 @@ func TestWrongClockComesToLead(t *testing.T) {
 		}
 		p.settle()
 		p.blameless()
+	})
+}
+
+// TestClockJump gives one node a clock that is wrong by years, either while it runs or from its boot. After the correction, the
+// cluster must deploy a commit on all nodes, and show the right time for it.
+func TestClockJump(t *testing.T) {
+	const year = 366 * 24 * time.Hour
+	f := newFleet(t, extras{})
+	playSeeds(t, f, 5, 8, func(dice *rand.Rand) int { return 1 + 2*dice.IntN(2) }, func(p *player) {
+		p.at = 1
+		p.push(p.at)
+		p.until("the first commit was not deployed", func() bool { return p.differs() == "" })
+		m, skew := p.machines[p.dice.IntN(len(p.machines))], []time.Duration{year, year, -2 * year}[p.dice.IntN(3)]
+		boots := p.dice.IntN(2) == 0
+		p.say("%s: the clock is %s ahead; from its boot: %t", m.name, skew, boots)
+		if boots {
+			m.crash()
+		}
+		if m.skew.Store(int64(skew)); boots {
+			m.start()
+		}
+		p.pass(90 * time.Second)
+		p.repair()
+
+		p.at++
+		p.push(p.at)
+		p.until("the commit was not deployed", func() bool { return p.wrong() == "" })
+		for _, n := range m.node.Load().Status().Nodes {
+			if n.State != cluster.NodeReady {
+				p.fail("node %s is %s: %s", n.Name, n.State, n.Reason)
+			}
+		}
 	})
 }

@@ -20,8 +20,9 @@ type promises struct {
 
 // plannedBackup is the backup that a plan named for a restore.
 type plannedBackup struct {
-	at     time.Time // zero if the plan knew no matching backup
-	latest bool      // the plan allows a later backup
+	unverified bool      // the plan named a backup whose verification had not finished, so a later one needs none either
+	at         time.Time // zero if the plan knew no matching backup
+	latest     bool      // the plan allows a later backup
 	// verified is the newest backup that status showed as verified at the time of the plan.
 	verified time.Time
 	// made is the time of the plan.
@@ -74,6 +75,7 @@ func (d *dataRun) expect(c composeFile, plan planOutput) {
 				d.t.Fatal(err)
 			}
 			planned.at, planned.latest = at, planned.latest || strings.Contains(warning, "the line also matches later backups")
+			planned.unverified = strings.Contains(warning, "whose verification has not finished")
 			p.backups[match[1]] = planned
 		} else if unknownBackup.MatchString(warning) && p.live.Restored {
 			p.backups[p.live.Engine] = planned
@@ -106,7 +108,7 @@ func (d *dataRun) checkRestoredBackup(into place, b *savedBackup) {
 	case planned.at.Equal(b.At.Truncate(time.Second)):
 		d.count(eventPlannedBackup)
 	case planned.at.IsZero():
-	case planned.latest && b.At.After(planned.at) && resultWasUnknown:
+	case planned.latest && b.At.After(planned.at) && (resultWasUnknown || planned.unverified):
 		planned.at = b.At.Truncate(time.Second) // a recovery may repeat this restore
 		d.promised.backups[into.volume] = planned
 	default:

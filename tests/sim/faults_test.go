@@ -108,7 +108,8 @@ func cloned(p *player, m, _ *machine) {
 }
 
 func wrongClock(p *player, m, _ *machine) {
-	skew := []time.Duration{-time.Hour, -10 * time.Minute, -time.Minute, time.Minute, 10 * time.Minute, time.Hour}[p.dice.IntN(6)]
+	const year = 366 * 24 * time.Hour
+	skew := []time.Duration{-year, -time.Hour, -10 * time.Minute, -time.Minute, time.Minute, 10 * time.Minute, time.Hour, year}[p.dice.IntN(8)]
 	p.say("%s: the clock is %s ahead", m.name, skew)
 	m.skew.Store(int64(skew))
 }

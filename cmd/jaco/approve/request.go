@@ -71,8 +71,10 @@ func (q *request) restart(st *status.Status, d *status.Deployment) (preparedRequ
 	}
 	return preparedRequest{
 		title: "Restart of " + name,
-		notes: []string{fmt.Sprintf("A rolling update replaces %d %s with the same image and settings.",
-			s.Desired, cluster.OneOrMany(s.Desired, "replica", "replicas"))},
+		notes: []string{
+			fmt.Sprintf("An update replaces %d %s with the same image and settings.", s.Desired, cluster.OneOrMany(s.Desired, "replica", "replicas")),
+			"A replica with a volume or a fixed host port is down until its replacement is ready.",
+		},
 		question: "Restart " + name + "?",
 		tag:      reviewTag{message: "Restart " + name},
 	}, nil
@@ -132,6 +134,7 @@ func commandRequest(subject string, c signing.Command, revision string) prepared
 		notes: []string{
 			"A new container with the service's secrets and data runs this once, for at most " + c.Timeout.String() + ":",
 			"  " + c.Line,
+			"The volumes of a running service are read-only, unless they have x-jaco-shared.",
 			"The status and the audit log show the command.",
 		},
 		question: "Run the command in " + subject + "?",

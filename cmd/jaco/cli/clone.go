@@ -18,8 +18,8 @@ type Clone struct {
 	Dir     string
 	stderr  io.Writer // receives git's messages
 	fetched bool
-	// tagsFetched is set once FetchApprovals has succeeded, and fetchProblem if it has failed.
-	tagsFetched  bool
+	// remoteTags is set once FetchApprovals has succeeded, and fetchProblem if it has failed.
+	remoteTags   tagList
 	fetchProblem string
 	objects      map[signing.Hash]signing.Object // cache for Object
 }

@@ -3,49 +3,114 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// fetchedApprovals holds a copy of origin's approval tags. A plain fetch misses the tags of deleted branches, and
-// refs/tags/ may have tags that origin lacks.
-const fetchedApprovals = "refs/jaco/approve/"
+const (
+	approvalRefs = "refs/tags/approve/"
+	// fetchedApprovals holds those approval tags of origin that approvalRefs lacks. A plain fetch misses the tags of
+	// deleted branches.
+	fetchedApprovals = "refs/jaco/approve/"
+)
+
+// tagList maps the names of approval tags, without "approve/", to their objects.
+type tagList map[string]signing.Hash
+
+// listTags runs a git command that prints an object and a ref on each line, and returns the refs below a prefix.
+func (c *Clone) listTags(ctx context.Context, prefix string, arguments ...string) (tagList, error) {
+	out, err := c.Output(ctx, arguments...)
+	tags := tagList{}
+	for line := range strings.Lines(out) {
+		hash, ref, _ := strings.Cut(strings.TrimSpace(line), "\t")
+		if name, found := strings.CutPrefix(ref, prefix); found {
+			tags[name], _ = signing.ParseHash(hash) // git prints full hashes
+		}
+	}
+	return tags, err
+}
+
+func (c *Clone) localTags(ctx context.Context, prefix string) (tagList, error) {
+	return c.listTags(ctx, prefix, "for-each-ref", "--format=%(objectname)%09%(refname)", prefix)
+}
 
 // FetchApprovals fetches origin's approval tags and, unless it is "", a branch. A failure only makes predictions uncertain.
 func (c *Clone) FetchApprovals(ctx context.Context, branch string) {
-	arguments := []string{
-		"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--prune", "--no-prune-tags", "origin", "+refs/tags/approve/*:" + fetchedApprovals + "*",
+	remote, err := c.listTags(ctx, approvalRefs, "ls-remote", "--tags", "--refs", "origin")
+	if err == nil {
+		err = c.fetchMissing(ctx, remote, branch)
 	}
-	if branch != "" {
-		arguments = append(arguments, "+refs/heads/"+branch+":refs/remotes/origin/"+branch)
-	}
-	_, err := c.Output(ctx, arguments...)
-	if c.tagsFetched = err == nil; err != nil {
+	if c.remoteTags = remote; err != nil {
+		c.remoteTags = nil
 		c.fetchProblem, _, _ = strings.Cut("this clone may be out of date: "+err.Error(), "\n")
 	}
 }
 
+// fetchMissing fetches a branch and the remote tags that the clone lacks, and deletes the fetched tags that origin has deleted.
+// A ref for every tag would cost more than the rest of a review.
+func (c *Clone) fetchMissing(ctx context.Context, remote tagList, branch string) error {
+	own, ownErr := c.localTags(ctx, approvalRefs)
+	fetched, fetchedErr := c.localTags(ctx, fetchedApprovals)
+	if err := errors.Join(ownErr, fetchedErr); err != nil {
+		return err
+	}
+	var deletions, refspecs strings.Builder
+	for name, id := range fetched {
+		if remote[name] != id {
+			fmt.Fprintf(&deletions, "delete %s%s\n", fetchedApprovals, name)
+		}
+	}
+	for name, id := range remote {
+		if own[name] != id && fetched[name] != id {
+			fmt.Fprintf(&refspecs, "+%s%s:%s%[2]s\n", approvalRefs, name, fetchedApprovals)
+		}
+	}
+	if branch != "" {
+		fmt.Fprintf(&refspecs, "+refs/heads/%s:refs/remotes/origin/%[1]s\n", branch)
+	}
+	if err := localgit.Feed(ctx, c.Dir, deletions.String(), "update-ref", "--stdin"); err != nil {
+		return err
+	}
+	return localgit.Feed(ctx, c.Dir, refspecs.String(), "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-prune", "--stdin", "origin")
+}
+
 // ApprovalTags returns the approval tags that a node would read, and the reason why some may be missing.
 func (c *Clone) ApprovalTags(ctx context.Context) (ids []signing.Hash, doubt string, err error) {
-	arguments := []string{"for-each-ref", "--format=%(objectname) %(refname:lstrip=2) %(tag)", fetchedApprovals}
-	if !c.tagsFetched {
-		arguments = append(arguments, "refs/tags/approve/")
+	lists := []tagList{c.remoteTags}
+	if c.remoteTags == nil { // approvalRefs may have tags that origin lacks, so it is only the second choice
+		own, ownErr := c.localTags(ctx, approvalRefs)
+		fetched, fetchedErr := c.localTags(ctx, fetchedApprovals)
+		lists, err = []tagList{fetched, own}, errors.Join(ownErr, fetchedErr)
 	}
-	out, err := c.Output(ctx, arguments...)
-	for line := range strings.Lines(out) {
-		// Nodes ignore a tag whose signed name differs from its ref. A lightweight tag has no such name.
-		if words := strings.Fields(line); len(words) == 3 && words[1] == words[2] {
-			id, _ := signing.ParseHash(words[0]) // git prints full hashes
-			ids = append(ids, id)
+	for _, tags := range lists {
+		for _, name := range slices.Sorted(maps.Keys(tags)) {
+			if c.isNamed(tags[name], "approve/"+name) {
+				ids = append(ids, tags[name])
+			}
 		}
 	}
 	return ids, c.fetchProblem, err
+}
+
+// isNamed reports whether an object is a tag with the given signed name. Nodes ignore a tag whose ref has another name.
+func (c *Clone) isNamed(id signing.Hash, name string) bool {
+	object, err := c.Object(id)
+	if err != nil || object.Type != signing.TagObject {
+		return false
+	}
+	tag, err := signing.DecodeTag(object.Data)
+	return err == nil && tag.Name == name
 }
 
 // ConfiguredKey returns the fingerprint of the key with which git signs tags, or "" if the configuration does not show it.

@@ -11,7 +11,7 @@ import (
 // Reasons why SetImage cannot edit an image.
 var (
 	ErrImageVariable = errors.New("the image has a variable; to pin it in images.env, add `x-jaco-update: {tag: manual}`")
-	ErrImageShared   = errors.New("the image comes from a YAML anchor or alias")
+	ErrImageShared   = errors.New("the image comes from a YAML anchor or alias; give the service its own image line")
 )
 
 // SetImage replaces the image of a service in a compose file, and changes nothing else.

@@ -24,7 +24,21 @@ func command(ctx context.Context, dir string, args ...string) *exec.Cmd {
 
 // Output runs a git command and returns its standard output. An error includes git's messages.
 func Output(ctx context.Context, dir string, args ...string) (string, error) {
+	return output(command(ctx, dir, args...), args[0])
+}
+
+// Feed runs a git command with the given standard input. It does nothing if the input is empty.
+func Feed(ctx context.Context, dir, input string, args ...string) error {
+	if input == "" {
+		return nil
+	}
 	cmd := command(ctx, dir, args...)
+	cmd.Stdin = strings.NewReader(input)
+	_, err := output(cmd, args[0])
+	return err
+}
+
+func output(cmd *exec.Cmd, name string) (string, error) {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -32,7 +46,7 @@ func Output(ctx context.Context, dir string, args ...string) (string, error) {
 		return "", errors.New("git must be installed to read a clone")
 	}
 	if err != nil {
-		return "", fmt.Errorf("git %s: %w: %s", args[0], err, strings.TrimSpace(stderr.String()))
+		return "", fmt.Errorf("git %s: %w: %s", name, err, strings.TrimSpace(stderr.String()))
 	}
 	return string(out), nil
 }

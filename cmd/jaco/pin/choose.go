@@ -85,7 +85,7 @@ func (c *chooser) hasNewTag(s *site) bool {
 }
 
 // runningDigests returns the digests with which the site's reference runs, each with one place. The result is empty for a new
-// service or tag.
+// deployment or tag.
 func (c *chooser) runningDigests(s *site) (map[string]string, error) {
 	running := map[string]string{}
 	for _, u := range s.users {
@@ -94,12 +94,18 @@ func (c *chooser) runningDigests(s *site) (map[string]string, error) {
 		if isElsewhere {
 			return nil, fmt.Errorf("%s is not on this cluster, and may run another image; %s", u.draft, newestAdvice)
 		}
-		if service == nil {
+		if d == nil {
 			continue
 		}
-		replicas := lastReplicas(service, s.reference)
-		if len(replicas) == 0 && service.Image == s.reference && u.writesData {
-			return nil, fmt.Errorf("no replica of %s shows which image has written its data; %s", u.draft, newestAdvice)
+		var replicas []status.Replica
+		if service != nil {
+			replicas = lastReplicas(service, s.reference)
+			if len(replicas) == 0 && service.Image == s.reference && u.writesData {
+				return nil, fmt.Errorf("no replica of %s shows which image has written its data; %s", u.draft, newestAdvice)
+			}
+		}
+		for i := 0; i < len(d.Services) && len(replicas) == 0; i++ { // a job that has not run yet must fit the other services
+			replicas = lastReplicas(&d.Services[i], s.reference)
 		}
 		for _, r := range replicas {
 			if r.RegistryDigest() == "" {

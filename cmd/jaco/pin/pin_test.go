@@ -145,6 +145,28 @@ func TestPinFollowsAChangedTag(t *testing.T) {
 	c.wantFile(composeFile, pinnedWeb(next))
 }
 
+func TestPinNeverUpdatesAPinnedImage(t *testing.T) {
+	c := newClone(t, "")
+	pinned := c.publish("stable")
+	c.write(composeFile, "services: {web: {image: \"IMAGE:stable@"+pinned+"\"}}\n")
+	c.runs("n1", "stable@"+pinned, pinned)
+	c.publish("stable")
+	before := c.files()
+	if err := c.pin("already pinned"); err != nil || !maps.Equal(c.files(), before) {
+		t.Errorf("got %v, and the files %q", err, c.files())
+	}
+}
+
+func TestPinGivesANewServiceTheImageOfTheOthers(t *testing.T) {
+	c := newClone(t, "services:\n  web: {image: \"IMAGE:stable\"}\n  report: {image: \"IMAGE:stable\"}\n")
+	running := c.publish("stable")
+	c.runs("n1", "stable", running)
+	c.publish("stable")
+	if err := c.pin("the tag has moved"); err != nil || strings.Count(c.files()[composeFile], running) != 2 {
+		t.Errorf("got %v, and the file:\n%s", err, c.files()[composeFile])
+	}
+}
+
 func TestPinRefusesToGuess(t *testing.T) {
 	for want, arrange := range map[string]func(*clone){
 		"it runs several images": func(c *clone) {

@@ -270,7 +270,7 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 	}
 	for _, n := range st.Nodes {
 		if t.Deployment == "" && n.Drain != nil && !n.Drain.Done {
-			pending.add("node "+n.Name+" is "+n.Drain.Text(), fmt.Sprintf("node %s to be drained: %d left to move or finish", n.Name, n.Drain.Moving))
+			pending.add("node "+n.Name+" is "+n.Drain.Text(), drainWait(&n))
 		}
 	}
 	if outcome := pending.outcome(); !outcome.done {
@@ -441,4 +441,12 @@ func upgradingNodes(st *status.Status) []status.Node {
 		}
 	}
 	return nodes
+}
+
+// drainWait describes what the drain of a node waits for.
+func drainWait(n *status.Node) string {
+	if n.Drain.Moving == 0 {
+		return "a majority without node " + n.Name + ": it is needed by " + strings.Join(n.Drain.NeededBy, ", ")
+	}
+	return fmt.Sprintf("node %s to be drained: %d left to move or finish", n.Name, n.Drain.Moving)
 }

@@ -1,6 +1,7 @@
 package stackimport
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -97,12 +98,28 @@ func (f *importedFleet) shareNetworks() {
 			}
 		}
 		for _, u := range users[name] {
+			if hasOtherDriver {
+				u.reportStaticAddresses(name, u.deployment.failf)
+			} else if f.Host == nil && bool(u.deployment.model.Networks[u.key].External) { // the driver is unknown
+				u.reportStaticAddresses(name, u.deployment.lossf)
+			}
 			if (local || n.declared) && !bool(u.deployment.model.Networks[u.key].External) {
 				u.deployment.override.Networks[u.key] = replace[existing]{existing{External: true, Name: name}}
 			}
 		}
 		if local {
 			f.todo = append(f.todo, "network "+name+" stays a Docker network of this node, so JACO neither creates it nor extends it to other nodes")
+		}
+	}
+}
+
+// reportStaticAddresses reports the static addresses on a network such as a macvlan network. Clients in the
+// LAN need that address, and cannot use the service's name instead.
+func (u networkUse) reportStaticAddresses(network string, reportf func(string, ...any)) {
+	for _, service := range u.deployment.services() {
+		if at := service.Networks[u.key]; at != nil && at.Ipv4Address+at.Ipv6Address != "" {
+			reportf("service %s has the address %s on network %s, but JACO cannot assign a static address; "+
+				"keep the stack under Compose, or publish ports on the host instead", service.Name, cmp.Or(at.Ipv4Address, at.Ipv6Address), network)
 		}
 	}
 }

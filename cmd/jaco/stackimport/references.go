@@ -97,7 +97,9 @@ func (d *deployment) reportReferences(service string, old, kept map[hostName]boo
 		isContainer := slices.ContainsFunc(containers, func(name string) bool { return strings.EqualFold(name, word) })
 		runsDocker := slices.ContainsFunc(r.texts[field], func(text string) bool { return strings.Contains(text, "docker ") })
 		isLost := resolves(old, word) && !resolves(kept, word)
+		isOnlyWord := strings.HasPrefix(field, "label ") && !strings.Contains(strings.Join(r.texts[field], " "), ":")
 		switch {
+		case isOnlyWord && slices.Contains(d.replaced, service): // such as the heading in a dashboard
 		case isLost && slices.Contains(d.replaced, service):
 			d.lossf("%s has the name %s in %s, but the ingress replaces that container; call the target service directly, or import with --keep-proxy", r.description, word, field)
 		case isLost:

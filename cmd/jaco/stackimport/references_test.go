@@ -152,7 +152,7 @@ func TestReplacedProxyLosesItsName(t *testing.T) {
 	files := map[string]string{
 		"proxy/compose.yaml": "services: {traefik: {image: 'traefik:v3', command: [--providers.docker, '--entrypoints.web.address=:80'], ports: ['80:80']}}" + onEdge,
 		"site/compose.yaml": "services: {site: {image: site, expose: [80], environment: {LOGS: /var/log/traefik}, " +
-			"labels: {traefik.http.routers.site.rule: 'Host(`site.example.com`)'}}}" + onEdge,
+			"labels: {homepage.group: traefik, traefik.http.routers.site.rule: 'Host(`site.example.com`)'}}}" + onEdge,
 	}
 	const always = "the proxy's name traefik no longer resolves"
 	importStackSet(t, files, nil).wantLosses(always)

@@ -83,6 +83,7 @@ func (f *importedFleet) translateRoutes() {
 		}
 		for _, d := range f.deployments {
 			reader.fixDefaultRules(d)
+			d.reportSwarmRoutes(in, rules)
 		}
 		if in.Traefik != nil && strings.Contains(in.Traefik.Static["providers.docker.constraints"], labelProject) {
 			f.losses = append(f.losses, Loss{Domain: "*", Text: "Traefik's constraints read the label " + labelProject + ", which changes; use another label"})
@@ -97,6 +98,39 @@ func (f *importedFleet) translateRoutes() {
 	f.losses = slices.Concat(f.losses, routeLosses(routes), proxies[0].losses(in.Traefik, routes))
 	f.todo = slices.Concat(f.todo, traefikTodo(in.Traefik), unusedDrops(f.DropMiddlewares, routes))
 	f.acme = proxies[0].acmeAccount(in)
+}
+
+// reportSwarmRoutes records the domains that a kept proxy finds only through Swarm services, which the cutover removes.
+func (d *deployment) reportSwarmRoutes(host *proxyimport.Deployment, rules *proxyimport.Rules) {
+	addressesOf := func(service types.ServiceConfig) []string {
+		only := *host
+		only.Services = []proxyimport.Service{proxied(d.stack, &service)}
+		return proxyimport.Addresses(&only, rules)
+	}
+	for _, service := range d.services() {
+		lost := addressesOf(service)
+		if readsContainers(host.Traefik) {
+			service.Deploy = nil
+			kept := addressesOf(service)
+			lost = slices.DeleteFunc(lost, func(address string) bool { return slices.Contains(kept, address) })
+		}
+		for _, address := range lost {
+			d.losses = append(d.losses, Loss{Deployment: d.name, Domain: address, Text: fmt.Sprintf(
+				"the kept proxy finds service %s only in Swarm; move its deploy.labels to labels and let the proxy read Docker's containers, "+
+					"or import all stacks without --keep-proxy", service.Name)})
+		}
+	}
+}
+
+// readsContainers reports whether a proxy reads the labels of containers, and not only those of Swarm services. It may be nil.
+func readsContainers(proxy *proxyimport.Traefik) bool {
+	if proxy == nil {
+		return true
+	}
+	uses := func(provider string) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(proxy.Static)), func(key string) bool { return strings.HasPrefix(key, "providers."+provider) })
+	}
+	return proxy.Static["providers.docker.swarmmode"] != "true" && (uses("docker") || !uses("swarm"))
 }
 
 // reasonToKeepProxy returns why routes must not replace the proxy, or "". The parameter user names a container

@@ -313,3 +313,36 @@ func TestAddressesIncludeRedirectsAndPaths(t *testing.T) {
 		t.Errorf("addresses %q, want %q:\n%s", result.Addresses, want, text)
 	}
 }
+
+func TestKeptProxyLosesSwarmServices(t *testing.T) {
+	const rule = "labels: {traefik.http.routers.shop.rule: 'Host(`shop.example.com`)'}"
+	for _, tc := range []struct {
+		provider, service string
+		isLost            bool
+	}{
+		{"--providers.swarm", "deploy: {" + rule + "}", true},
+		{"--providers.swarm", rule, true},
+		{"--providers.docker.swarmMode=true", rule, true},
+		{"--providers.docker", "labels: {traefik.docker.network: edge}, deploy: {" + rule + "}", true},
+		{"--providers.docker", rule, false},
+	} {
+		result, text := importHost(t, map[string]string{
+			"proxy/compose.yaml": strings.Replace(proxyFiles(""), "--providers.docker", tc.provider, 1),
+			"shop/compose.yaml":  "networks: {default: {name: edge, external: true}}\nservices:\n  web: {image: web, " + tc.service + "}\n",
+		}, Options{KeepProxy: true})
+		if lost := lostDomains(result); slices.Contains(lost, "shop.example.com") != tc.isLost {
+			t.Errorf("%+v: the lost domains are %q:\n%s", tc, lost, text)
+		}
+	}
+}
+
+func TestStaticAddressInTheLANIsReported(t *testing.T) {
+	for driver, want := range map[string]bool{"driver: macvlan": true, "driver: bridge": false, "external: true": true} {
+		_, text := importHost(t, map[string]string{
+			"dns/compose.yaml": "services: {dns: {image: dns, networks: {lan: {ipv4_address: 192.0.2.53}}}}\nnetworks: {lan: {" + driver + "}}\n",
+		}, Options{})
+		if strings.Contains(text, "JACO cannot assign a static address") != want {
+			t.Errorf("%s:\n%s", driver, text)
+		}
+	}
+}

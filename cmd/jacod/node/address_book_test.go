@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 )
 
 // TestRaftConnectionFollowsTheServer dials a server at an address that it has left, and then gives that address to
@@ -14,10 +15,10 @@ func TestRaftConnectionFollowsTheServer(t *testing.T) {
 	const old = "127.0.0.1:1" // never dialed
 	m := newSignedFleet(t, onlyAlice).member()
 	owner := m.info.Node
-	dialer := raftDialer{
-		servers: func() []consensus.Server { return []consensus.Server{{Name: owner, Address: old}} },
-		members: m.knownMembers, dial: m.machine.Dial,
-		config: func(node string) *tls.Config {
+	dialer := address.RaftDialer{
+		Servers: func() []consensus.Server { return []consensus.Server{{Name: owner, Address: old}} },
+		Members: m.knownMembers, DialTCP: m.machine.Dial,
+		Config: func(node string) *tls.Config {
 			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.memberName)
 		},
 	}

@@ -11,40 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
-
-func TestFindAddressChange(t *testing.T) {
-	const unchanged, lost = "unchanged", "invalid AddrPort"
-	known := netip.MustParseAddrPort("10.0.0.5:7000")
-	for _, test := range []struct {
-		name, advertise, here, want string
-		behindNAT, follow           bool
-	}{
-		{name: "the same", here: "10.0.0.5", want: unchanged},
-		{name: "an additional address", here: "10.0.0.1 10.0.0.5", want: unchanged},
-		{name: "behind NAT", advertise: "10.0.0.5", here: "192.168.0.2", behindNAT: true, want: unchanged},
-		{name: "behind NAT, without a setting", here: "192.168.0.2", behindNAT: true, want: unchanged},
-		{name: "a new lease", here: "10.0.0.6", want: "10.0.0.6:7000", follow: true},
-		{name: "a new setting", advertise: "10.0.0.7", here: "10.0.0.5", want: "10.0.0.7:7000", follow: true},
-		{name: "an outdated setting", advertise: "10.0.0.5", here: "10.0.0.6", want: "10.0.0.6:7000"},
-		{name: "only a public address", here: "192.0.2.1", want: lost},
-	} {
-		settings := config.Default("n1")
-		settings.AdvertiseAddress, settings.FollowAddress = test.advertise, true
-		var here []host.Address
-		for address := range strings.FieldsSeq(test.here) {
-			here = append(here, host.Address{Interface: "eth0", Address: netip.MustParseAddr(address)})
-		}
-		got, follow := unchanged, false
-		if change := findAddressChange(settings, known, !test.behindNAT, here); change != nil {
-			got, follow = change.New.String(), change.Follow
-		}
-		if got != test.want || follow != test.follow {
-			t.Errorf("%s: %s, follow %t; want %s, %t", test.name, got, follow, test.want, test.follow)
-		}
-	}
-}
 
 // TestAddressChange restarts a cluster's only node with another address, and follows the advice. It then repeats the
 // change with follow_address, and with an address that the command names.
@@ -104,12 +73,12 @@ func TestCloneDoesNotTakeTheAddress(t *testing.T) {
 	before, _ := m.state.Read().Node(m.info.Node)
 	settings := config.Default(m.info.Node)
 	settings.FollowAddress = true
-	report := findAddressChange(settings, netip.MustParseAddrPort(before.Address), true, []host.Address{{Interface: "eth0", Address: netip.MustParseAddr("10.0.0.6")}})
-	m.term.Load().handleAddressChange(t.Context(), m.info.Node, *report)
+	report := address.FindChange(settings, netip.MustParseAddrPort(before.Address), true, []host.Address{{Interface: "eth0", Address: netip.MustParseAddr("10.0.0.6")}})
+	m.addresses.HandleChange(t.Context(), &m.term.Load().addresses, m.info.Node, *report)
 	if after, _ := m.state.Read().Node(m.info.Node); after.Address != before.Address {
 		t.Errorf("the node has moved to %s", after.Address)
 	}
-	pending := m.term.Load().addresses.pending(m.state.Read(), time.Now())[m.info.Node]
+	pending := m.term.Load().addresses.Pending(m.state.Read(), time.Now())[m.info.Node]
 	if warning := status.DescribeAddressChange(m.info.Node, pending); !strings.Contains(warning, "two machines") || !strings.Contains(warning, "10.0.0.6") {
 		t.Errorf("the warning is %q", warning)
 	}

@@ -80,7 +80,7 @@ func (i *isolation) set(alone bool) {
 // prepareAlone reports whether no leader can exist, and this node may act on its own state. After a restart, it
 // first loads the state that the node had before.
 func (m *member) prepareAlone(ctx context.Context) (bool, error) {
-	if m.addressChange.Load() != nil || mayHaveQuorum(ctx, m.machine.Dial, m.info.Node, m.consensus.Servers()) {
+	if m.addresses.Change() != nil || mayHaveQuorum(ctx, m.machine.Dial, m.info.Node, m.consensus.Servers()) {
 		return false, nil
 	}
 	if !m.isCurrent() {

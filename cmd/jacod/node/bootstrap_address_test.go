@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	nodeaddress "github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -47,7 +48,7 @@ func (r *testRoutes) newNode(t *testing.T, name string, interfaces ...string) *t
 
 // at returns the node's control port at an address.
 func (n *testNode) at(address string) string {
-	return controlAddress(n.config, netip.MustParseAddr(address)).String()
+	return nodeaddress.ControlPort(n.config, netip.MustParseAddr(address)).String()
 }
 
 func (n *testNode) initWith(t *testing.T, address string) (*rpc.InitResult, error) {
@@ -65,20 +66,6 @@ func wantRefusal(t *testing.T, err error, parts ...string) {
 			t.Fatalf("got the error %v, want one with %q", err, part)
 		}
 	}
-}
-
-func TestScriptGetsFirstPrivateAddress(t *testing.T) {
-	choose := func(eth0, eth1 string) (netip.Addr, error) {
-		return addressChooser{here: []host.Address{
-			{Interface: "eth1", Address: netip.MustParseAddr(eth1)},
-			{Interface: "eth0", Address: netip.MustParseAddr(eth0)},
-		}}.choose("")
-	}
-	if address, err := choose("192.168.1.5", "10.0.0.5"); err != nil || address.String() != "192.168.1.5" {
-		t.Errorf("got the address %s: %v", address, err)
-	}
-	_, err := choose("203.0.113.1", "198.51.100.1")
-	wantRefusal(t, err, "--advertise-address 203.0.113.1")
 }
 
 func TestInitKeepsAddressBehindNAT(t *testing.T) {
@@ -99,7 +86,9 @@ func TestInitKeepsAddressBehindNAT(t *testing.T) {
 	if address := n.waitLeader(t).Nodes[0].Address; address != n.at("203.0.113.1") {
 		t.Errorf("after a restart, the address is %s", address)
 	}
-	if change, err := n.daemon.member.Load().checkAddress(nil); change != nil || err != nil {
+	saved := n.daemon.member.Load().saved.Load()
+	here, err := n.daemon.machine.Addresses()
+	if change := nodeaddress.FindChange(n.config, netip.MustParseAddrPort(saved.Address), saved.LocalAddress, here); change != nil || err != nil {
 		t.Errorf("the node reports an address change: %+v, %v", change, err)
 	}
 	if input := PreflightInput(n.config, n.daemon.machine.Addresses); !input.Here || len(input.Public) != 1 {

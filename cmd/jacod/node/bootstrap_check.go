@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	nodeaddress "github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
@@ -69,14 +70,14 @@ func probeWithToken(ctx context.Context, config config.Config, token rpc.Token, 
 		met.Warnings = []string{"the connection back to this machine was not tested: " + portErr.Error()}
 		return nil
 	}
-	chooser, err := newAddressChooser(config, host.Addresses, rpc.AddressChoice{Command: "jaco bootstrap join --server " + met.Address + " --token-file -"})
+	chooser, err := nodeaddress.NewChooser(config, host.Addresses, rpc.AddressChoice{Command: "jaco bootstrap join --server " + met.Address + " --token-file -"})
 	if err != nil {
 		return err
 	}
-	if met.Advertised, err = chooser.choose(hello.Way.Seen); err != nil {
+	if met.Advertised, err = chooser.Choose(hello.Way.Seen); err != nil {
 		return err
 	}
-	paths.address = controlAddress(config, met.Advertised)
+	paths.address = nodeaddress.ControlPort(config, met.Advertised)
 	met.Warnings, met.PathProblem = paths.run(ctx, hello.Way)
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	nodeaddress "github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
@@ -44,11 +45,11 @@ func (d *Node) Init(ctx context.Context, request *rpc.InitRequest) (*rpc.InitRes
 // changes are undone.
 func (g *genesis) run(ctx context.Context) (awaitExit func() error, err error) {
 	d := g.daemon
-	chooser, err := newAddressChooser(d.config, d.machine.Addresses, g.request.Address)
+	chooser, err := nodeaddress.NewChooser(d.config, d.machine.Addresses, g.request.Address)
 	if err != nil {
 		return nil, err
 	}
-	address, err := chooser.choose("")
+	address, err := chooser.Choose("")
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func (g *genesis) run(ctx context.Context) (awaitExit func() error, err error) {
 		stop()
 		return nil, errors.Join(err, awaitExit())
 	}
-	g.result.Lines = slices.Concat(g.result.Lines, chooser.describe(address), notes)
+	g.result.Lines = slices.Concat(g.result.Lines, chooser.Describe(address), notes)
 	d.attach(m)
 	return awaitExit, nil
 }

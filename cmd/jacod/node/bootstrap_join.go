@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	nodeaddress "github.com/jaco-sh/jaco/cmd/jacod/node/address"
 )
 
 const (
@@ -32,7 +33,7 @@ func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest)
 		if err := d.control.Absent(); err != nil {
 			return nil, err
 		}
-		return d.member.Load().addresses.rejoin(ctx, request.Server, request.Address.Address)
+		return d.member.Load().addresses.Rejoin(ctx, request.Server, request.Address.Address)
 	}
 	if err := d.checkNoCluster(); err != nil {
 		return nil, err
@@ -115,7 +116,7 @@ func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, res
 // checkJoin contacts the cluster, chooses this node's address, and tests the connections in both
 // directions. It returns notes for the operator, and does not use up the token.
 func (d *Node) checkJoin(ctx context.Context, client *rpc.JoinClient, request *rpc.JoinClusterRequest) (hello *rpc.HelloResult, address netip.Addr, notes []string, err error) {
-	chooser, err := newAddressChooser(d.config, d.machine.Addresses, request.Address)
+	chooser, err := nodeaddress.NewChooser(d.config, d.machine.Addresses, request.Address)
 	if err != nil {
 		return nil, address, nil, err
 	}
@@ -128,19 +129,19 @@ func (d *Node) checkJoin(ctx context.Context, client *rpc.JoinClient, request *r
 	if hello, err = client.Hello(ctx, request.Token); err != nil {
 		return nil, address, nil, err
 	}
-	if address, err = chooser.choose(hello.Way.Seen); err != nil {
+	if address, err = chooser.Choose(hello.Way.Seen); err != nil {
 		return nil, address, nil, err
 	}
 	warnings, err := pathCheck{
 		server: request.Server, token: request.Token, dial: d.machine.Dial, clock: d.clock,
-		name: d.config.Name, address: controlAddress(d.config, address), greeting: greeting,
+		name: d.config.Name, address: nodeaddress.ControlPort(d.config, address), greeting: greeting,
 	}.run(ctx, hello.Way)
 	if isInbound(err) {
-		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.retryAdvice(address))
+		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.RetryAdvice(address))
 	} else if _, outbound := errors.AsType[*outboundError](err); outbound {
-		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.repeatAdvice())
+		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.RepeatAdvice())
 	}
-	notes = chooser.describe(address)
+	notes = chooser.Describe(address)
 	for _, warning := range warnings {
 		notes = append(notes, "Warning (server): "+warning)
 	}

@@ -141,9 +141,12 @@ func TestDataOf813dd17(t *testing.T) {
 			t.Errorf("%s: cluster %+v, want %+v", opening, got.Cluster, want.Cluster)
 		}
 		got.Sync.FetchedAt = want.Sync.FetchedAt // no sync runs in this test
-		// Newer versions add lists, and the image of each replica.
+		// Newer versions add lists, the revision of each service, and the image of each replica.
 		codes := cmpopts.IgnoreTypes(status.Code(""))
-		added := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(status.Replica{}, "Image"), cmpopts.IgnoreFields(status.Deployment{}, "Problems"), codes}
+		added := cmp.Options{
+			cmpopts.EquateEmpty(), codes, cmpopts.IgnoreFields(status.Deployment{}, "Problems"),
+			cmpopts.IgnoreFields(status.Service{}, "Revision"), cmpopts.IgnoreFields(status.Replica{}, "Image", "Digest"),
+		}
 		for what, diff := range map[string]string{
 			"repository":   cmp.Diff(want.Sync, got.Sync, codes),
 			"deployments":  cmp.Diff(want.Deployments, got.Deployments, added),

@@ -47,7 +47,9 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 		Snapshot: snapshot, View: view, Now: m.clock(),
 		Soft: status.Soft{Node: m.info.Node, Version: m.config.Version, Leader: leader, Term: m.consensus.Term()},
 	}
-	input.Soft.Misled, input.Soft.Mesh = m.verifier.Misled(), m.feed.Mesh()
+	input.Soft.Misled, input.Soft.RefusedDate = m.verifier.Misled()
+	input.Soft.Mesh = m.feed.Mesh()
+	input.Soft.CertifiedAt, input.Soft.CertifiedUntil = m.identity.NotBefore(), m.identity.NotAfter()
 	input.Soft.Quorum, input.Soft.Voters = m.consensus.Quorum(), map[string]bool{}
 	for _, server := range m.consensus.Servers() {
 		input.Soft.Voters[server.Name] = server.Voter
@@ -57,7 +59,7 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 		input.Soft.UnloadedConfig = source.File
 	}
 	input.Soft.HasWebhookSecret = m.config.Webhook.SecretFile != ""
-	input.Soft.AddressChange = m.addressChange.Load()
+	input.Soft.AddressChange = m.addresses.Change()
 	input.Soft.Unchecked = leader == "" && !m.isCurrent() && !m.isolation.Alone()
 	_, listed := snapshot.Node(m.info.Node)
 	input.Soft.Unloaded = !listed && !m.isCurrent()
@@ -76,10 +78,10 @@ func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 // log.
 func (a controlService) addProblems(soft *status.Soft) {
 	m := a.member
-	if soft.CutOff = m.cutOffStatus(); soft.CutOff != "" {
+	if soft.CutOff = m.recovery.cutOffStatus(); soft.CutOff != "" {
 		return
 	}
-	soft.RefusedCutOff = m.refusedCutOffText()
+	soft.RefusedCutOff = m.recovery.refusedCutOffText()
 	if halted := m.consensus.Halted(); halted != nil {
 		soft.Problem = m.haltedText(halted, soft.FromLeader)
 		return

@@ -27,7 +27,7 @@ func TestProposalsFitTheFormat(t *testing.T) {
 		_, err := m.raftLog.RecordAsLeader(ctx, []cluster.Event{{Type: cluster.EventNotified, Notification: sent, Message: sent.Message()}})
 		check(t, err)
 		for range 2 { // the second call finds the event of the first
-			check(t, m.recordRecovered(ctx, &datadir.Recovery{Epoch: uint64(format), Operator: "root"}, nil))
+			check(t, m.recovery.recordRecovered(ctx, &datadir.Recovery{Epoch: uint64(format), Operator: "root"}, nil))
 		}
 
 		count := 0

@@ -41,7 +41,7 @@ func (m *member) feedDeps() edgefeed.Deps {
 				return edgestate.State{}, false
 			}
 			state, known := cache.Build(snapshot, m.guard.views.View(), m.info.Node, overlay, before)
-			state.LocalEndpoint = m.hasLocalAddress(snapshot)
+			state.LocalEndpoint = m.addresses.IsLocal(snapshot)
 			return state, known
 		},
 		Clean:       func() uint64 { return m.agent.CleanIndex() },

@@ -73,7 +73,7 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 		p.send(ctx)
 		p.probeDiskIfStuck(now)
 		p.member.contact.WakeIfOverdue()
-		p.member.trackContinuity()
+		p.member.recovery.trackContinuity()
 		select {
 		case <-ctx.Done():
 			return nil

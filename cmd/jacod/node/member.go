@@ -33,6 +33,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/agentstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
@@ -117,21 +118,17 @@ type member struct {
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
 	current      chan struct{}
-	original     chan struct{} // closed by watchAddress unless this machine is a copy of the node
 	isolation    isolation
 	misbehaved   chan struct{}
 	planning     chan struct{} // semaphore that allows one plan preview at a time
 	admitting    chan struct{} // semaphore; see lockAdmission
 	reopen       chan struct{} // stops this member, so that Node opens a new one
 	activeMember func() *member
-	lostNodeSeen chan struct{} // signals that a node left behind by a recovery tried to connect
 
-	continuity    continuity
-	leaderBack    chan struct{}                          // signals that this node has a leader again after an outage
-	addressChange atomic.Pointer[liveness.AddressChange] // nil if the cluster knows this node's address
-	addresses     addressExchange
-	refusedCutOff atomic.Pointer[refusedPeer]
-	refusedRaft   atomic.Pointer[refusedPeer]
+	recovery    *recovery
+	addresses   *address.Keeper
+	addressBook address.Book
+	refusedRaft atomic.Pointer[refusedPeer]
 }
 
 // openMember opens a member's stores and creates its components. Nothing runs until Run is called.
@@ -140,11 +137,10 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m := &member{
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
 		usage: logs.NewUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
-		planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
-		admitting: make(chan struct{}, 1), leaderBack: make(chan struct{}, 1), isolation: isolation{first: make(chan struct{})}, original: make(chan struct{}),
+		planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load,
+		admitting: make(chan struct{}, 1), isolation: isolation{first: make(chan struct{})},
 		metricsSources: d.metricsSources(), instance: uint32(d.machine.Random()*math.MaxUint32) | 1,
 	}
-	m.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
 	m.contact = fence.NewContact(fence.Deps{
 		Cluster: info.Cluster, Node: info.Node, Directory: filepath.Dir(m.config.Socket), Proc: m.machine.Proc, Beat: m.triggerHeartbeat, Logger: m.logger,
 		// m.open sets m.state and m.raftLog later.
@@ -156,7 +152,6 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
-	m.addresses = addressExchange{member: m, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
 	if err := m.open(port); err != nil {
 		_ = port.Close() // the member may not own it yet
 		return nil, errors.Join(err, m.Close())
@@ -218,6 +213,22 @@ func (m *member) openServices() {
 		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, LeaderStatus: m.leaderStatus,
 		Recipients: m.secrets, CheckReplay: m.replay.check, Clock: m.clock, Logger: m.logger,
 	})
+	m.addresses = address.NewKeeper(address.Deps{
+		Node: m.info.Node, Cluster: m.info.Cluster, Instance: m.instance, Config: m.config, Identity: m.identity, State: m.state,
+		Consensus: m.consensus, RaftLog: m.raftLog, Peers: m.peers, Book: &m.addressBook, Saved: m.saved.Load, UpdateSaved: m.updateSaved,
+		Members: m.knownMembers, MemberName: m.memberName, IsCurrent: m.isCurrent, Dial: m.machine.Dial, Interfaces: m.machine.Addresses, Logger: m.logger,
+		Reports: func() *address.Reports {
+			if t := m.term.Load(); t != nil {
+				return &t.addresses
+			}
+			return nil
+		},
+	})
+	m.recovery = newRecovery(recoveryDeps{
+		node: m.info.Node, address: m.info.Address, dataDir: m.config.DataDir, identity: m.identity, state: m.state, consensus: m.consensus,
+		raftLog: m.raftLog, verifier: m.verifier, peers: m.peers, saved: m.saved.Load, updateSaved: m.updateSaved, knownMembers: m.knownMembers,
+		pollingNode: m.repo.PollingNode, reopen: m.reopen, dial: m.machine.Dial, clock: m.clock, logger: m.logger,
+	})
 }
 
 func (m *member) openConsensus(directory string) (err error) {
@@ -226,9 +237,9 @@ func (m *member) openConsensus(directory string) (err error) {
 	settings.Clock, settings.Logger, settings.Disk = m.clock, m.logger, m.machine.LogDisk
 	setTimers(&settings, m.config.Raft)
 	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.onRaftHeartbeat
-	dialer := raftDialer{
-		servers: func() []consensus.Server { return m.consensus.Servers() }, members: m.knownMembers, dial: m.machine.Dial,
-		config: func(node string) *tls.Config {
+	dialer := address.RaftDialer{
+		Servers: func() []consensus.Server { return m.consensus.Servers() }, Members: m.knownMembers, DialTCP: m.machine.Dial,
+		Config: func(node string) *tls.Config {
 			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.memberName)
 		},
 	}
@@ -237,9 +248,9 @@ func (m *member) openConsensus(directory string) (err error) {
 		return err
 	}
 	if cut := m.info.CutOff; cut != nil {
-		m.consensus.CutOff(m.cutOffText(cut))
+		m.consensus.CutOff(cutOffText(cut, m.config.DataDir))
 	}
-	return m.applyRecovery()
+	return applyRecovery(m.consensus, &m.info)
 }
 
 // setTimers applies the configured raft timers. If the heartbeat timeout is not configured, its
@@ -348,14 +359,13 @@ func (m *member) Run(ctx context.Context) error {
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead, (&heartbeatSender{member: m}).run,
 		m.watchMembers, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.feed.Run, m.certificates.Serve, m.certificates.MaintainRecipients,
-		m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress, m.auditExecs, m.serveMetrics, m.reserve.Run,
-		m.replay.run,
+		m.upgrade, m.recordUsage, m.adoptHostMounts, m.auditExecs, m.serveMetrics, m.reserve.Run, m.replay.run,
+		m.recovery.sendCutOffs, m.recovery.confirmContinuity, m.addresses.Watch, m.addresses.Exchange,
 		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
-		after(m.original, m.awaitCurrent),
-		after(m.original, func(ctx context.Context) error { return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger) }),
+		after(m.addresses.Original(), m.awaitCurrent),
+		after(m.addresses.Original(), func(ctx context.Context) error { return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger) }),
 		after(m.current, m.repo.SyncOwn), after(m.current, m.reportMisbehaviour), after(m.current, m.tokens.Run),
 		after(m.reopen, func(context.Context) error { return errReopen }),
-		m.addresses.run,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

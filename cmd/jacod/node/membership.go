@@ -7,6 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 )
 
 // The cluster state lists the members, but a starting node cannot rely on that list. The node's
@@ -25,20 +26,20 @@ func (m *member) memberName(keyHash [32]byte) (string, bool) {
 			return peer.Name, true
 		}
 	}
-	m.handleUnknownKey(keyHash)
+	m.recovery.handleUnknownKey(keyHash)
 	return "", false
 }
 
 // knownMembers returns the members in the cluster state. Until the state has caught up, the result
 // also includes the members saved in member.json. Members that have moved have their new addresses;
-// see addressBook. The caller must not modify the result.
+// see address.Book. The caller must not modify the result.
 func (m *member) knownMembers() []rpc.MemberKey { return m.memberList().members }
 
 // memberList is a result of knownMembers, with the inputs that it was built from.
 type memberList struct {
 	nodes   cluster.Version
 	saved   *datadir.Membership // nil once the state has caught up
-	moved   *movedAddresses
+	moved   *address.Moved
 	members []rpc.MemberKey
 }
 
@@ -50,7 +51,7 @@ func (m *member) memberList() *memberList {
 		saved = m.saved.Load()
 	}
 	snapshot := m.state.Read()
-	nodes, moved := snapshot.NodesVersion(), m.addresses.book.moved.Load()
+	nodes, moved := snapshot.NodesVersion(), m.addressBook.Current()
 	if last := m.members.Load(); last != nil && last.nodes == nodes && last.saved == saved && last.moved == moved {
 		return last
 	}
@@ -59,7 +60,7 @@ func (m *member) memberList() *memberList {
 		list.members = mergeMembers(saved.Peers, list.members)
 	}
 	if moved != nil {
-		list.members = moved.apply(list.members)
+		list.members = moved.Apply(list.members)
 	}
 	m.members.Store(list)
 	return list

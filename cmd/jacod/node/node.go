@@ -27,6 +27,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	nodeaddress "github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
 	"github.com/jaco-sh/jaco/gitsync"
 )
@@ -193,7 +194,7 @@ func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 	if err != nil {
 		return err
 	}
-	m.continuity = continuity{} // the cluster may have been recovered while this node was down
+	m.recovery.continuity = continuity{} // the cluster may have been recovered while this node was down
 	d.attach(m)
 	return m.Run(ctx)
 }
@@ -213,7 +214,7 @@ func ignoreContextError(ctx context.Context, err error) error {
 // The returned notes are warnings for the operator. The caller must pass its result through undo,
 // which reverts all changes if that result is an error.
 func (d *Node) beginBootstrap(ctx context.Context, address netip.Addr, check func() error) (port net.Listener, notes []string, undo func(error) error, err error) {
-	d.address = controlAddress(d.config, address).String()
+	d.address = nodeaddress.ControlPort(d.config, address).String()
 	notes, err = d.requirePreflight(ctx, address)
 	if err == nil {
 		port, err = rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// renewInterval is the time between checks of the certificate's expiry.
-	renewInterval = time.Hour
+	// renewInterval is the time between checks of the certificate's validity. It is short, because the clock can be corrected at any time.
+	renewInterval = time.Minute
 	// renewRetryDelay is the longest wait after a failed renewal.
 	renewRetryDelay = time.Minute
 	// minRotationBackoff and maxRotationBackoff bound the wait after a failed step of a CA rotation.
@@ -124,7 +124,8 @@ func (k ownKeys) renewIfDue(ctx context.Context) time.Duration {
 	err := k.certify(ctx, m.identity.PublicKey())
 	// If the certificates of most voters have expired, no leader can be elected. A restarted voter then lacks the
 	// state with the CA's key, until it loads that state from its own log.
-	if expired := m.clock().After(m.identity.NotAfter()); err != nil && expired && !m.isCurrent() {
+	isInvalid := m.clock().After(m.identity.NotAfter()) || m.clock().Before(m.identity.NotBefore())
+	if err != nil && isInvalid && !m.isCurrent() {
 		if err = m.consensus.Replay(); err == nil {
 			err = k.certify(ctx, m.identity.PublicKey())
 		}

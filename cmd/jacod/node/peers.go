@@ -30,7 +30,7 @@ var (
 	_ rpc.PeerLog      = peerLogService{}
 	_ rpc.PeerLiveness = peerService{}
 	_ rpc.PeerData     = peerService{}
-	_ rpc.PeerRecovery = peerService{}
+	_ rpc.PeerRecovery = (*recovery)(nil)
 )
 
 // serveMembers serves the gRPC services on the control port.
@@ -39,8 +39,8 @@ func (m *member) serveMembers(ctx context.Context) error {
 	grants := secrets.NewPeerService(m.secrets, backupstore.New(m.archiveConfig()))
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: n,
-		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Addresses: &m.addresses, Dial: m.machine.Dial,
+		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: m.recovery,
+		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Addresses: m.addresses, Dial: m.machine.Dial,
 	})
 }
 
@@ -86,7 +86,7 @@ func (n peerService) Heartbeat(ctx context.Context, beat liveness.Heartbeat) (ti
 		return time.Time{}, n.member.raftLog.NotLeader()
 	}
 	if beat.AddressChange != nil {
-		t.handleAddressChange(ctx, beat.Node, *beat.AddressChange)
+		n.member.addresses.HandleChange(ctx, &t.addresses, beat.Node, *beat.AddressChange)
 	} else {
 		t.handleHeartbeat(beat)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	nodeaddress "github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
@@ -29,7 +30,7 @@ import (
 // directory.
 func PreflightInput(settings config.Config, addresses func() ([]host.Address, error)) preflight.Node {
 	node := preflight.Node{
-		ConfigFile: configFile(settings), Unloaded: settings.Source.Changed(), Engine: settings.Engine, Interface: settings.WireGuard.Interface,
+		ConfigFile: nodeaddress.ConfigFile(settings), Unloaded: settings.Source.Changed(), Engine: settings.Engine, Interface: settings.WireGuard.Interface,
 		DataDir: settings.DataDir, Ports: portsToCheck(settings), Pool: poolOrDefault(netip.Prefix{}),
 	}
 	node.Data = datadir.CheckFormat(settings.DataDir, settings.Version)
@@ -70,7 +71,7 @@ func PreflightInput(settings config.Config, addresses func() ([]host.Address, er
 		node.Known = known.Addr()
 		// An advertised address behind NAT is not on any local interface.
 		behindNAT := node.Address == node.Known || settings.AdvertiseAddress == "" && !info.LocalAddress
-		node.Here = behindNAT || hasAddress(here, node.Known)
+		node.Here = behindNAT || nodeaddress.IsAmong(here, node.Known)
 	}
 	// The edge's saved state determines the part of the pool that the node cuts off.
 	node.Pool, node.Fixed = netip.Prefix{}, true
@@ -84,7 +85,7 @@ func PreflightInput(settings config.Config, addresses func() ([]host.Address, er
 
 // withForwarded adds the node's advertised address to node.Public, if NAT forwards it from the internet.
 func withForwarded(node preflight.Node, address netip.Addr, here []host.Address) preflight.Node {
-	if host.IsPublic(address) && !hasAddress(here, address) && !slices.Contains(node.Public, address) {
+	if host.IsPublic(address) && !nodeaddress.IsAmong(here, address) && !slices.Contains(node.Public, address) {
 		node.Public = append(node.Public, address)
 	}
 	return node

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -41,25 +43,64 @@ const (
 // errReopen stops a member so that Node reopens its stores. The process keeps running.
 var errReopen = errors.New("a recovery or restore changed the raft configuration")
 
+// recoveryDeps holds the inputs of a recovery.
+type recoveryDeps struct {
+	node, address, dataDir string
+
+	identity  *identity.Identity
+	state     *cluster.State
+	consensus *consensus.Consensus
+	raftLog   *raftlog.Client
+	verifier  *verifier.Verifier
+	peers     *rpc.Peers
+
+	saved        func() *datadir.Membership
+	updateSaved  func(func(*datadir.Membership)) error
+	knownMembers func() []rpc.MemberKey
+	pollingNode  func() string
+	reopen       chan struct{} // stops the member, so that Node opens a new one
+
+	dial   rpc.Dial
+	clock  func() time.Time
+	logger *slog.Logger
+}
+
+// recovery continues a cluster without its lost voters, and handles the notice that another node has done so. It is safe
+// for concurrent use.
+type recovery struct {
+	recoveryDeps
+
+	continuity    continuity
+	leaderBack    chan struct{} // signals that this node has a leader again after an outage
+	lostNodeSeen  chan struct{} // signals that a node left behind by a recovery tried to connect
+	refusedCutOff atomic.Pointer[refusedPeer]
+}
+
+func newRecovery(deps recoveryDeps) *recovery {
+	r := &recovery{recoveryDeps: deps, leaderBack: make(chan struct{}, 1), lostNodeSeen: make(chan struct{}, 1)}
+	r.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
+	return r
+}
+
 // Recover implements rpc.Member. It saves a recovery order to disk and reopens the member, which
 // applies the order before it starts raft.
 func (a controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	m := a.member
 	if request.Resume {
-		return m.resume(operator)
+		return m.recovery.resume(operator)
 	}
-	plan, err := m.planRecovery(ctx)
+	plan, err := m.recovery.plan(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if !request.Confirmed {
-		return &rpc.RecoverResult{Lost: plan.Lost, Lines: m.recoveryLines(plan)}, nil
+		return &rpc.RecoverResult{Lost: plan.Lost, Lines: m.recovery.describe(plan)}, nil
 	}
 	if !slices.Equal(request.Lost, plan.Lost) {
 		return nil, fmt.Errorf("%w: the unreachable voters have changed since you confirmed (now %s): run the command again",
 			consensus.ErrNoRecovery, strings.Join(plan.Lost, ", "))
 	}
-	order := m.recoveryOrder(plan, operator)
+	order := m.recovery.order(plan, operator)
 	if err := m.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }); err != nil {
 		return nil, err
 	}
@@ -72,33 +113,33 @@ func (a controlService) Recover(ctx context.Context, operator string, request *r
 	return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{done, addNodesAdvice, restoreVolumesAdvice}}, nil
 }
 
-// planRecovery asks every server where its log ends, and computes the recovery plan.
-func (m *member) planRecovery(ctx context.Context) (consensus.Recovery, error) {
-	if err := m.consensus.Halted(); err != nil {
+// plan asks every server where its log ends, and computes the recovery plan.
+func (r *recovery) plan(ctx context.Context) (consensus.Recovery, error) {
+	if err := r.consensus.Halted(); err != nil {
 		return consensus.Recovery{}, fmt.Errorf("%w: cannot recover the cluster from this node: %w", consensus.ErrNoRecovery, err)
 	}
-	if err := m.verifier.Problem(); errors.Is(err, verifier.ErrForeignHistory) {
+	if err := r.verifier.Problem(); errors.Is(err, verifier.ErrForeignHistory) {
 		return consensus.Recovery{}, fmt.Errorf("%w: cannot recover the cluster from this node's raft log: %w", consensus.ErrNoRecovery, err)
 	}
-	end, err := m.consensus.LogEnd()
+	end, err := r.consensus.LogEnd()
 	if err != nil {
 		return consensus.Recovery{}, err
 	}
-	servers := m.consensus.Servers()
-	survivors, err := m.survey(ctx, servers)
+	servers := r.consensus.Servers()
+	survivors, err := r.survey(ctx, servers)
 	if err != nil {
 		return consensus.Recovery{}, err
 	}
-	in := consensus.RecoveryInput{Node: m.info.Node, Term: m.consensus.Term(), Log: end, Servers: servers, Survivors: survivors}
-	if m.consensus.Quorum() {
-		in.Leader, _ = m.consensus.Leader()
+	in := consensus.RecoveryInput{Node: r.node, Term: r.consensus.Term(), Log: end, Servers: servers, Survivors: survivors}
+	if r.consensus.Quorum() {
+		in.Leader, _ = r.consensus.Leader()
 	}
 	return consensus.PlanRecovery(in)
 }
 
 // survey asks the other raft servers concurrently where their logs end. It omits unreachable
 // servers. It fails if a server responds with an error, because that server's log is then unknown.
-func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]consensus.Survivor, error) {
+func (r *recovery) survey(ctx context.Context, servers []consensus.Server) ([]consensus.Survivor, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	var (
@@ -107,15 +148,15 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 		alive  []consensus.Survivor
 		errs   []error
 	)
-	known := m.knownMembers()
+	known := r.knownMembers()
 	for _, server := range servers {
-		if server.Name == m.info.Node || !slices.ContainsFunc(known, func(k rpc.MemberKey) bool { return k.Name == server.Name }) {
+		if server.Name == r.node || !slices.ContainsFunc(known, func(k rpc.MemberKey) bool { return k.Name == server.Name }) {
 			continue // its key is unknown, so it cannot be authenticated
 		}
 		asking.Go(func() {
-			state, tells, err := m.peers.LogEnd(ctx, server.Name)
+			state, tells, err := r.peers.LogEnd(ctx, server.Name)
 			survivor := consensus.Survivor{Name: server.Name, Log: state.End, Epoch: state.Epoch, Voter: state.Voter}
-			if node, found := m.state.Read().Node(server.Name); !tells {
+			if node, found := r.state.Read().Node(server.Name); !tells {
 				survivor.Version = "of an older version"
 				if found && node.Version != "" {
 					survivor.Version = node.Version
@@ -147,34 +188,34 @@ func isUnreachable(err error) bool {
 	return errors.Is(err, rpc.ErrUnreachable) && !errors.Is(err, identity.ErrNotMember) && !rpc.IsCertificateExpired(err)
 }
 
-// recoveryLines describes the consequences of a recovery for the operator.
-func (m *member) recoveryLines(plan consensus.Recovery) []string {
+// describe describes the consequences of a recovery for the operator.
+func (r *recovery) describe(plan consensus.Recovery) []string {
 	written := ""
 	if !plan.Log.Time.IsZero() {
 		written = ", written at " + plan.Log.Time.UTC().Format(time.DateTime)
 	}
 	lines := []string{
 		fmt.Sprintf("Node %s will continue as the cluster's only voter. Its last raft log entry is %d%s. Later entries on the lost voters are discarded.",
-			m.info.Node, plan.Log.Index, written),
+			r.node, plan.Log.Index, written),
 		fmt.Sprintf(cutOffNotice, strings.Join(plan.Lost, ", ")),
 		"Containers keep running on all nodes. Replicas of the lost nodes start elsewhere, except those with volumes there, which wait for their data.",
 	}
 	if len(plan.Ahead) > 0 {
 		lines = append(lines, fmt.Sprintf("Also discarded: the newest raft log entries on %s, which this node does not have.", strings.Join(plan.Ahead, " and ")))
 	}
-	if owner := m.repo.PollingNode(); slices.Contains(plan.Lost, owner) {
+	if owner := r.pollingNode(); slices.Contains(plan.Lost, owner) {
 		lines = append(lines, fmt.Sprintf("The repository is on node %s. New commits are not deployed until you move it with `jaco bootstrap repo --url URL`.",
 			owner))
 	}
 	return lines
 }
 
-// recoveryOrder converts a recovery plan to the record that is saved on disk. The record holds all
+// order converts a recovery plan to the record that is saved on disk. The record holds all
 // data that is needed to apply the plan after a restart.
-func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadir.Recovery {
-	order := &datadir.Recovery{Epoch: plan.Epoch, Term: plan.Term, Log: plan.Log, Time: m.clock().UTC(), Operator: operator}
+func (r *recovery) order(plan consensus.Recovery, operator string) *datadir.Recovery {
+	order := &datadir.Recovery{Epoch: plan.Epoch, Term: plan.Term, Log: plan.Log, Time: r.clock().UTC(), Operator: operator}
 	keys := map[string]rpc.MemberKey{}
-	for _, member := range m.knownMembers() {
+	for _, member := range r.knownMembers() {
 		keys[member.Name] = member
 	}
 	for _, server := range plan.Servers {
@@ -186,7 +227,7 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 			order.Lost = append(order.Lost, lost)
 		}
 	}
-	if before := m.saved.Load().Recovery; before != nil { // nodes lost in an earlier recovery still need a cut-off notice, unless they have rejoined
+	if before := r.saved().Recovery; before != nil { // nodes lost in an earlier recovery still need a cut-off notice, unless they have rejoined
 		for _, lost := range before.Lost {
 			if _, joined := keys[lost.Name]; !joined {
 				order.Lost = append(order.Lost, lost)
@@ -214,47 +255,47 @@ func awaitRecorded(ctx context.Context, active func() *member, old *member) (*me
 }
 
 // applyRecovery applies the saved recovery order to raft, unless the recovery is already recorded.
-func (m *member) applyRecovery() error {
-	order := m.info.Recovery
+func applyRecovery(c *consensus.Consensus, info *datadir.Membership) error {
+	order := info.Recovery
 	if order == nil || order.Recorded {
 		return nil
 	}
-	recovery := consensus.Recovery{Epoch: order.Epoch, Term: order.Term, Log: order.Log}
+	plan := consensus.Recovery{Epoch: order.Epoch, Term: order.Term, Log: order.Log}
 	for _, server := range order.Servers {
-		recovery.Servers = append(recovery.Servers, consensus.Server{Name: server.Name, Address: server.Address, Voter: server.Name == m.info.Node})
+		plan.Servers = append(plan.Servers, consensus.Server{Name: server.Name, Address: server.Address, Voter: server.Name == info.Node})
 	}
-	return m.consensus.Recover(recovery)
+	return c.Recover(plan)
 }
 
-// recordRecovery records a recovery in the raft log. It also removes the lost nodes from the member
+// record records a recovery in the raft log. It also removes the lost nodes from the member
 // table, so that all other nodes reject them too. It must run before the leader's other work, which
 // would add the lost nodes back to raft.
-func (m *member) recordRecovery(ctx context.Context) error {
-	order := m.saved.Load().Recovery
+func (r *recovery) record(ctx context.Context) error {
+	order := r.saved().Recovery
 	if order == nil || order.Recorded {
 		return nil
 	}
 	if len(order.Passwords) > 0 {
-		item := cluster.SealedItem{Name: cluster.SealedRestorePasswords, Recipients: []string{m.info.Node}, Ciphertext: order.Passwords}
-		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
+		item := cluster.SealedItem{Name: cluster.SealedRestorePasswords, Recipients: []string{r.node}, Ciphertext: order.Passwords}
+		if err := r.raftLog.ProposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
 			return fmt.Errorf("store the passwords of the backup target: %w", err)
 		}
 	}
-	lost := m.lostMembers(order)
-	if err := m.recordRecovered(ctx, order, lost); err != nil {
+	lost := r.lostMembers(order)
+	if err := r.recordRecovered(ctx, order, lost); err != nil {
 		return err
 	}
-	if err := m.recordAddress(ctx); err != nil {
+	if err := r.recordAddress(ctx); err != nil {
 		return err
 	}
 	for _, name := range lost {
-		reason := fmt.Sprintf("the cluster was recovered on %s without this node", m.info.Node)
-		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
+		reason := fmt.Sprintf("the cluster was recovered on %s without this node", r.node)
+		if err := r.raftLog.ProposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}
 	}
-	m.logger.Warn("the cluster was recovered on this node", "epoch", order.Epoch)
-	return m.updateSaved(func(saved *datadir.Membership) {
+	r.logger.Warn("the cluster was recovered on this node", "epoch", order.Epoch)
+	return r.updateSaved(func(saved *datadir.Membership) {
 		done := *saved.Recovery
 		done.Recorded, done.Passwords = true, nil
 		saved.Recovery = &done
@@ -263,14 +304,14 @@ func (m *member) recordRecovery(ctx context.Context) error {
 
 // recordAddress updates this node's address in the member table. After a restore, the node may be
 // on a different machine.
-func (m *member) recordAddress(ctx context.Context) error {
-	node, found := m.state.Read().Node(m.info.Node)
-	if !found || node.Address == m.info.Address {
+func (r *recovery) recordAddress(ctx context.Context) error {
+	node, found := r.state.Read().Node(r.node)
+	if !found || node.Address == r.address {
 		return nil
 	}
 	expect := node.ModifyIndex
-	node.Address = m.info.Address
-	if err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
+	node.Address = r.address
+	if err := r.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
 		return fmt.Errorf("record the address of this node: %w", err)
 	}
 	return nil
@@ -278,13 +319,13 @@ func (m *member) recordAddress(ctx context.Context) error {
 
 // lostMembers returns the names of the lost nodes that are still in the member table. It skips the
 // machine that had this node's identity before a restore, which shares this node's record.
-func (m *member) lostMembers(order *datadir.Recovery) []string {
+func (r *recovery) lostMembers(order *datadir.Recovery) []string {
 	var names []string
 	for _, lost := range order.Lost {
-		if lost.Name == m.info.Node {
+		if lost.Name == r.node {
 			continue
 		}
-		if node, found := m.state.Read().Node(lost.Name); found && node.CertificateKey == lost.Key {
+		if node, found := r.state.Read().Node(lost.Name); found && node.CertificateKey == lost.Key {
 			names = append(names, lost.Name)
 		}
 	}
@@ -292,8 +333,8 @@ func (m *member) lostMembers(order *datadir.Recovery) []string {
 }
 
 // recordRecovered writes the recovery's audit entry, unless it was already written before a crash.
-func (m *member) recordRecovered(ctx context.Context, order *datadir.Recovery, lost []string) error {
-	for event, err := range m.state.Read().Events(0, true) {
+func (r *recovery) recordRecovered(ctx context.Context, order *datadir.Recovery, lost []string) error {
+	for event, err := range r.state.Read().Events(0, true) {
 		if err != nil || event.Index <= order.Log.Index {
 			break // the remaining events predate the order
 		}
@@ -301,15 +342,15 @@ func (m *member) recordRecovered(ctx context.Context, order *datadir.Recovery, l
 			return nil
 		}
 	}
-	message := fmt.Sprintf("node %s continues as the only voter from raft log entry %d", m.info.Node, order.Log.Index)
+	message := fmt.Sprintf("node %s continues as the only voter from raft log entry %d", r.node, order.Log.Index)
 	if !order.Restored.IsZero() {
 		message += fmt.Sprintf(", restored from its backup of %s", order.Restored.UTC().Format(time.DateTime))
 	}
 	if len(lost) > 0 {
 		message += ", without " + strings.Join(lost, ", ")
 	}
-	event := cluster.Event{Type: cluster.EventRecovered, Node: m.info.Node, Epoch: order.Epoch, Message: cluster.RecoveredMessage(order.Epoch, message)}
-	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: order.Operator + "@" + m.info.Node}
-	_, err := m.consensus.Propose(ctx, actor, &cluster.RecordEvents{Events: []cluster.Event{event}})
+	event := cluster.Event{Type: cluster.EventRecovered, Node: r.node, Epoch: order.Epoch, Message: cluster.RecoveredMessage(order.Epoch, message)}
+	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: order.Operator + "@" + r.node}
+	_, err := r.consensus.Propose(ctx, actor, &cluster.RecordEvents{Events: []cluster.Event{event}})
 	return err
 }

@@ -57,35 +57,35 @@ func (c *continuity) steady(now time.Time) bool {
 // trackContinuity is called with every heartbeat of this node. After an outage it wakes
 // confirmContinuity, which asks the voters whether they had an outage too. Their answers keep a
 // rolling restart from counting as an outage of the cluster.
-func (m *member) trackContinuity() {
-	if m.consensus.Quorum() && m.continuity.noteLeader(time.Now()) {
-		wait.Wake(m.leaderBack)
+func (r *recovery) trackContinuity() {
+	if r.consensus.Quorum() && r.continuity.noteLeader(time.Now()) {
+		wait.Wake(r.leaderBack)
 	}
 }
 
 // confirmContinuity queries the other voters after each outage of this node. If any voter is steady
 // (see continuity), this node marks its cluster as steady too. confirmContinuity runs until ctx is
 // done.
-func (m *member) confirmContinuity(ctx context.Context) error {
+func (r *recovery) confirmContinuity(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-m.leaderBack:
+		case <-r.leaderBack:
 		}
-		if m.hasSteadyVoter(ctx, "") {
-			m.continuity.begin(time.Now())
+		if r.hasSteadyVoter(ctx, "") {
+			r.continuity.begin(time.Now())
 		}
 	}
 }
 
 // hasSteadyVoter reports whether any other voter in this node's recovery epoch is steady (see
 // continuity). The voter named by the parameter except is not asked.
-func (m *member) hasSteadyVoter(ctx context.Context, except string) bool {
-	epoch := consensus.EpochOf(m.consensus.Term())
-	voters := slices.DeleteFunc(m.raftLog.Voters(), func(name string) bool { return name == m.info.Node || name == except })
+func (r *recovery) hasSteadyVoter(ctx context.Context, except string) bool {
+	epoch := consensus.EpochOf(r.consensus.Term())
+	voters := slices.DeleteFunc(r.raftLog.Voters(), func(name string) bool { return name == r.node || name == except })
 	return anyNode(ctx, voters, surveyTimeout, func(ctx context.Context, voter string) bool {
-		state, _, err := m.peers.LogEnd(ctx, voter)
+		state, _, err := r.peers.LogEnd(ctx, voter)
 		return err == nil && state.Steady && state.Epoch == epoch
 	})
 }

@@ -62,7 +62,8 @@ func TestRecoveryOrder(t *testing.T) {
 		Epoch: 2, Term: 20, Log: plan.Log, Time: at, Operator: "uid:0",
 		Servers: []rpc.MemberKey{key("n3", 3), key("n2", 12)}, Lost: []rpc.MemberKey{key("n5", 5), key("n1", 1)},
 	}
-	order := m.recoveryOrder(plan, "uid:0")
+	r := newRecovery(recoveryDeps{saved: m.saved.Load, knownMembers: m.knownMembers, clock: m.clock})
+	order := r.order(plan, "uid:0")
 	if diff := cmp.Diff(want, order); diff != "" {
 		t.Errorf("order (-want +got):\n%s", diff)
 	}
@@ -76,8 +77,7 @@ func TestRecoveryOrder(t *testing.T) {
 
 // TestCutOffText checks that the cut-off message contains commands that can be run as printed.
 func TestCutOffText(t *testing.T) {
-	m := &member{config: config.Config{DataDir: "/var/lib/jaco"}}
-	said := m.cutOffText(&datadir.CutOff{By: "n2", Time: time.Date(2026, 12, 21, 22, 30, 52, 0, time.UTC)})
+	said := cutOffText(&datadir.CutOff{By: "n2", Time: time.Date(2026, 12, 21, 22, 30, 52, 0, time.UTC)}, "/var/lib/jaco")
 	for _, want := range []string{"recovered on node n2 at 2026-12-21 22:30:52", "mv /var/lib/jaco /var/lib/jaco.old", "jaco bootstrap join"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("%q does not contain %q", said, want)

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
@@ -304,6 +305,7 @@ func TestEdgeFollowsRestoredCluster(t *testing.T) {
 		r := newGuardRig(t)
 		m := r.member
 		m.clock, m.logger, m.info.Node = time.Now, slog.New(slog.DiscardHandler), "n1"
+		m.addresses = address.NewKeeper(address.Deps{Node: m.info.Node, Saved: m.saved.Load})
 		close(m.current)
 		deps := m.feedDeps()
 		deps.Dial = func(ctx context.Context, _ string) (edgefeed.Stream, error) { return &quietEdge{ctx: ctx}, nil }

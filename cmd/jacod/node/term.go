@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 	"github.com/jaco-sh/jaco/scheduler"
 )
@@ -44,7 +45,7 @@ type term struct {
 	done <-chan struct{} // closed when the term ends
 
 	images    prefetchReports
-	addresses addressReports
+	addresses address.Reports
 	traffic   *trafficWatch
 	diverged  atomic.Pointer[liveness.Divergence] // see findDiverged
 
@@ -80,7 +81,7 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 // lead runs the leader's loops in every term in which this node is the leader.
 func (m *member) lead(ctx context.Context) error {
 	return m.consensus.WhileLeader(ctx, func(ctx context.Context) error {
-		if err := m.recordRecovery(ctx); err != nil {
+		if err := m.recovery.record(ctx); err != nil {
 			return err
 		}
 		// The state holds everything committed before this term.
@@ -159,7 +160,7 @@ func (t *term) status() *liveness.LeaderStatus {
 	m := t.member
 	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(),
 		MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
-	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
+	status.AddressChanges = t.addresses.Pending(m.state.Read(), time.Now())
 	status.Diverged = t.lastDiverged()
 	t.mu.Lock()
 	status.MemoryStalls = t.pressures.MemoryStalls(m.clock())

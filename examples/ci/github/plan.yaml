@@ -8,7 +8,7 @@ jobs:
     runs-on: ubuntu-latest
     container: ghcr.io/jaco-sh/jaco:vX.Y.Z
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # GitHub's test merge is not one of the commits that will reach the branch.
           ref: ${{ github.event.pull_request.head.sha || github.event.merge_group.head_sha }}

@@ -74,8 +74,7 @@ func (h *history) add(count int) {
 	client := rig.Must[*rpc.Client](h.b)(rpc.DialSocket(h.cluster.Member(0).Socket))
 	defer client.Close()
 	for range count {
-		h.files[stage.Path(fmt.Sprint("app-", h.commits%deployments))] = h.put(signing.BlobObject,
-			fmt.Appendf(nil, "services:\n  web:\n    image: web:1\n    environment: {VERSION: v%d}\n    deploy: {replicas: 0}\n", h.commits))
+		h.change(fmt.Sprint("app-", h.commits%deployments))
 		if h.commits%largeEvery == 0 {
 			random := make([]byte, largeSize/2)
 			rig.Must[int](h.b)(h.random.Read(random))
@@ -86,10 +85,7 @@ func (h *history) add(count int) {
 		if h.commits%logEvery == 0 {
 			h.b.Logf("%d commits: %v", h.commits, usageOf(h.b, h.cluster.Member(0)))
 		}
-		// Refresh returns after the sync has proposed the claim.
-		if head, _, err := client.Refresh(h.b.Context(), ""); err != nil || head != h.head {
-			h.b.Fatalf("commit %d: the node has %s, want %s: %v", h.commits, head, h.head, err)
-		}
+		h.refresh(client)
 	}
 	h.git("repack", "--quiet", "-d", "--window=0")
 }
@@ -97,20 +93,49 @@ func (h *history) add(count int) {
 // commit commits h.files to the branch.
 func (h *history) commit() {
 	h.b.Helper()
+	h.head = h.writeCommit("change").String()
+	h.commits++
+	h.setRef("refs/heads/main", h.head)
+}
+
+// writeCommit writes a commit of h.files whose parent is the head.
+func (h *history) writeCommit(message string) signing.Hash {
 	who := fmt.Sprintf("alice <alice@example.test> %d +0000", time.Now().Unix())
-	headers := fmt.Sprintf("tree %s\nparent %s\nauthor %s\ncommitter %s\n", h.tree(h.files), h.head, who, who)
-	const body = "\nchange\n"
-	signature := rig.Must[*sshsig.Signature](h.b)(sshsig.Sign(strings.NewReader(headers+body), h.key, sshsig.HashSHA512, "git"))
-	headers += "gpgsig -----BEGIN SSH SIGNATURE-----\n"
+	headers, body := fmt.Sprintf("tree %s\nparent %s\nauthor %s\ncommitter %s\n", h.tree(h.files), h.head, who, who), "\n"+message+"\n"
+	signature := strings.ReplaceAll(h.sign(h.key, headers+body), "\n", "\n ")
+	return h.put(signing.CommitObject, []byte(headers+"gpgsig "+signature+"\n"+body))
+}
+
+// sign returns an armored signature, without a final line break.
+func (h *history) sign(key ssh.Signer, text string) string {
+	signature := rig.Must[*sshsig.Signature](h.b)(sshsig.Sign(strings.NewReader(text), key, sshsig.HashSHA512, "git"))
+	armored := "-----BEGIN SSH SIGNATURE-----\n"
 	const lineLength = 70 // as ssh-keygen writes it
 	for line := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, signature.Marshal()), lineLength) {
-		headers += " " + string(line) + "\n"
+		armored += string(line) + "\n"
 	}
-	h.head = h.put(signing.CommitObject, []byte(headers+" -----END SSH SIGNATURE-----\n"+body)).String()
-	h.commits++
-	next := filepath.Join(h.dir, "next-main")
-	h.cluster.Check(os.WriteFile(next, []byte(h.head+"\n"), 0o644))
-	h.cluster.Check(os.Rename(next, filepath.Join(h.dir, "refs", "heads", "main")))
+	return armored + "-----END SSH SIGNATURE-----"
+}
+
+func (h *history) setRef(ref, id string) {
+	next, path := filepath.Join(h.dir, "next-ref"), filepath.Join(h.dir, ref)
+	h.cluster.Check(os.MkdirAll(filepath.Dir(path), 0o755))
+	h.cluster.Check(os.WriteFile(next, []byte(id+"\n"), 0o644))
+	h.cluster.Check(os.Rename(next, path))
+}
+
+// refresh returns after the sync has proposed the claim for the head.
+func (h *history) refresh(client *rpc.Client) {
+	h.b.Helper()
+	if head, _, err := client.Refresh(h.b.Context(), ""); err != nil || head != h.head {
+		h.b.Fatalf("commit %d: the node has %s, want %s: %v", h.commits, head, h.head, err)
+	}
+}
+
+// change sets a variable of a deployment that has no replicas.
+func (h *history) change(deployment string) {
+	h.files[stage.Path(deployment)] = h.put(signing.BlobObject,
+		fmt.Appendf(nil, "services:\n  web:\n    image: web:1\n    environment: {VERSION: v%d}\n    deploy: {replicas: 0}\n", h.commits))
 }
 
 // tree writes the trees for files, which maps paths to blobs, and returns the root.

@@ -3,6 +3,7 @@ package canary
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
 	"slices"
@@ -52,17 +53,21 @@ volumes: {data: {}}
 type shop struct {
 	*stage.Cluster
 	releases        int
+	log             func(format string, args ...any)
 	requests, fails atomic.Int64
+	lastError       atomic.Pointer[error]
 }
 
 func BenchmarkCanary(b *testing.B) {
 	images := []rig.Image{rig.Must[rig.Image](b)(stage.Postgres(b.Context(), "postgres:test")), {Ref: "app:1", Binary: rig.Must[string](b)(rig.Bin("app"))}}
-	s := &shop{Cluster: stage.NewCluster(b, stage.ClusterConfig{Images: images})}
+	s := &shop{log: b.Logf, Cluster: stage.NewCluster(b, stage.ClusterConfig{Images: images})}
 	s.Deploy(map[string]string{
 		stage.Path("shop"):           databaseFile + fmt.Sprintf(webFile, 0, background),
 		"deployments/shop/jaco.yaml": "routes:\n  - {domain: shop.test, tls: off, service: web, port: 8080}\n",
 	})
 	s.SQL("shop", "CREATE ROLE shop LOGIN")
+	s.SQL("shop", "COPY (VALUES ('host all all all trust')) TO '"+s.SQL("shop", "SHOW hba_file")+"'")
+	s.SQL("shop", "SELECT pg_reload_conf()")
 	s.MeshReady(timeout)
 	ctx, stop := context.WithCancel(b.Context())
 	var clients sync.WaitGroup
@@ -88,6 +93,9 @@ func BenchmarkCanary(b *testing.B) {
 			wrong++
 		}
 	}
+	if s.fails.Load() > s.requests.Load()*bad/200 {
+		b.Fatalf("%d of %d requests to the good releases have failed", s.fails.Load(), s.requests.Load())
+	}
 	var seconds, failed []float64
 	for range badReleases {
 		began, before := time.Now(), s.fails.Load()
@@ -111,10 +119,24 @@ func (s *shop) sendRequests(ctx context.Context, through *rig.Node) {
 		}
 		request.Host = "shop.test"
 		s.requests.Add(1)
-		if response, err := client.Do(request); err != nil || response.Body.Close() != nil || response.StatusCode != http.StatusOK {
+		if err := send(client, request); err != nil {
 			s.fails.Add(1)
+			s.lastError.Store(&err)
 		}
 	}
+}
+
+func send(client *http.Client, request *http.Request) error {
+	response, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", response.Status, body)
+	}
+	return err
 }
 
 // push pushes a release with the given percentage of errors, and returns its revision.
@@ -152,8 +174,14 @@ func (s *shop) interruptDatabase(ctx context.Context, revision string) {
 func (s *shop) isRolledBack(revision string) (rolledBack bool) {
 	s.Eventually(timeout, "the rollout to end", func(st *status.Status) (bool, string) {
 		d, web := stage.Deployment(st, "shop"), stage.FindService(st, "shop", "web")
+		if web == nil { // the node has just restarted
+			return false, stage.Summary(st)
+		}
 		rolledBack = d.Sync == status.AxisHeld
 		return d.Target == revision && (d.Revision == revision || rolledBack && web.Running == web.Desired), stage.Summary(st)
 	}, s.Any())
+	if last := s.lastError.Load(); last != nil {
+		s.log("release %d: rolled back: %t; %d of %d requests have failed so far; the last error is %v", s.releases, rolledBack, s.fails.Load(), s.requests.Load(), *last)
+	}
 	return rolledBack
 }

@@ -122,7 +122,8 @@ func checkRestoreVolume(f *fleet) {
 func checkRestoreVolumes(f *fleet) {
 	f.ensureBackups()
 	running, engine := f.containers(), f.node.Node.Engine
-	verdict, target := f.verdict(shop), f.deployment(shop).Target
+	verdict, before := f.verdict(shop), f.deployment(shop)
+	index := f.node.Status().Cluster.Index
 	f.Check(f.node.Stop(f.t.Context()))
 	for _, unit := range f.shops() {
 		f.Check(engine.Remove(f.t.Context(), running[unit+"/db"].ID))
@@ -130,8 +131,12 @@ func checkRestoreVolumes(f *fleet) {
 	}
 	f.Check(f.node.Start(f.t.Context()))
 	f.waitUntil("the volumes to be lost", func(st *status.Status) bool {
-		return !slices.ContainsFunc(f.shops(), func(unit string) bool { return backupOf(st, unit).Lost == nil })
+		hasReplayedLog := st.Cluster.Index > index
+		return hasReplayedLog && !slices.ContainsFunc(f.shops(), func(unit string) bool { return backupOf(st, unit).Lost == nil })
 	})
+	if f.deployment(shop).RolledBackOnRequest != before.RolledBackOnRequest {
+		f.t.Fatalf("the restart has ended the rollback:\n%s", f.alice.Run("jaco status shop"))
+	}
 
 	const command = "jaco bootstrap restore volumes"
 	if verdict == review.Waits {
@@ -142,7 +147,7 @@ func checkRestoreVolumes(f *fleet) {
 		}
 		f.pushTag(f.alice, "approve/shop", f.Head())
 		f.waitUntil("the approval", func(st *status.Status) bool {
-			return st.Sync.PendingOf(shop) == nil && f.deployment(shop).Target != target
+			return st.Sync.PendingOf(shop) == nil && f.deployment(shop).Target != before.Target
 		})
 	}
 	r := f.runRestore(command)

@@ -26,6 +26,7 @@ var steps = []step{
 	{"team", addTeam, after{"import"}},
 	{"staging", addStaging, after{"team"}},
 	{"colleague", addAndRemoveColleague, after{"staging"}},
+	{"expiring-signer", renewExpiringSigner, after{"team"}},
 	{"second-node", addNode, after{"import"}},
 	{"third-node", addNode, after{"second-node"}},
 	{"move-blog", moveBlog, after{"staging", "second-node"}},

@@ -3,6 +3,7 @@ package month
 import (
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -86,5 +87,23 @@ func (m *month) wantText(text string, parts ...string) {
 		if !strings.Contains(text, part) {
 			m.t.Errorf("want %q in:\n%s", part, text)
 		}
+	}
+}
+
+// renewExpiringSigner lets the bot expire in two weeks. alice then follows the warning.
+func renewExpiringSigner(m *month) {
+	const remedy = "Change valid_until in trust.yaml"
+	setExpiry := func(days int) {
+		m.alice.Run("git pull -q --ff-only")
+		policy := m.openYAML("trust.yaml")
+		policy.set("signers.bot.valid_until", time.Now().AddDate(0, 0, days).Format(time.DateOnly))
+		policy.save()
+		m.pushTrust("Set the expiry of the bot")
+	}
+	setExpiry(14)
+	m.waitUntilPrinted("jaco status", `signer bot expires at \S+\s+`+remedy)
+	setExpiry(365)
+	if out := m.alice.Run("jaco status"); strings.Contains(out, remedy) {
+		m.t.Errorf("status still warns:\n%s", out)
 	}
 }

@@ -25,6 +25,8 @@ type Image struct {
 	// Copies maps absolute paths in the image to files on this machine, which are copied with their
 	// permissions.
 	Copies map[string]string
+	// Dirs lists the absolute paths of directories to which every user can write.
+	Dirs []string
 	// Healthcheck is the argument of a Dockerfile HEALTHCHECK instruction, "CMD …". Most tests
 	// define the health check in the compose file instead.
 	Healthcheck string
@@ -70,6 +72,11 @@ func (img Image) rootfs() ([]byte, error) {
 	}
 	if err := add(img.entrypoint(), 0o755, binary); err != nil {
 		return nil, err
+	}
+	for _, name := range img.Dirs {
+		if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: path.Clean(name)[1:] + "/", Mode: 0o1777}); err != nil {
+			return nil, fmt.Errorf("build image %s: %w", img.Ref, err)
+		}
 	}
 	for name, data := range img.Files {
 		if !path.IsAbs(name) {

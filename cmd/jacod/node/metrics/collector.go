@@ -63,8 +63,12 @@ var (
 	descRestarts      = describe("service_restarts", "The number of restarts since the service's replicas were last updated or moved.", "deployment", "service")
 	descOOMKills      = describe("service_oom_kills", "The number of out-of-memory kills since the service's replicas were last updated or moved.",
 		"deployment", "service")
-	descCrashLoop = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
-	descReplicas  = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
+	descUnprotected  = describe("data_unprotected", "1 for each volume or host path that has no backups.", "deployment", "volume", "host_path")
+	descJobFailed    = describe("job_failed", "1 if the last finished run of the job has failed.", "deployment", "service")
+	descJobSucceeded = describe("job_succeeded_timestamp_seconds", "When the job last succeeded, among its last ten runs.", "deployment", "service")
+	descExpiry       = describe("expires_timestamp_seconds", "When a signing key, a signer or a long-lived read token expires.", "kind", "name", "id")
+	descCrashLoop    = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
+	descReplicas     = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
 )
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
@@ -109,6 +113,10 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	c.collectBackups(s, gauge)
+	collectJobs(s, gauge)
+	for _, e := range s.Expiries {
+		gauge(descExpiry, float64(e.At.Unix()), string(e.Kind), e.Name, e.ID)
+	}
 	for i := range s.Deployments {
 		d := &s.Deployments[i]
 		gauge(descSynced, boolValue(d.Sync == status.AxisSynced), d.Name)
@@ -140,6 +148,10 @@ func headRefused(sync *status.Sync) bool {
 }
 
 func (c *statusCollector) collectBackups(s *status.Status, gauge func(*prometheus.Desc, float64, ...string)) {
+	isSame := func(a, b status.Unprotected) bool { return a.Deployment == b.Deployment && a.Label() == b.Label() }
+	for _, u := range slices.CompactFunc(slices.Clone(s.Unprotected), isSame) {
+		gauge(descUnprotected, 1, u.Deployment, u.Volume, u.HostPath)
+	}
 	for i := range s.Backups {
 		b := &s.Backups[i]
 		gauge(descBackup, boolValue(b.State == status.BackupOK || b.State == status.BackupQueued && b.SavedAt != nil), b.Deployment, b.Volume)
@@ -158,6 +170,18 @@ func (c *statusCollector) collectBackups(s *status.Status, gauge func(*prometheu
 				seen[w.Kind] = true
 				gauge(descBackupWarning, 1, b.Deployment, b.Volume, string(w.Kind))
 			}
+		}
+	}
+}
+
+func collectJobs(s *status.Status, gauge func(*prometheus.Desc, float64, ...string)) {
+	for i := range s.Jobs {
+		j := &s.Jobs[i]
+		if last := slices.IndexFunc(j.Runs, func(r status.Run) bool { return r.EndedAt != nil && r.Phase != cluster.Lost }); last >= 0 {
+			gauge(descJobFailed, boolValue(j.Runs[last].Phase != cluster.Complete), j.Deployment, j.Job)
+		}
+		if last := slices.IndexFunc(j.Runs, func(r status.Run) bool { return r.EndedAt != nil && r.Phase == cluster.Complete }); last >= 0 {
+			gauge(descJobSucceeded, float64(j.Runs[last].EndedAt.Unix()), j.Deployment, j.Job)
 		}
 	}
 }

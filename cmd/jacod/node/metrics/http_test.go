@@ -32,7 +32,12 @@ func metricsStatus() *status.Status {
 				Warnings: []cluster.BackupWarning{{Kind: cluster.BackupShrank}}},
 			{Deployment: "shop", Volume: "files", State: status.BackupFailed},
 		},
-		Cluster: status.Cluster{Node: "n1", Leader: "n1", Term: 3, Index: 42, Nodes: 2, Ready: 1},
+		Unprotected: []status.Unprotected{{Deployment: "blog", Volume: "data"}, {Deployment: "blog", Volume: "data"}},
+		Jobs: []status.Job{{Deployment: "shop", Job: "report", Runs: []status.Run{
+			{Phase: cluster.Running}, {Phase: cluster.Failed, EndedAt: &at}, {Phase: cluster.Complete, EndedAt: &at},
+		}}},
+		Expiries: []status.Expiry{{Kind: status.ExpirySigner, Name: "alice", At: at}},
+		Cluster:  status.Cluster{Node: "n1", Leader: "n1", Term: 3, Index: 42, Nodes: 2, Ready: 1},
 		Sync: status.Sync{
 			State: cluster.SyncStalled, Claim: 7, FetchedAt: &at,
 			Pending: []status.Pending{{}}, Refused: []status.Refusal{{}, {}},
@@ -143,13 +148,17 @@ jaco_certificate_expires_timestamp_seconds{domain="a.example",issuer="Test CA"} 
 jaco_certificate_expires_timestamp_seconds{domain="b.example",issuer="Test CA"} 1.7987616e+09
 jaco_certificate_problem{domain="b.example",state="expiring"} 1
 jaco_certificate_problem{domain="c.example",state="failing"} 1
+jaco_data_unprotected{deployment="blog",host_path="",volume="data"} 1
 jaco_deployment_healthy{deployment="blog"} 1
 jaco_deployment_healthy{deployment="shop"} 0
 jaco_deployment_synced{deployment="blog"} 0
 jaco_deployment_synced{deployment="shop"} 1
+jaco_expires_timestamp_seconds{id="",kind="signer",name="alice"} 1.7987616e+09
 jaco_firewall_generation 4
 jaco_firewall_ready 1
 jaco_info{node="n1",version="v1"} 1
+jaco_job_failed{deployment="shop",service="report"} 1
+jaco_job_succeeded_timestamp_seconds{deployment="shop",service="report"} 1.7987616e+09
 jaco_mesh_peer_broken{peer="n2"} 0
 jaco_mesh_peer_broken{peer="n3"} 1
 jaco_mesh_peer_mtu_bytes{peer="n2"} 1420

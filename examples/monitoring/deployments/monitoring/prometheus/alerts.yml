@@ -116,6 +116,41 @@ groups:
           summary: The backup of {{ $labels.deployment }}/{{ $labels.volume }} could not be verified.
           runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupunverified
 
+      - alert: JacoBackupWarning
+        expr: max by (deployment, volume, kind) (jaco_backup_warning{job="jaco"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The newest backup of {{ $labels.deployment }}/{{ $labels.volume }} has the warning {{ $labels.kind }}.
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupwarning
+
+      - alert: JacoBackupsEnded
+        expr: |
+          max by (deployment, volume) (max_over_time(jaco_backup_state{job="jaco"}[3d]))
+            unless max by (deployment, volume) (jaco_backup_state{job="jaco"})
+            and on (deployment) jaco_data_unprotected{job="jaco"}
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.deployment }}/{{ $labels.volume }} is no longer backed up."
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupsended
+
+      - alert: JacoJobFailed
+        expr: max by (deployment, service) (jaco_job_failed{job="jaco"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The last run of job {{ $labels.deployment }}/{{ $labels.service }} failed.
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacojobfailed
+
+      - alert: JacoExpiresSoon
+        expr: min by (kind, name) (jaco_expires_timestamp_seconds{job="jaco"}) - time() < 30 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.kind }} {{ $labels.name }} expires within 30 days, or has expired.
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacoexpiressoon
+
       - alert: JacoCertificateProblem
         expr: max by (domain) (jaco_certificate_problem{job="jaco"}) == 1
         for: 15m

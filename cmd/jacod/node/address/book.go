@@ -1,4 +1,4 @@
-package node
+package address
 
 import (
 	"context"
@@ -18,14 +18,14 @@ import (
 // Only a leader can record a new address, and no leader is elected while the voters dial each other's old
 // addresses. A node therefore keeps the new addresses that it has learned in memory until a leader records them.
 
-// movedAddress replaces a member's recorded address, as long as that address is from.
-type movedAddress struct{ from, to string }
+// move replaces a member's recorded address, as long as that address is from.
+type move struct{ from, to string }
 
-// movedAddresses holds the unrecorded addresses by node name. A published map is never modified.
-type movedAddresses map[string]movedAddress
+// Moved holds the unrecorded addresses by node name. A published map is never modified.
+type Moved map[string]move
 
-// apply returns the members with their new addresses.
-func (moved movedAddresses) apply(members []rpc.MemberKey) []rpc.MemberKey {
+// Apply returns the members with their new addresses.
+func (moved Moved) Apply(members []rpc.MemberKey) []rpc.MemberKey {
 	members = slices.Clone(members)
 	for i := range members {
 		if address, found := moved[members[i].Name]; found && address.from == members[i].Address {
@@ -35,13 +35,16 @@ func (moved movedAddresses) apply(members []rpc.MemberKey) []rpc.MemberKey {
 	return members
 }
 
-// addressBook holds the current movedAddresses. It is safe for concurrent use.
-type addressBook struct {
+// Book holds the current Moved. It is safe for concurrent use.
+type Book struct {
 	writing sync.Mutex
-	moved   atomic.Pointer[movedAddresses] // nil until the first update
+	moved   atomic.Pointer[Moved] // nil until the first update
 }
 
-func (b *addressBook) read() movedAddresses {
+// Current returns the same pointer until the addresses change. It is nil before the first change.
+func (b *Book) Current() *Moved { return b.moved.Load() }
+
+func (b *Book) read() Moved {
 	if moved := b.moved.Load(); moved != nil {
 		return *moved
 	}
@@ -49,40 +52,40 @@ func (b *addressBook) read() movedAddresses {
 }
 
 // set records that a node has moved from the address that this node uses for it.
-func (b *addressBook) set(node, from, to string) {
-	b.update(func(moved movedAddresses) {
+func (b *Book) set(node, from, to string) {
+	b.update(func(moved Moved) {
 		if before, found := moved[node]; found && before.to == from {
 			from = before.from
 		}
-		moved[node] = movedAddress{from, to}
+		moved[node] = move{from, to}
 	})
 }
 
-func (b *addressBook) remove(node string) {
-	b.update(func(moved movedAddresses) { delete(moved, node) })
+func (b *Book) remove(node string) {
+	b.update(func(moved Moved) { delete(moved, node) })
 }
 
-func (b *addressBook) update(edit func(movedAddresses)) {
+func (b *Book) update(edit func(Moved)) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
-	moved := movedAddresses{}
+	moved := Moved{}
 	maps.Copy(moved, b.read())
 	edit(moved)
 	b.moved.Store(&moved)
 }
 
-// raftDialer opens raft's connections. The raft membership is the last place to get a new address, so raftDialer
+// RaftDialer opens raft's connections. The raft membership is the last place to get a new address, so RaftDialer
 // uses it only to find a server's name.
-type raftDialer struct {
-	servers func() []consensus.Server
-	members func() []rpc.MemberKey
-	config  func(node string) *tls.Config
-	dial    rpc.Dial
+type RaftDialer struct {
+	Servers func() []consensus.Server
+	Members func() []rpc.MemberKey
+	Config  func(node string) *tls.Config
+	DialTCP rpc.Dial
 }
 
 // Dial connects to the server that has an address in the raft membership.
-func (d raftDialer) Dial(ctx context.Context, address string) (net.Conn, error) {
-	name, members := d.serverAt(address), d.members()
+func (d RaftDialer) Dial(ctx context.Context, address string) (net.Conn, error) {
+	name, members := d.serverAt(address), d.Members()
 	i := slices.IndexFunc(members, func(peer rpc.MemberKey) bool {
 		return peer.Name == name || name == "" && peer.Address == address // a removed server still gets the entry that removes it
 	})
@@ -90,8 +93,8 @@ func (d raftDialer) Dial(ctx context.Context, address string) (net.Conn, error) 
 		return nil, fmt.Errorf("dial %s: no member has this address", address)
 	}
 	peer := members[i]
-	config := func(string) (*tls.Config, error) { return d.config(peer.Name), nil }
-	conn, err := rpc.Dialer(config, d.dial)(ctx, peer.Address)
+	config := func(string) (*tls.Config, error) { return d.Config(peer.Name), nil }
+	conn, err := rpc.Dialer(config, d.DialTCP)(ctx, peer.Address)
 	if secured, ok := conn.(*tls.Conn); ok && peer.Address != address {
 		return redirectedConn{secured, func() bool { return d.serverAt(address) == name }}, nil
 	}
@@ -99,8 +102,8 @@ func (d raftDialer) Dial(ctx context.Context, address string) (net.Conn, error) 
 }
 
 // serverAt returns the name of the raft server with an address, or "".
-func (d raftDialer) serverAt(address string) string {
-	for _, server := range d.servers() {
+func (d RaftDialer) serverAt(address string) string {
+	for _, server := range d.Servers() {
 		if server.Address == address {
 			return server.Name
 		}

@@ -1,4 +1,4 @@
-package node
+package address
 
 import (
 	"context"
@@ -14,24 +14,23 @@ import (
 // learn about the migration only by asking another member.
 
 const (
-	// addressQueryTimeout limits a query, including the member's test connection.
-	addressQueryTimeout = 2 * addressDialTimeout
-	// maxAddressQueries limits the number of members that one check asks.
-	maxAddressQueries = 7
+	// queryTimeout limits a query, including the member's test connection.
+	queryTimeout = 2 * dialTimeout
+	// maxQueries limits the number of members that one check asks.
+	maxQueries = 7
 )
 
 // checkSuperseded returns a change if the cluster runs this node on a machine at another address, and otherwise nil.
 // If no member answers, the previous result stays.
-func (e *addressExchange) checkSuperseded(ctx context.Context) *liveness.AddressChange {
-	m := e.member
-	if leader, _ := m.consensus.Leader(); m.consensus.Quorum() && (leader != m.info.Node || m.isCurrent()) {
+func (k *Keeper) checkSuperseded(ctx context.Context) *liveness.AddressChange {
+	if leader, _ := k.Consensus.Leader(); k.Consensus.Quorum() && (leader != k.Node || k.IsCurrent()) {
 		return nil // an only voter elects itself, so its leadership proves nothing at startup
 	}
-	own, err := netip.ParseAddrPort(m.saved.Load().Address)
+	own, err := netip.ParseAddrPort(k.Saved().Address)
 	if err != nil {
 		return nil
 	}
-	used, before := e.queryAddress(ctx), m.addressChange.Load()
+	used, before := k.queryAddress(ctx), k.change.Load()
 	switch {
 	case used.IsValid() && used != own:
 		return &liveness.AddressChange{Old: used, New: own, Cloned: true, Superseded: true}
@@ -42,14 +41,14 @@ func (e *addressExchange) checkSuperseded(ctx context.Context) *liveness.Address
 }
 
 // queryAddress returns the first address that another member confirms for this node, or zero.
-func (e *addressExchange) queryAddress(ctx context.Context) netip.AddrPort {
-	ctx, cancel := context.WithTimeout(ctx, addressQueryTimeout)
+func (k *Keeper) queryAddress(ctx context.Context) netip.AddrPort {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	peers := e.peersToQuery()
+	peers := k.peersToQuery()
 	answers := make(chan netip.AddrPort, len(peers))
 	for _, peer := range peers {
 		go func() {
-			used, _ := e.exchange(ctx, peer, "")    // an unreachable member gives no address
+			used, _ := k.exchange(ctx, peer, "")    // an unreachable member gives no address
 			address, _ := netip.ParseAddrPort(used) // zero without an address
 			answers <- address
 		}()
@@ -65,13 +64,12 @@ func (e *addressExchange) queryAddress(ctx context.Context) netip.AddrPort {
 }
 
 // peersToQuery returns some other members, voters first.
-func (e *addressExchange) peersToQuery() []rpc.MemberKey {
-	m := e.member
-	servers := m.consensus.Servers()
+func (k *Keeper) peersToQuery() []rpc.MemberKey {
+	servers := k.Consensus.Servers()
 	var voters, others []rpc.MemberKey
-	for _, peer := range m.knownMembers() {
+	for _, peer := range k.Members() {
 		switch {
-		case peer.Name == m.info.Node:
+		case peer.Name == k.Node:
 		case slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.Name == peer.Name && s.Voter }):
 			voters = append(voters, peer)
 		default:
@@ -79,16 +77,15 @@ func (e *addressExchange) peersToQuery() []rpc.MemberKey {
 		}
 	}
 	all := slices.Concat(voters, others)
-	return all[:min(len(all), maxAddressQueries)]
+	return all[:min(len(all), maxQueries)]
 }
 
 // confirmAddress answers a member's query for its own address. Without a leader, this node's record may be out of
 // date, so the result is empty unless the member answers at the recorded address.
-func (e *addressExchange) confirmAddress(ctx context.Context, node string) map[string]string {
-	m := e.member
-	upToDate := m.isCurrent() && m.consensus.Quorum()
-	for _, peer := range m.knownMembers() {
-		if peer.Name == node && (upToDate || e.answers(ctx, node, peer.Address)) {
+func (k *Keeper) confirmAddress(ctx context.Context, node string) map[string]string {
+	upToDate := k.IsCurrent() && k.Consensus.Quorum()
+	for _, peer := range k.Members() {
+		if peer.Name == node && (upToDate || k.answers(ctx, node, peer.Address)) {
 			return map[string]string{node: peer.Address}
 		}
 	}
