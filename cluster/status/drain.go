@@ -19,7 +19,7 @@ type Drain struct {
 	// NeededBy lists the clustered services, and "the voters", that would lose their majority without the node.
 	NeededBy []string `json:"needed_by,omitempty"`
 	// KeepsMember is set if a replica of a clustered service stays on the node.
-	KeepsMember bool `json:"-"`
+	KeepsMember bool `json:"keeps_member,omitempty"`
 	// InTurn is set if this node and another drained node each have a vote or such a replica.
 	InTurn bool `json:"in_turn,omitempty"`
 }
