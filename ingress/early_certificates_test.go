@@ -15,7 +15,7 @@ import (
 // TestEarlyCertificatesAreReplaced starts with an intermediate and a leaf certificate from a clock that was a year ahead.
 func TestEarlyCertificatesAreReplaced(t *testing.T) {
 	if testing.Short() {
-		t.Skip("waits for the periodic check of certificates")
+		t.Skip("on purpose: -short; waits for the periodic check of certificates")
 	}
 	const name = "early.internal"
 	s := newAuthorityStorage(t)
