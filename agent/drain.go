@@ -54,7 +54,7 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 	case !d.wanted(r):
 		return drainPolicy{}, true // there is no replacement, so only wait for requests in flight
 	case !d.covered[r.ID] && receivesIngress(d.view, r):
-		return drainPolicy{}, true // the ingress holds new requests meanwhile
+		return drainPolicy{}, true // the ingress holds new requests during the stop
 	case !d.covered[r.ID]:
 		return drainPolicy{}, false // the replacement is waiting for this replica to stop
 	}

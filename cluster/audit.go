@@ -26,7 +26,7 @@ type AuditEntry struct {
 }
 
 // ProposedAt returns the time to display and filter by. It differs from e.Time if that is far ahead of the proposer's clock,
-// because the applied time stands still after a clock was set back.
+// because the applied time does not advance after a clock was set back.
 func (e *AuditEntry) ProposedAt() time.Time {
 	entry, err := DecodeAudited(e.Received)
 	if err != nil {

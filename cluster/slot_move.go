@@ -73,7 +73,7 @@ func (r *Rollout) SetMove(m SlotMove) { r.Reason, r.SlotMove = m.String(), m }
 // SetReason replaces the rollout's reason, and clears its move.
 func (r *Rollout) SetReason(text string) { r.Reason, r.SlotMove = text, SlotMove{} }
 
-// CanaryNote returns the reason of a finished rollout that was no move. Only a canary leaves such a reason.
+// CanaryNote returns the reason of a finished rollout that was not a move. Only a canary sets that reason.
 func (r *Rollout) CanaryNote() string {
 	if r.State != RolloutDone || r.Move() != nil {
 		return ""

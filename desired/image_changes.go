@@ -44,7 +44,7 @@ func UnpinnedNote(services []string) string {
 	return "services " + strings.Join(services, ", ") + " have no digest, so the registry chooses these images"
 }
 
-// Warning returns a warning if the tag changes and the digest does not, or "". Docker ignores a tag beside a digest.
+// Warning returns a warning if the tag changes and the digest does not, or "". Docker ignores the tag if there is a digest.
 func (c ImageChange) Warning() string {
 	from, oldDigest, _ := strings.Cut(c.From, "@")
 	to, digest, _ := strings.Cut(c.To, "@")

@@ -137,7 +137,7 @@ type Service struct {
 	// Drain is how long a replica keeps serving after it stops receiving new clients. If it is nil,
 	// the replica serves while clients may have cached its address, up to DefaultDrain.
 	Drain *time.Duration
-	// Canary is how long a new replica serves beside an old replica, while their errors are compared (x-jaco-canary). It is 0
+	// Canary is how long a new replica and an old replica both serve, while their errors are compared (x-jaco-canary). It is 0
 	// if the key is absent or has no effect.
 	Canary time.Duration `json:",omitempty"`
 	// ReplaceUnhealthy is nil unless the compose file sets x-jaco-replace-unhealthy.

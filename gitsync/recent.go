@@ -20,7 +20,7 @@ type recentObjects struct {
 	size              int // of current, in bytes
 }
 
-// finish ends the verification of a head, and drops the objects that it did not read.
+// finish drops the objects that were not read for the current head. Call it after each verification.
 func (r *recentObjects) finish() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -104,7 +104,7 @@ type Backend struct {
 	Stopping bool // gets no new requests; requests in flight may finish
 	// Drain is how long tunnels may stay open once the replica is Stopping. See Departures.
 	Drain time.Duration
-	// Canary is set if the replica's responses are compared with those of the other backends.
+	// Canary is set if the replica's responses are compared with the other backends' responses.
 	Canary bool
 }
 

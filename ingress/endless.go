@@ -9,19 +9,19 @@ import (
 	"sync/atomic"
 )
 
-// streamKind tells whether a response may never end.
+// streamKind classifies responses that may stay open indefinitely.
 type streamKind int
 
 const (
 	finiteResponse streamKind = iota
-	// eventStream is a stream of server-sent events that the client opens again when it ends.
+	// eventStream is a stream of server-sent events that the client reopens when it is closed.
 	eventStream
 	// possibleStream may be endless, but may also be a download. It is closed only if held requests wait for its replica to stop.
 	possibleStream
 )
 
-// streamKindOf classifies the response to a request. The events that answer a POST, such as the output of a language
-// model, do end.
+// streamKindOf classifies the response to a request. An event stream in response to a POST, such as the output of a language
+// model, is finite.
 func streamKindOf(r *http.Request, response *http.Response) streamKind {
 	if response.ContentLength >= 0 {
 		return finiteResponse
@@ -41,7 +41,7 @@ func streamKindOf(r *http.Request, response *http.Response) streamKind {
 	return finiteResponse
 }
 
-// endlessBody is the body of a streamed response. The ingress ends it when its replica stops.
+// endlessBody is the body of a streamed response. The ingress closes it when its replica stops.
 type endlessBody struct {
 	io.ReadCloser
 	kind    streamKind
@@ -62,7 +62,7 @@ func newEndlessBody(b *backend, body io.ReadCloser, kind streamKind, cancel cont
 	return e
 }
 
-// Read implements io.Reader. After end, an event stream ends normally. Any other stream is aborted, so that the client
+// Read implements io.Reader. After end, an event stream returns io.EOF. Any other stream is aborted, so that the client
 // does not mistake it for a complete response.
 func (e *endlessBody) Read(p []byte) (int, error) {
 	n, err := e.ReadCloser.Read(p)
@@ -90,7 +90,7 @@ func (e *endlessBody) Close() error {
 	return err
 }
 
-// endStreams ends the event streams of a replica. If requests are held until the replica has stopped, it ends the other
+// endStreams closes the event streams of a replica. If requests are held until the replica has stopped, it closes the other
 // streams too.
 func (s *Server) endStreams(replica string) {
 	s.mu.Lock()

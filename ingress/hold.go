@@ -96,7 +96,7 @@ func (p *pool) releaseDelay() time.Duration {
 	return time.Duration(math.Sqrt(float64(earlier)) * float64(releaseInterval))
 }
 
-// follow sets holdUntil for a pool that replaces the pool before, which may be nil. The deadline counts from
+// follow sets holdUntil for a pool that replaces the pool before, which may be nil. The deadline is measured from
 // the end of the last replica, which may have needed its grace period. An outage keeps that deadline until a backend is
 // ready again, so a service that is down never starts a new hold.
 func (p *pool) follow(before *pool, now time.Time) {

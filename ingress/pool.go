@@ -44,7 +44,7 @@ type backend struct {
 	// It is guarded by Server.mu.
 	routes int
 
-	// canaryResponses counts the part of the responses for which the backend was chosen at random.
+	// canaryResponses records only the responses for which the backend was chosen at random.
 	responses, canaryResponses responseCounter
 
 	failures     atomic.Int32 // consecutive failures
@@ -61,7 +61,7 @@ type pool struct {
 	backends   []*backend
 	local      int // backends[:local] run on this node
 	localFirst bool
-	hasCanary  bool // one of the backends is a canary
+	hasCanary  bool // at least one backend is a canary
 	total      int  // number of all replicas, including replicas that accept no new requests
 	stopping   int
 	next       atomic.Uint32

@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// responseCounter counts the responses of a backend. Each response changes only one field, so the fields are consistent
+// responseCounter holds the response totals of a backend. Each response changes only one field, so the fields are consistent
 // without a lock.
 type responseCounter struct{ successes, errors, others atomic.Int64 }
 
@@ -25,13 +25,13 @@ func (c *responseCounter) add(status int) {
 	}
 }
 
-// take returns the counts, and resets them.
+// take returns the totals, and resets them.
 func (c *responseCounter) take() traffic.Counts {
 	successes, errors := c.successes.Swap(0), c.errors.Swap(0)
 	return traffic.Counts{Requests: successes + errors + c.others.Swap(0), Errors: errors, Successes: successes}
 }
 
-// countResponse counts the result of an exchange's last attempt. A failed attempt has status 502.
+// countResponse records the result of an exchange's last attempt. A failed attempt has status 502.
 func (s *Server) countResponse(x *exchange, status int) {
 	if x.last.responses.add(status); x.random {
 		x.last.canaryResponses.add(status)

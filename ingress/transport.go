@@ -93,7 +93,7 @@ func (s upstreamSource) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream,
 
 // choose returns the backend for the next attempt, or nil if all were tried.
 //
-// During a canary, the first attempt goes to a random backend, unless a cookie or local_first directs it. With round
+// During a canary, the first attempt uses a random backend, unless a cookie or local_first directs it. With round
 // robin, a client that alternates between a working and a broken URL would always send its errors to the same replica.
 func (x *exchange) choose(now time.Time, random func(n int) int) *backend {
 	p := x.pool

@@ -10,10 +10,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// During a canary, each new replica serves beside an old replica for x-jaco-canary, and the leader compares their responses
+// During a canary, each new replica and its old replica both serve for x-jaco-canary, and the leader compares their responses
 // (see package traffic). The canary only extends the time until a replica is stable, and adds one reason for failure.
 
-// canary is the state of a service's canary. The zero value means that the service has none.
+// canary is the state of a service's canary. The zero value means that the service has no canary.
 type canary struct {
 	period time.Duration
 	// result is the leader's comparison for the current rollout. It is zero until a request has counted.
@@ -59,7 +59,7 @@ func (c *canary) failure() string {
 // uncomparedCanary is the reason of a rollout whose canary had too few requests. It outlasts the rollout.
 const uncomparedCanary = "the canary passed with too few requests to compare"
 
-// recordPass notes in a rollout whether its canary has passed for lack of requests. Call it when a replica has passed.
+// recordPass notes in a rollout whether its canary passed with too few requests. Call it when a replica has passed.
 func (c *canary) recordPass(ro *cluster.Rollout) {
 	switch {
 	case c.period == 0 || ro.State != cluster.RolloutProgressing:

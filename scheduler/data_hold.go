@@ -208,7 +208,7 @@ func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse
 	return hold.String()
 }
 
-// previousNeverRan reports whether the previous spec of s mounts a volume or a host path that it has never used, or lacks
+// previousNeverRan reports whether the previous spec of s mounts a volume or a host path that it has never used, or omits
 // a mount of the current spec. Its revision may have been held, so a paused rollout must not fall back to it.
 func (h *dataHolds) previousNeverRan(s *service) bool {
 	if s.accepted.RollsBackTo != nil {

@@ -241,7 +241,7 @@ type progress struct {
 
 // progress counts the slots of a rollout. Failed slots are not in flight, because a rollout that
 // has not paused is tolerating those failures. Slots that wait or cannot be placed are left out, so
-// that they do not block the rollout. A slot with its own data does count, because the others may need it for a quorum.
+// that they do not block the rollout. A slot with its own data is included, because the others may need it for a quorum.
 func (p *pass) progress(s *service) progress {
 	var n progress
 	for i := range s.slots {

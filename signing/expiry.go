@@ -7,7 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/signing/signature"
 )
 
-// Expiry is the time at which a signer, or one of the signer's keys, can no longer sign.
+// Expiry is the time at which a signer or a signing key can no longer sign.
 type Expiry struct {
 	Signer string
 	Key    string // a fingerprint, or "" for the signer's valid_until

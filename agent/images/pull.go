@@ -184,7 +184,7 @@ func (p *puller) fetch(ctx context.Context, key Key) (engine.Image, error) {
 }
 
 // loginHint returns the remedy for a pull without credentials that the registry has refused, or "". The engine passes the
-// registry's answer on only as text.
+// registry's response on only as text.
 func loginHint(err error) string {
 	for _, refusal := range []string{"no basic auth credentials", "unauthorized", "authentication required"} {
 		if strings.Contains(strings.ToLower(err.Error()), refusal) {

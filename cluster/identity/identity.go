@@ -83,8 +83,8 @@ func (i *Identity) NotAfter() time.Time { return i.current.Load().certificate.Le
 // NotBefore returns the time from which the node's certificate is valid.
 func (i *Identity) NotBefore() time.Time { return i.current.Load().certificate.Leaf.NotBefore }
 
-// NeedsRenewal reports whether the node's certificate expires within 30 days of now, or is not valid yet. Such a
-// certificate was issued while the clock was ahead. If not even the CA is valid yet, the clock is behind instead.
+// NeedsRenewal reports whether the node's certificate expires within 30 days of now, or is not valid yet because it
+// was issued while the clock was ahead. If the CA is not valid yet either, the clock is behind instead.
 func (i *Identity) NeedsRenewal(now time.Time) bool {
 	isEarly := now.Before(i.NotBefore()) && !now.Before(i.current.Load().issuer.NotBefore)
 	return isEarly || now.After(i.NotAfter().Add(-renewBefore))

@@ -219,7 +219,7 @@ func (n *Notifier) evaluate() (next time.Time) {
 }
 
 // scanEvents reads the events that are new to at least one receiver. It returns the drift corrections, oldest first, and the
-// deployments whose requests have begun or ceased to fail. Those deployments have changed although their records have not.
+// deployments whose requests have started or stopped failing. Their status changes without a change of their records.
 func (n *Notifier) scanEvents(snapshot *cluster.Snapshot) (drift []cluster.RecordedEvent, changed []string) {
 	after := snapshot.AuditHead().Number
 	for _, r := range n.receivers {

@@ -27,7 +27,7 @@ func refusalWarning(in Input) (out causes) {
 }
 
 // lateClockWarning returns a warning if the answering node's clock is behind something that the node has stored, or "".
-// Such a node refuses the certificates of its peers.
+// A node with a late clock refuses the certificates of its peers.
 func lateClockWarning(in Input) string {
 	stored := in.Soft.CertifiedAt
 	for e, err := range in.Snapshot.SearchAudit(cluster.AuditSearch{NewestFirst: true}) {

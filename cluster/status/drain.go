@@ -20,7 +20,7 @@ type Drain struct {
 	NeededBy []string `json:"needed_by,omitempty"`
 	// KeepsMember is set if a replica of a clustered service stays on the node.
 	KeepsMember bool `json:"keeps_member,omitempty"`
-	// InTurn is set if this node and another drained node each have a vote or such a replica.
+	// InTurn is set if this node and another drained node are each a voter or have KeepsMember set.
 	InTurn bool `json:"in_turn,omitempty"`
 }
 

@@ -26,7 +26,7 @@ const (
 // Expiry describes a signing key, a signer or a long-lived read token that has an expiry date.
 type Expiry struct {
 	Kind ExpiryKind `json:"kind"`
-	Name string     `json:"name"` // of the signer or the token
+	Name string     `json:"name"` // signer name or token name
 	ID   string     `json:"id"`   // the key's fingerprint or the token's ID; "" for a signer
 	At   time.Time  `json:"at"`
 	// Warning is set from ExpiryNotice before the expiry. It includes the remedy.
@@ -101,7 +101,7 @@ func rootExpiredText(view *verified.View) string {
 	return "since " + view.RootExpiresAt.UTC().Format(time.RFC3339) + ", too many root signers have expired to approve a change of the trust policy"
 }
 
-// adviseReanchor replaces the remedy for a change of the trust policy that nobody can approve any more.
+// adviseReanchor replaces the remedy for a waiting policy change if too many root signers have expired to approve it.
 func adviseReanchor(in Input, pending []Pending) {
 	for i := range pending {
 		if p := &pending[i]; p.Deployment == signing.TrustUnit && !p.Invalid && isRootExpired(in) {
@@ -111,7 +111,7 @@ func adviseReanchor(in Input, pending []Pending) {
 	}
 }
 
-// NextExpiryWarning returns the next time after now at which a warning of an expiry begins, or zero.
+// NextExpiryWarning returns the next time after now at which an expiry warning starts, or zero.
 func (s *Status) NextExpiryWarning(now time.Time) time.Time {
 	for _, e := range s.Expiries {
 		if at := e.At.Add(-ExpiryNotice); at.After(now) {

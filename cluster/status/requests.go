@@ -9,13 +9,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// Requests counts the requests that the ingress has sent to a deployment's replicas in the last two minutes.
+// Requests summarizes the requests that the ingress has sent to a deployment's replicas in the last two minutes.
 type Requests struct {
 	Total  int64 `json:"total"`
 	Errors int64 `json:"errors"` // 5xx responses, failed connections and timeouts
 }
 
-// String describes the counts.
+// String formats the totals for display.
 func (r *Requests) String() string {
 	text := fmt.Sprintf("%d in the last 2 minutes, ", r.Total)
 	if r.Errors == 0 {
@@ -79,7 +79,7 @@ func (d *Deployment) addFailingRequests(s *traffic.Summary) {
 	d.Health, d.FailingRequests, d.Reason, d.Problems = HealthDegraded, true, reason, append(d.Problems, p)
 }
 
-// rollbackFrom returns the step that ends a regression, which may be nil.
+// rollbackFrom returns the step that rolls back a regression. The regression may be nil.
 func (d *Deployment) rollbackFrom(r *traffic.Regression) (_ Step, found bool) {
 	if r == nil {
 		return Step{}, false

@@ -257,7 +257,7 @@ type Service struct {
 	// Note is additional information that does not indicate a failure, for example that each
 	// replica has its own data.
 	Note string `json:"note"`
-	// CanaryNote is set if the last rollout's canary has passed for lack of requests.
+	// CanaryNote is set if the last rollout's canary passed because it had too few requests.
 	CanaryNote string    `json:"canary_note,omitempty"`
 	Replicas   []Replica `json:"replicas"`
 }

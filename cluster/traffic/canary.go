@@ -23,18 +23,18 @@ type Canary struct {
 	StartedAt time.Time `json:"started_at"`
 	New       Counts    `json:"new"`
 	Old       Counts    `json:"old"`
-	// Failed is set once the new replicas have been clearly worse. The counts then no longer change.
+	// Failed is set once the new replicas have been clearly worse. The totals are then frozen.
 	Failed bool `json:"failed,omitempty"`
 	// Nodes lists the ingress nodes that have reported errors of the new replicas, sorted.
 	Nodes []string `json:"nodes,omitempty"`
 }
 
-// HasEnoughRequests reports whether the counts allow a comparison.
+// HasEnoughRequests reports whether there are enough requests for a comparison.
 func (c *Canary) HasEnoughRequests() bool {
 	return c.New.Requests > 0 && c.Old.Requests > 0 && c.New.Requests+c.Old.Requests >= minCanaryRequests
 }
 
-// Progress returns the counts so far, for display.
+// Progress formats the current totals, for display.
 func (c *Canary) Progress() string {
 	return fmt.Sprintf("errors: new %d of %d, old %d of %d", c.New.Errors, c.New.Requests, c.Old.Errors, c.Old.Requests)
 }
@@ -53,7 +53,7 @@ type comparison struct {
 	worseRounds        int
 }
 
-// add adds the counts that a node has reported for both sides.
+// add adds a node's sample for the new and the old replicas.
 func (c *comparison) add(node string, fresh, old Counts, now time.Time) {
 	if c.Failed {
 		return
@@ -61,7 +61,7 @@ func (c *comparison) add(node string, fresh, old Counts, now time.Time) {
 	if at, listed := slices.BinarySearch(c.Nodes, node); !listed && fresh.Errors > 0 {
 		c.Nodes = slices.Insert(slices.Clone(c.Nodes), at, node) // summaries share the list
 	}
-	c.endRound(now.Add(-CanarySampleInterval)) // after a pause, the counts belong to the next round
+	c.endRound(now.Add(-CanarySampleInterval)) // after a pause, the sample belongs to the next round
 	c.New.Add(fresh)
 	c.Old.Add(old)
 	c.roundNew.Add(fresh)

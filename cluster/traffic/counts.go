@@ -1,13 +1,13 @@
-// Package traffic judges services by the responses of their replicas.
+// Package traffic detects failing services from the HTTP responses of their replicas.
 //
-// Each ingress counts responses, and its node sends them to the leader as a Sample in a heartbeat. The leader's
+// Each ingress records responses, and its node sends the totals to the leader as a Sample in a heartbeat. The leader's
 // Monitor sums the samples, and applies three rules:
 //   - A canary fails if its replicas respond clearly worse than the old replicas do at the same time.
 //   - A service is failing if most of its requests have failed for two minutes.
 //   - A release has a regression if a service responds clearly worse than before that release.
 //
-// Only the first rule affects the scheduler, because any client can cause errors. The counts exist only in the
-// leader's memory, so a new leader starts from zero. Missing counts never fail anything (guarantee G5).
+// Only the first rule affects the scheduler, because any client can cause errors. The totals exist only in the
+// leader's memory, so a new leader starts from zero. Missing samples never cause a failure (guarantee G5).
 package traffic
 
 import (
@@ -16,16 +16,16 @@ import (
 )
 
 // An ingress sends a sample every SampleInterval while it receives requests, and every CanarySampleInterval while it
-// counts for a canary.
+// routes requests to a canary.
 const (
 	SampleInterval       = 5 * time.Second
 	CanarySampleInterval = time.Second
 )
 
-// Sample holds the counts of one ingress since its previous sample. It omits the services without requests.
+// Sample holds the request totals of one ingress since its previous sample. It omits the services without requests.
 type Sample []ServiceSample
 
-// ServiceSample holds the counts of one service.
+// ServiceSample holds the request totals of one service.
 type ServiceSample struct {
 	Deployment string `json:"deployment"`
 	Service    string `json:"service"`
@@ -37,9 +37,9 @@ type ServiceSample struct {
 // Counts holds the outcomes of the requests that were sent to replicas. It omits the requests that a client has aborted.
 type Counts struct {
 	Requests int64 `json:"requests"`
-	// Errors counts the 5xx responses, failed connections and timeouts.
+	// Errors is the number of 5xx responses, failed connections and timeouts.
 	Errors int64 `json:"errors"`
-	// Successes counts the 2xx responses.
+	// Successes is the number of 2xx responses.
 	Successes int64 `json:"successes,omitempty"`
 }
 
@@ -53,7 +53,7 @@ func (c *Counts) Add(other Counts) {
 // ErrorRate returns the share of the requests that have failed, from 0 to 1.
 func (c Counts) ErrorRate() float64 { return float64(c.Errors) / float64(max(c.Requests, 1)) }
 
-// maxCount limits the counts in a sample, so that no sum overflows.
+// maxCount limits each value in a sample, so that no sum overflows.
 const maxCount = 1 << 32
 
 // isPossible reports whether an ingress can have counted c.

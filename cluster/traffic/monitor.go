@@ -23,7 +23,7 @@ type State interface {
 type Summary struct {
 	Deployment string `json:"deployment"`
 	Service    string `json:"service"`
-	Recent     Counts `json:"recent"` // of the last Window
+	Recent     Counts `json:"recent"` // totals for the last Window
 	// Failing is set if most requests have failed for two minutes.
 	Failing    bool        `json:"failing,omitempty"`
 	Regression *Regression `json:"regression,omitempty"`
@@ -57,7 +57,7 @@ type Monitor struct {
 	services map[cluster.ServiceKey]*serviceTraffic
 }
 
-// serviceTraffic holds the counts of one service.
+// serviceTraffic holds the request statistics of one service.
 type serviceTraffic struct {
 	converged signing.Hash // the deployment's converged revision, to which the window belongs
 	window    window
@@ -115,7 +115,7 @@ func (s *serviceTraffic) follow(status *cluster.DeploymentStatus, record *cluste
 }
 
 // compare adds a sample to the comparison of a rollout, and reports whether the sample has failed the canary. The comparison
-// begins when a new replica has warmed up, so that both sides cover the same time.
+// starts when a new replica has warmed up, so that both sides cover the same time.
 func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, rollout *cluster.Rollout, period time.Duration, now time.Time) bool {
 	isWarm := func(r cluster.Replica) bool {
 		isNew := r.Service == in.Service && r.SpecHash == rollout.SpecHash && !r.Stop && !r.Phase.Final()
@@ -193,7 +193,7 @@ func CanariesOf(summaries []Summary) map[cluster.ServiceKey]Canary {
 	return all
 }
 
-// Events returns an event for each service whose requests have begun or ceased to fail since the last call. If active is
+// Events returns an event for each service whose requests have started or stopped failing since the last call. If active is
 // set, the caller must call Events again after SampleInterval, even without a new sample.
 func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, active bool) {
 	summaries := m.Summaries(state, now)

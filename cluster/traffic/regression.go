@@ -13,7 +13,7 @@ const (
 	regressionRound = 10 * time.Second
 	// minRegressionErrors is needed because the z-test overrates a few errors, and is repeated after each round.
 	minRegressionErrors = 6
-	// A regression ends after a round without excess errors that lasts recoveryRound and has recoveryRequests.
+	// A regression is cleared after a round without excess errors that lasts recoveryRound and has recoveryRequests.
 	recoveryRound    = time.Minute
 	recoveryRequests = 30
 	// The baseline is halved every baselineHalfLife, as long as it keeps minBaseline requests.
@@ -26,7 +26,7 @@ type Regression struct {
 	// Release is the first revision with the errors, and Previous is the revision that served before it.
 	Release  signing.Hash `json:"release"`
 	Previous signing.Hash `json:"previous"`
-	// Since holds the counts since the newest release. Before is the baseline, in which older requests weigh less.
+	// Since holds the totals since the newest release. Before is the baseline, in which older requests weigh less.
 	Since  Counts `json:"since"`
 	Before Counts `json:"before"`
 }
@@ -34,7 +34,7 @@ type Regression struct {
 // releaseWatch compares the responses after each release with the responses before it. It receives only the responses
 // of a deployment that has converged.
 type releaseWatch struct {
-	revision signing.Hash // of the last counts
+	revision signing.Hash // the revision that the last sample belongs to
 	baseline Counts
 	halvedAt time.Time
 

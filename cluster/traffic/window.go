@@ -11,15 +11,15 @@ const Window = 2 * time.Minute
 // minFailingErrors is the least number of errors in each minute of a failing service.
 const minFailingErrors = 3
 
-// window holds the counts of the last Window, and decides whether a service is failing.
+// window holds the samples of the last Window, and decides whether a service is failing.
 type window struct {
 	buckets []bucket // oldest first
 	failing bool
-	// judgedFrom is when the current release converged. Earlier counts are only displayed.
+	// judgedFrom is when the current release converged. Earlier samples are only displayed.
 	judgedFrom time.Time
 }
 
-// bucket holds the counts that arrived within SampleInterval of a time.
+// bucket sums the samples that arrived within SampleInterval of a time.
 type bucket struct {
 	at time.Time
 	Counts
@@ -32,7 +32,7 @@ func (w *window) add(c Counts, now time.Time) {
 	w.buckets[len(w.buckets)-1].Add(c)
 }
 
-// advance drops the expired counts, updates w.failing, and returns the sum of the other counts. A service starts to fail if
+// advance drops the expired buckets, updates w.failing, and returns the sum of the rest. A service starts to fail if
 // both minutes of the window are bad, and recovers once neither is.
 func (w *window) advance(now time.Time) Counts {
 	w.buckets = slices.DeleteFunc(w.buckets, func(b bucket) bool { return now.Sub(b.at) >= Window })

@@ -110,7 +110,7 @@ func Overtaken(q *cluster.TagRequest, v *View) bool {
 	return seen != a && (q.Action() != signing.ActionRollback || !a.keepsSettingsOf(seen, q.Revision))
 }
 
-// WhyObsolete returns why a request that has not begun never will, or "". The parameter s is the status of its deployment, and
+// WhyObsolete returns why a pending request can never start, or "". The parameter s is the status of its deployment, and
 // all holds the recorded requests. Call it on the view as the node accepted it.
 func (v *View) WhyObsolete(q *cluster.TagRequest, s cluster.DeploymentStatus, all []cluster.TagRequest) string {
 	a := v.Deployments[q.Deployment]
@@ -124,7 +124,7 @@ func (v *View) WhyObsolete(q *cluster.TagRequest, s cluster.DeploymentStatus, al
 	if a.RunsEarlierRevision(s) {
 		running = a.RollbackTarget(s)
 	}
-	// A retry can bring the command's revision back, but a request that has failed must not run later.
+	// A retry can redeploy the command's revision, but a request that has failed must not run later.
 	isLaterRetry := func(o cluster.TagRequest) bool {
 		return o.ID == s.Request && o.Action() == signing.ActionRetry && o.ModifyIndex > q.CreateIndex
 	}

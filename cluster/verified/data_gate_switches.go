@@ -141,8 +141,8 @@ func (g *DataGate) hasReturned(key cluster.ServiceKey) bool {
 
 // arrivalSwitches compares a service that is new to revision a with the removed services that it may continue.
 //
-// A removed service with the same image repository counts as the same service, if it had the same name or may have been
-// renamed. All its paths are compared. A service that only resembles s counts if s would start on other storage at one of them.
+// A removed service with the same image repository is treated as the same service, if it had the same name or may have been
+// renamed. All its paths are compared. A service that only resembles s matches if s would use other storage at any of those paths.
 func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Switch) {
 	key := cluster.ServiceKey{Deployment: a.Name, Service: s.Name}
 	image := desired.ImageRepository(s.Container.Image)

@@ -21,7 +21,7 @@ type SignatureTimes struct {
 	Settings time.Time `json:"settings,omitzero"`
 }
 
-// ChangesOnlyImages reports whether two revisions differ in images, and in nothing else. The first may be nil.
+// ChangesOnlyImages reports whether two revisions differ only in their images. The first may be nil.
 func ChangesOnlyImages(before, after *desired.Deployment) bool {
 	if before == nil {
 		return false
@@ -69,7 +69,7 @@ func (a *Accepted) staysRolledBack(s cluster.DeploymentStatus) bool {
 	target, kept := a.LastConverged(s).Desired, a.keptServices(s)
 	switch {
 	case predatesRollback(a.Signed.Latest, s):
-		return !runsTheSame(target, a.Desired) // a revert changes nothing that runs
+		return !runsTheSame(target, a.Desired) // a revert leaves the running containers unchanged
 	case predatesRollback(a.Signed.Settings, s):
 		return !replacesWithdrawnImages(target, withdrawn.Desired, a.Desired, kept)
 	}

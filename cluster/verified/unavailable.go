@@ -149,8 +149,8 @@ func (w *Witness) giveUp(c *cluster.Volume) Remedy {
 	return Remedy{Purpose: "start empty", Trailer: giveUpLine(c, w.View), HidesWrites: true}
 }
 
-// isMemberCopy reports whether a copy belongs to one of several replicas that each have their own. Such a copy can have no
-// backup, and cannot be moved.
+// isMemberCopy reports whether a copy belongs to a service with a separate copy for each replica. These copies
+// cannot be backed up or moved.
 func (w *Witness) isMemberCopy(c *cluster.Volume) bool {
 	d := w.View.definition(c.Deployment)
 	if d == nil {

@@ -65,7 +65,7 @@ func (r *proxyRoute) applyTraefikOption(middleware, option string, options map[s
 	case kind == "buffering":
 		return name == "memrequestbodybytes" || name == "memresponsebodybytes" || name == "retryexpression"
 	case option == "ratelimit.sourcecriterion.ipstrategy.ipv6subnet":
-		return value == "64" // the ingress counts an IPv6 /64 as one client
+		return value == "64" // the ingress treats an IPv6 /64 as one client
 	case option == "ratelimit.average":
 		return r.applyTraefikRateLimit(options)
 	case option == "redirectregex.regex":

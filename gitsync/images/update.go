@@ -99,7 +99,7 @@ type Report struct {
 	// Waiting has one line for each deployment whose commit needs more approvals. The line names
 	// the eligible signers.
 	Waiting []string
-	// Untracked is the number of images that Run has not checked, because their services lack x-jaco-update.
+	// Untracked is the number of images that Run has not checked, because their services do not set x-jaco-update.
 	Untracked int
 	// Doubt is set if the run relied on a trust policy that may not be in force.
 	Doubt string

@@ -27,7 +27,7 @@ type preparedRequest struct {
 	notes    []string
 	question string
 	tag      reviewTag // without its commit
-	revision string    // the commit to tag, which the clone may still lack
+	revision string    // the commit to tag, which may not be fetched yet
 	// timeout is how long the command follows the request.
 	timeout time.Duration
 }
@@ -144,9 +144,9 @@ func commandRequest(subject string, c signing.Command, revision string) prepared
 	}
 }
 
-// waitingCommands returns an approval for each one-off command that lacks one. An empty unit selects all deployments.
-// The description comes from the name and message of the approval itself, so the status cannot show one command and obtain a
-// signature for another.
+// waitingCommands returns an approval for each one-off command that still needs an approval. An empty unit selects all deployments.
+// The description is built from the tag's own name and message, so that a dishonest node cannot get a signature for a
+// different command than the user sees.
 func waitingCommands(st *status.Status, unit string) (all []preparedRequest) {
 	for i := range st.Deployments {
 		for _, a := range st.Deployments[i].Actions {
@@ -157,7 +157,7 @@ func waitingCommands(st *status.Status, unit string) (all []preparedRequest) {
 			}
 			command, err := signing.NewCommand(a.Command, time.Duration(a.Timeout)*time.Second)
 			if err != nil {
-				continue // no node accepts such a command
+				continue // nodes reject this command
 			}
 			p := commandRequest(parts[1]+"/"+parts[2], command, a.Revision)
 			p.notes = append(p.notes, "The tag "+a.Tag+" requests it, and "+a.Reason+".")

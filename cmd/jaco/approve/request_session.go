@@ -60,7 +60,7 @@ func checkRequestKey(b *branchForecaster, tag reviewTag, id signing.Hash) error 
 	return nil
 }
 
-// newRequest returns the request that the flags ask for, or nil. The parameter service comes from the argument.
+// newRequest returns the request that the flags select, or nil. The parameter service is the argument's part after the slash.
 func (f *reviewFlags) newRequest(service string) (*request, error) {
 	var actions []signing.Action
 	for action, isSet := range map[signing.Action]bool{

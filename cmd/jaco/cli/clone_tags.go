@@ -20,7 +20,7 @@ import (
 
 const (
 	approvalRefs = "refs/tags/approve/"
-	// fetchedApprovals holds those approval tags of origin that approvalRefs lacks. A plain fetch misses the tags of
+	// fetchedApprovals holds origin's approval tags that are missing from approvalRefs. A plain fetch misses the tags of
 	// deleted branches.
 	fetchedApprovals = "refs/jaco/approve/"
 )
@@ -57,8 +57,8 @@ func (c *Clone) FetchApprovals(ctx context.Context, branch string) {
 	}
 }
 
-// fetchMissing fetches a branch and the remote tags that the clone lacks, and deletes the fetched tags that origin has deleted.
-// A ref for every tag would cost more than the rest of a review.
+// fetchMissing fetches a branch and the missing remote tags, and deletes the fetched tags that origin has deleted.
+// Writing a ref for each tag would cost more than the rest of a review.
 func (c *Clone) fetchMissing(ctx context.Context, remote tagList, branch string) error {
 	own, ownErr := c.localTags(ctx, approvalRefs)
 	fetched, fetchedErr := c.localTags(ctx, fetchedApprovals)
@@ -88,7 +88,7 @@ func (c *Clone) fetchMissing(ctx context.Context, remote tagList, branch string)
 // ApprovalTags returns the approval tags that a node would read, and the reason why some may be missing.
 func (c *Clone) ApprovalTags(ctx context.Context) (ids []signing.Hash, doubt string, err error) {
 	lists := []tagList{c.remoteTags}
-	if c.remoteTags == nil { // approvalRefs may have tags that origin lacks, so it is only the second choice
+	if c.remoteTags == nil { // approvalRefs may have unpushed tags, so it is only a fallback
 		own, ownErr := c.localTags(ctx, approvalRefs)
 		fetched, fetchedErr := c.localTags(ctx, fetchedApprovals)
 		lists, err = []tagList{fetched, own}, errors.Join(ownErr, fetchedErr)

@@ -14,7 +14,7 @@ var (
 	ErrImageShared   = errors.New("the image comes from a YAML anchor or alias; give the service its own image line")
 )
 
-// SetImage replaces the image of a service in a compose file, and changes nothing else.
+// SetImage replaces the image of a service in a compose file, and preserves the rest of the file.
 func SetImage(text []byte, service, from, to string) ([]byte, error) {
 	root, err := parse(text)
 	if err != nil {

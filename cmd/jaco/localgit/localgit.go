@@ -27,7 +27,7 @@ func Output(ctx context.Context, dir string, args ...string) (string, error) {
 	return output(command(ctx, dir, args...), args[0])
 }
 
-// Feed runs a git command with the given standard input. It does nothing if the input is empty.
+// Feed runs a git command with the given standard input. It skips the command if the input is empty.
 func Feed(ctx context.Context, dir, input string, args ...string) error {
 	if input == "" {
 		return nil

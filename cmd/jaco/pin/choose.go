@@ -26,7 +26,7 @@ type choice struct {
 	replaces string // the digest that the site had, or ""
 }
 
-// newestAdvice ends the errors about an image that the cluster cannot identify.
+// newestAdvice is appended to errors about an image that the cluster cannot identify.
 const newestAdvice = "to pin the image that the tag points to now, add --newest"
 
 func (c *chooser) choose(ctx context.Context, s *site) (choice, error) {

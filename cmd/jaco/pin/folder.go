@@ -56,7 +56,7 @@ func (s *site) pinned() string {
 	return digest
 }
 
-// repositoryAndTag splits the reference. The tag is "" only if the reference has nothing but a digest.
+// repositoryAndTag splits the reference. The tag is "" only if the reference has a digest and no tag.
 func (s *site) repositoryAndTag() (repository, tag string) {
 	tagged := s.tagged()
 	switch colon := strings.LastIndex(tagged, ":"); {
@@ -195,7 +195,7 @@ func (f *folder) checkEditable(s *site) error {
 	return err
 }
 
-// write sets the digest at a site. It changes nothing unless the edit gives exactly the site's users the new image.
+// write sets the digest at a site. It applies the edit only if exactly the site's users get the new image.
 func (f *folder) write(s *site, digest string) error {
 	files, err := f.edited(s, digest)
 	if err != nil {

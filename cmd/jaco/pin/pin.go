@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
-// Registry looks up images; see images.Registry.
+// Registry resolves tags to digests; see images.Registry.
 type Registry interface {
 	Digest(ctx context.Context, image, tagOrDigest string) (string, error)
 }
@@ -33,7 +33,7 @@ type Options struct {
 	Status func(context.Context) (*status.Status, error)
 }
 
-// Run pins the images, and prints the result. If an image cannot be looked up, it still pins the others, and returns an error.
+// Run pins the images, and prints the result. If an image cannot be resolved, it still pins the others, and returns an error.
 func Run(ctx context.Context, o Options, out io.Writer) error {
 	root, err := cli.FleetRoot(o.Dir)
 	if err != nil {

@@ -44,7 +44,14 @@ func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	if err := renderUnits(out, p, wide); err != nil {
 		return err
 	}
-	for _, part := range []func(io.Writer, *preview.Plan, bool) error{renderChanges, renderUnpinned, renderIgnoredFields, renderReplicaChanges, renderVolumeChanges} {
+	parts := []func(io.Writer, *preview.Plan, bool) error{
+		renderChanges,
+		renderUnpinned,
+		renderIgnoredFields,
+		renderReplicaChanges,
+		renderVolumeChanges,
+	}
+	for _, part := range parts {
 		if err := part(out, p, wide); err != nil {
 			return err
 		}

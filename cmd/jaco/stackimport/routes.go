@@ -122,7 +122,7 @@ func (d *deployment) reportSwarmRoutes(host *proxyimport.Deployment, rules *prox
 	}
 }
 
-// readsContainers reports whether a proxy reads the labels of containers, and not only those of Swarm services. It may be nil.
+// readsContainers reports whether a proxy reads container labels, instead of only Swarm service labels. The proxy may be nil.
 func readsContainers(proxy *proxyimport.Traefik) bool {
 	if proxy == nil {
 		return true

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 )
 
-// Columns returns the width of the terminal to which out writes, or 0 if out is no terminal.
+// Columns returns the width of the terminal to which out writes, or 0 if out is not a terminal.
 func Columns(out io.Writer) int {
 	if file, ok := out.(*os.File); ok {
 		if columns, _, err := term.GetSize(int(file.Fd())); err == nil {

@@ -201,9 +201,9 @@ func (e *process) Feed(ctx context.Context, states <-chan *edgestate.State, repo
 		kept = e.last.Summary()
 	}
 	server := e.ingress.server
-	server.TakeResponses() // these counts may be hours old
+	server.TakeResponses() // discard the totals, which may be hours old
 	var responses traffic.Sample
-	var sampleDue <-chan time.Time // nil while the ingress has counted nothing
+	var sampleDue <-chan time.Time // nil until the ingress records a response
 	for {
 		changed, served, opened := e.mesh.Changed(), server.Changed(), e.ingress.own.Changed()
 		busy, left := e.ingress.departures.Busy()

@@ -113,7 +113,7 @@ func (a controlService) Recover(ctx context.Context, operator string, request *r
 	return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{done, addNodesAdvice, restoreVolumesAdvice}}, nil
 }
 
-// plan asks every server where its log ends, and computes the recovery plan.
+// plan queries every server for its last log entry, and computes the recovery plan.
 func (r *recovery) plan(ctx context.Context) (consensus.Recovery, error) {
 	if err := r.consensus.Halted(); err != nil {
 		return consensus.Recovery{}, fmt.Errorf("%w: cannot recover the cluster from this node: %w", consensus.ErrNoRecovery, err)

@@ -107,7 +107,10 @@ func (r *recovery) LogEnd(context.Context) (rpc.LogState, error) {
 	c := r.consensus
 	end, err := c.LogEnd()
 	return rpc.LogState{
-		End: end, Epoch: consensus.EpochOf(c.Term()), Voter: slices.Contains(consensus.Voters(c.Servers()), r.node), Steady: r.continuity.steady(time.Now()),
+		End:    end,
+		Epoch:  consensus.EpochOf(c.Term()),
+		Voter:  slices.Contains(consensus.Voters(c.Servers()), r.node),
+		Steady: r.continuity.steady(time.Now()),
 	}, err
 }
 

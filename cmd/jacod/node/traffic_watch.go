@@ -51,7 +51,7 @@ func (w *trafficWatch) canaries() map[cluster.ServiceKey]traffic.Canary {
 	return w.monitor.Canaries()
 }
 
-// run records an event whenever a service begins or ceases to fail, until ctx ends. The event also wakes the notifier and
+// run records an event whenever a service starts or stops failing, until ctx is done. The event also wakes the notifier and
 // the status watches. Without traffic, run does no work.
 func (w *trafficWatch) run(ctx context.Context) error {
 	for {

@@ -111,7 +111,7 @@ func (k *Keeper) ownAddress() string {
 	return k.Saved().Address
 }
 
-// Exchange exchanges addresses until this node follows a leader that knows its address, and then sleeps.
+// Exchange exchanges addresses until this node follows a leader that has its current address, and then sleeps.
 func (k *Keeper) Exchange(ctx context.Context) error {
 	for {
 		k.prune(ctx)

@@ -51,7 +51,7 @@ type Keeper struct {
 	Deps
 
 	change   atomic.Pointer[liveness.AddressChange]
-	request  atomic.Pointer[rejoinRequest] // nil once the cluster knows this node's address again
+	request  atomic.Pointer[rejoinRequest] // nil once the cluster has recorded this node's new address
 	original chan struct{}
 	wake     chan struct{} // triggers an exchange
 	recheck  chan struct{} // triggers a check of this node's own address
@@ -62,7 +62,7 @@ func NewKeeper(deps Deps) *Keeper {
 	return &Keeper{Deps: deps, original: make(chan struct{}), wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
 }
 
-// Change returns how this node's address has changed, or nil if the cluster knows the address.
+// Change returns how this node's address has changed, or nil if the recorded address is current.
 func (k *Keeper) Change() *liveness.AddressChange { return k.change.Load() }
 
 // Original returns a channel that Watch closes unless this machine is a copy of the node.

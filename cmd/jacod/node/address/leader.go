@@ -74,7 +74,7 @@ func (r *Reports) Pending(snapshot *cluster.Snapshot, now time.Time) map[string]
 	return out
 }
 
-// HandleChange records a node's report, and updates the node's address if the node asks for
+// HandleChange records a node's report, and updates the node's address if the node requests
 // that and is not a clone. Raft, the RPC connections and WireGuard follow the address in the state.
 func (k *Keeper) HandleChange(ctx context.Context, reports *Reports, node string, change liveness.AddressChange) {
 	change.Problem = ""
@@ -96,7 +96,7 @@ func (k *Keeper) HandleChange(ctx context.Context, reports *Reports, node string
 	}
 }
 
-// changeAddress writes a node's new address to the state, if the node answers there.
+// changeAddress writes a node's new address to the state, if the node responds there.
 func (k *Keeper) changeAddress(ctx context.Context, name string, address netip.AddrPort) error {
 	for _, other := range k.State.Read().Nodes() {
 		if other.Name != name && other.Address == address.String() {
@@ -121,7 +121,7 @@ func (k *Keeper) changeAddress(ctx context.Context, name string, address netip.A
 	return nil
 }
 
-// verifyAddress checks that the named node answers at an address, with its certificate.
+// verifyAddress checks that the named node responds at an address, with its certificate.
 func (k *Keeper) verifyAddress(ctx context.Context, name string, address netip.AddrPort) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -16,7 +16,7 @@ import (
 const (
 	// queryTimeout limits a query, including the member's test connection.
 	queryTimeout = 2 * dialTimeout
-	// maxQueries limits the number of members that one check asks.
+	// maxQueries limits the number of members that one check queries.
 	maxQueries = 7
 )
 

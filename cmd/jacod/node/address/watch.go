@@ -18,7 +18,7 @@ import (
 // checkInterval is the time between checks of this node's address.
 const checkInterval = 10 * time.Second
 
-// Watch compares this node's address with the address in the cluster state, until ctx ends.
+// Watch compares this node's address with the address in the cluster state, until ctx is done.
 // It reports a difference in the log, in this node's status, and to the leader.
 func (k *Keeper) Watch(ctx context.Context) error {
 	original := sync.OnceFunc(func() { close(k.original) })
@@ -46,10 +46,10 @@ func (k *Keeper) Watch(ctx context.Context) error {
 }
 
 // checkCloned detects that this machine is a copy of the node, such as a cloned VM that booted with a
-// new address. It sets change.Cloned if a machine with this node's keys answers at the old address.
+// new address. It sets change.Cloned if a machine with this node's keys responds at the old address.
 // The mark stays until jacod restarts, so that the copy does not take over while the original reboots.
 //
-// A router may forward the old address to this machine, which then answers itself. A machine that the
+// A router may forward the old address to this machine, which then connects to itself. A machine that the
 // leader still reaches is therefore never marked.
 func (k *Keeper) checkCloned(ctx context.Context, change *liveness.AddressChange) {
 	leader, _ := k.Consensus.Leader()
@@ -59,12 +59,12 @@ func (k *Keeper) checkCloned(ctx context.Context, change *liveness.AddressChange
 	}
 	k.Consensus.SetPassive(true)
 	k.markCloned(ctx, change)
-	// Without an answer, the original may only be down, so stay passive unless the new address is accepted.
+	// Without a response, the original may only be down, so stay passive unless the new address is accepted.
 	// A cluster of two members is the exception: it may need this node as its leader.
 	k.Consensus.SetPassive(change.Cloned || !change.Follow && len(k.Members()) > 2)
 }
 
-// markCloned sets change.Cloned if another machine with this node's keys has answered at the address that this machine
+// markCloned sets change.Cloned if another machine with this node's keys has responded at the address that this machine
 // has left.
 func (k *Keeper) markCloned(ctx context.Context, change *liveness.AddressChange) {
 	before := k.change.Load()
@@ -74,7 +74,7 @@ func (k *Keeper) markCloned(ctx context.Context, change *liveness.AddressChange)
 	change.OriginalSilent = change.Cloned && !answers
 }
 
-// leadsAtOwnAddress reports whether this very process answers as the leader at the address that the cluster knows.
+// leadsAtOwnAddress reports whether this process is the leader that responds at the node's recorded address.
 func (k *Keeper) leadsAtOwnAddress(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -135,12 +135,12 @@ func (k *Keeper) IsLocal(snapshot *cluster.Snapshot) bool {
 	return parseErr == nil && err == nil && IsAmong(here, recorded.Addr())
 }
 
-// IsAmong reports whether one of the interfaces has an address.
+// IsAmong reports whether any interface has the given address.
 func IsAmong(here []host.Address, address netip.Addr) bool {
 	return slices.ContainsFunc(here, func(a host.Address) bool { return a.Address == address })
 }
 
-// FindChange compares the address that the cluster knows with the configuration and the
+// FindChange compares the node's recorded address with the configuration and the
 // interfaces. The parameter wasLocal is true if an interface has ever had the known address.
 // Otherwise a known address that no interface has is taken to be the address of a NAT router.
 func FindChange(settings config.Config, known netip.AddrPort, wasLocal bool, here []host.Address) *liveness.AddressChange {
@@ -166,7 +166,7 @@ func FindChange(settings config.Config, known netip.AddrPort, wasLocal bool, her
 }
 
 // publish stores the result of a check, logs it if it is new, and sends a change to the
-// leader. Raft may not reach this node any more, so the node tries every member.
+// leader. Raft may no longer reach this node, so the node tries every member.
 func (k *Keeper) publish(ctx context.Context, change *liveness.AddressChange) {
 	before := k.change.Swap(change)
 	if change == nil {
@@ -182,7 +182,7 @@ func (k *Keeper) publish(ctx context.Context, change *liveness.AddressChange) {
 		k.HandleChange(ctx, reports, k.Node, *change)
 		return
 	}
-	// An older leader would take the report for a heartbeat. The format comes from the data
+	// An older leader would take the report for a heartbeat. The format is read from the data
 	// directory, because the state of a restarted node is empty until a leader reaches the node.
 	if data, err := datadir.LoadFormat(k.Config.DataDir, k.Config.Version); err != nil || data.Format < cluster.FormatRelease3 {
 		return
