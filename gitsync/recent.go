@@ -12,8 +12,8 @@ const (
 	maxRecentObject = signing.MaxApprovalTag
 )
 
-// recentObjects caches the objects that were read for the previous head. The verification of each head reads all approval
-// tags again, and the files of the newest ones. It is safe for concurrent use.
+// recentObjects caches the objects that were read for the previous head. The verification of each head reads the
+// files of the newest approval tags again. It is safe for concurrent use.
 type recentObjects struct {
 	mu                sync.Mutex // guards the fields below
 	previous, current map[signing.Hash]signing.Object

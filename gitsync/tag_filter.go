@@ -19,6 +19,18 @@ type tagFilter struct {
 	limit int // Limits.Tags
 	// signatures caches the results of the last call of apply.
 	signatures map[signatureKey]signatureResult
+	last       *filterRun // nil if the result of the last call must not be reused
+}
+
+// filterRun holds the inputs and the result of a call of tagFilter.apply.
+type filterRun struct {
+	tags     []fetchedTag
+	policies []TagPolicy
+	result   tagSelection
+}
+
+func (r *filterRun) hasInputs(tags []fetchedTag, policies []TagPolicy) bool {
+	return r != nil && slices.Equal(r.tags, tags) && slices.EqualFunc(r.policies, policies, func(a, b TagPolicy) bool { return a.Digest == b.Digest })
 }
 
 // signatureResult holds either the signer of a tag, or the reason why it has none.
@@ -58,6 +70,10 @@ type tagSelection struct {
 // apply selects among the tags. The first policy is in force. The other policies count only for
 // approval tags, because the commits that such a tag approves may also add its key.
 func (f *tagFilter) apply(src signing.Source, tags []fetchedTag, policies []TagPolicy) (tagSelection, error) {
+	if f.last.hasInputs(tags, policies) {
+		return f.last.result, nil
+	}
+	f.last = nil
 	var result tagSelection
 	var signed []signedTag
 	counts := map[tagGroup]int{}
@@ -86,6 +102,9 @@ func (f *tagFilter) apply(src signing.Source, tags []fetchedTag, policies []TagP
 		}
 	}
 	result.nearLimits = f.warnings(counts)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(f.signatures)), func(s signatureResult) bool { return s.early }) {
+		f.last = &filterRun{tags, policies, result}
+	}
 	return result, nil
 }
 

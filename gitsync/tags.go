@@ -149,6 +149,10 @@ type fetchedTag struct {
 // updateTags stores the tags that Mirror.Tags and Mirror.fetchedTags will return. The caller must hold
 // m.fetching.
 func (m *Mirror) updateTags(tags []tagRef) {
+	isChecked := func(tag tagRef, old fetchedTag) bool { return tag == old.tagRef }
+	if old := m.fetchedTags(); len(m.tagProblems) == len(old) && slices.EqualFunc(tags, old, isChecked) {
+		return
+	}
 	problems := make(map[tagRef]string, len(tags))
 	var approvals []signing.Hash
 	fetched := make([]fetchedTag, len(tags))

@@ -16,6 +16,7 @@ import (
 // bob, with a threshold of 2. The deployment shop needs two persons, vault needs alice, images.env
 // needs ci, and all other files need one person. The forge hub may propose changes.
 type branch struct {
+	tagCache TagCache
 	*testRepo
 	t     *testing.T
 	at    Position
@@ -88,6 +89,7 @@ func (b *branch) sync() *Verdict {
 		return v
 	}
 	b.last = verify(b, b.tip, b.tags)
+	b.checkTagCache()
 	recorder, evidence := NewRecorder(b), fixtureSource{}
 	verify(recorder, b.last.Position.Commit, b.last.Tags)
 	for _, id := range recorder.IDs() {

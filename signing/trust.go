@@ -204,6 +204,11 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 	if err != nil {
 		return Approval{}, signatureRefusal(err)
 	}
+	return t.approvalBy(key, forgeFormat, now)
+}
+
+// approvalBy is like signature, for a signature that the key is known to have made.
+func (t *Trust) approvalBy(key Key, forgeFormat bool, now time.Time) (Approval, error) {
 	at, listed := t.owners[key.Fingerprint]
 	if !listed {
 		return Approval{}, refuse(ReasonUnknownSigner, "key %s is not listed in trust.yaml", key.Fingerprint)

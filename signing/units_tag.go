@@ -58,7 +58,7 @@ func newTagOffer(id Hash, data []byte) *tagOffer {
 // result for the most recent policy.
 func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 	if o.trust != trust {
-		who, err := trust.signature(o.tag.Payload, o.tag.Signature, rv.opts.Now)
+		who, err := rv.opts.TagCache.signer(o, trust, rv.opts.Now)
 		if key, planned := rv.planned[o.id]; planned {
 			who, err = trust.KeySigner(key, rv.opts.Now)
 		}
@@ -74,6 +74,7 @@ func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 // tagOffers holds the tags of Options.Tags. They are loaded on first use.
 type tagOffers struct {
 	ids     []Hash
+	cache   *TagCache // may be nil
 	loaded  bool
 	scopes  map[string][]*tagOffer // by scope, sorted by id
 	objects map[Hash][]*tagOffer   // by the commit that they point to
@@ -82,10 +83,10 @@ type tagOffers struct {
 	unreadable map[Hash]bool // the tags that Options.SkipUnreadableTags skipped
 }
 
-func newTagOffers(ids []Hash) tagOffers {
+func newTagOffers(ids []Hash, cache *TagCache) tagOffers {
 	sorted := slices.Clone(ids)
 	slices.SortFunc(sorted, func(a, b Hash) int { return bytes.Compare(a[:], b[:]) })
-	return tagOffers{ids: slices.Compact(sorted), unreadable: make(map[Hash]bool)}
+	return tagOffers{ids: slices.Compact(sorted), cache: cache, unreadable: make(map[Hash]bool)}
 }
 
 // load reads the tags. It returns an error if the source cannot provide a tag, and ignores tags
@@ -94,19 +95,15 @@ func (t *tagOffers) load(h *history) error {
 	if t.loaded {
 		return nil
 	}
-	scopes, objects := make(map[string][]*tagOffer), make(map[Hash][]*tagOffer)
-	for _, id := range t.ids {
-		data, err := ReadObject(h.src, id, TagObject)
-		if isSourceError(err) {
-			return err
-		}
-		if err != nil {
-			continue // not a tag, or its data does not match its id
-		}
-		if o := newTagOffer(id, data); o != nil {
-			scopes[o.scope] = append(scopes[o.scope], o)
-			objects[o.tag.Object] = append(objects[o.tag.Object], o)
-		}
+	offers, err := t.cache.readOffers(h.src, t.ids)
+	if err != nil {
+		return err
+	}
+	scopes, objects := make(map[string][]*tagOffer), make(map[Hash][]*tagOffer, len(offers))
+	for i := range offers {
+		o := &offers[i]
+		scopes[o.scope] = append(scopes[o.scope], o)
+		objects[o.tag.Object] = append(objects[o.tag.Object], o)
 	}
 	t.scopes, t.objects, t.units, t.loaded = scopes, objects, make(map[string][]*tagOffer), true
 	return nil

@@ -379,6 +379,8 @@ type Options struct {
 	// SkipUnreadableTags ignores a tag on a pull request's head if the source cannot provide that
 	// commit's history. Set it if Tags holds all tags of a repository, and not the tags of a claim.
 	SkipUnreadableTags bool
+	// TagCache may be nil. Verify does not read the cached tags from the source, so omit the cache when you record evidence.
+	TagCache *TagCache
 	// MaxStep is the maximum number of commits that one mainline commit may bring in, including
 	// itself. The default is 500.
 	MaxStep int

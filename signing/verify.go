@@ -169,7 +169,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		approved:     make(map[string]bool),
 		reapproved:   make(map[string]bool),
 		counted:      make(map[Hash]bool),
-		tags:         newTagOffers(opts.Tags),
+		tags:         newTagOffers(opts.Tags, opts.TagCache),
 		sides:        make(map[Hash][]Hash),
 	}
 	var err error

@@ -47,7 +47,8 @@ type Evaluation struct {
 	Rules signing.Rules
 
 	options  signing.Options
-	guarded  bool // signing.RulesSections applies, because Rules or the trust policy enables it
+	tags     *signing.TagCache // for IgnoredTags; may be nil
+	guarded  bool              // signing.RulesSections applies, because Rules or the trust policy enables it
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
 

@@ -109,7 +109,8 @@ type Verifier struct {
 	acceptedAt  *time.Duration // Uptime when this process last accepted a claim
 	lastRefused *JournalEntry  // the newest refusal in the journal
 
-	revisions history.Index // for display only; has its own lock
+	revisions history.Index    // for display only; has its own lock
+	tags      signing.TagCache // the tags of the repository; has its own lock
 }
 
 // PinAnchor creates the trust store of a cluster's first node. The trust policy of the anchor
@@ -238,12 +239,15 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 		previous = nil
 	}
 	e, err := evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.cache(nil), previous)
-	if err == nil && e.catchesUp(v.config.State.Read().Meta().Era()) {
+	if err != nil {
+		return nil, err
+	}
+	if e.tags = &v.tags; e.catchesUp(v.config.State.Read().Meta().Era()) {
 		for name := range e.superseded {
 			e.supersededRevisions(src, name) // every node needs their files for recordReplaced
 		}
 	}
-	return e, err
+	return e, nil
 }
 
 // CountedTags returns the given tags that count as approvals for the tip, in the order in which a
@@ -252,7 +256,8 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 func (v *Verifier) CountedTags(src signing.Source, tip signing.Hash, tags []signing.Hash) ([]signing.Hash, *signing.Pending, error) {
 	record := v.Record()
 	options := v.options(v.Rules(), v.config.Now(), tags)
-	options.SkipUnreadableTags = true
+	options.SkipUnreadableTags, options.TagCache = true, &v.tags
+	v.tags.Prune(tags)
 	verdict, err := signing.Verify(src, record.Position, tip, options)
 	if err != nil {
 		return nil, nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
