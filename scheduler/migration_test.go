@@ -313,3 +313,20 @@ func TestUpgradeAndMoveRunNoGate(t *testing.T) {
 		}
 	}
 }
+
+// A migration's image may declare a volume, as the image of a database does.
+func TestFirstMigrationWithUnnamedVolume(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	image := func(s *desired.Service) { s.Container.Image = "postgres:17" }
+	m.commit("", svc("migrate", "v1", 1, job, image), svc("web", "v1", 1, needs("migrate", desired.Completed)))
+	run := m.await("v1-migrate", cluster.Running)
+	m.index++
+	m.volumes.records["n1/x"] = &cluster.Volume{
+		Node: "n1", DockerName: "x", Deployment: "shop", Service: "migrate", Slot: 1, Target: "/data", State: cluster.VolumePresent, ModifyIndex: m.index,
+	}
+	m.volumes.disks["n1/x"] = true
+	m.run()
+	m.report(run, cluster.Failed, "", 0)
+	m.run()
+	m.wantRunning("v1-web:1")
+}

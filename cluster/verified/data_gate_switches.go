@@ -158,7 +158,7 @@ func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Swi
 		}
 		change, differs := switchAt(old.DataMount, a.Desired, s)
 		if change.Mount == nil && old.UnnamedOf != (cluster.ServiceKey{}) { // the image declares the volume
-			change.To = Storage{UnnamedOf: key}
+			change.To, differs = Storage{UnnamedOf: key}, old.UnnamedOf != key
 		}
 		isSame := old.ServiceKey == key || old.Image == image && (old.Service == s.Name || g.mayBeRenamed(a, &old.DataMount))
 		startsInItsPlace := change.Mount != nil && !change.Mount.ReadOnly && change.To != Storage{} && !g.isWritten(old.Storage)
