@@ -33,6 +33,7 @@ func diff(in *input) *plan {
 		d.planStrayRemoval(c)
 	}
 	d.planVolumePruning()
+	d.planPreviewCleanup()
 	d.planRestoreCleanup()
 	d.planMeasurements()
 	d.plan.volumes = d.inventory()

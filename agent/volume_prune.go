@@ -1,12 +1,14 @@
 package agent
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/agent/protection"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // planVolumePruning plans the removal of the volumes with x-jaco-prune that a signed commit has
@@ -22,6 +24,25 @@ func (d *differ) planVolumePruning() {
 		v, present := d.volumes[p.DockerName]
 		if present && !wanted[p.DockerName] && d.hasSettled(p.Deployment) && d.isPruned(p, v, d.recorded[p.DockerName]) {
 			d.addAction(action{kind: actRemoveVolume, key: "volume:" + p.DockerName, volume: p, why: "given up, with x-jaco-prune: true"})
+		}
+	}
+}
+
+// planPreviewCleanup plans the removal of the volumes of closed previews, once no replica of theirs is assigned to this node.
+func (d *differ) planPreviewCleanup() {
+	for _, name := range slices.Sorted(maps.Keys(d.volumes)) {
+		deployment, _ := desired.PreviewOfVolume(name)
+		labels := d.volumes[name].Labels
+		if !d.view.IsOfClosedPreview(name) || labels[engine.LabelDeployment] != deployment || namedVolumes(d.view)[name] {
+			continue
+		}
+		isLeftover := func(r cluster.Replica) bool {
+			spec, _ := d.view.Spec(r.Deployment, cluster.DeclaredService(r.Service), r.SpecHash)
+			return r.Deployment == deployment && !r.Phase.Final() && spec == nil
+		}
+		if !slices.ContainsFunc(d.assigned, isLeftover) {
+			volume := verified.PrunedVolume{Deployment: deployment, Volume: labels[engine.LabelVolume], DockerName: name, Revision: d.view.Commit}
+			d.addAction(action{kind: actRemoveVolume, key: "volume:" + name, volume: volume, why: "its preview is closed"})
 		}
 	}
 }
@@ -55,7 +76,8 @@ func (in *input) recordsByName() map[string]*cluster.Volume {
 
 // pruned reports whether a signed commit requested the removal of a volume.
 func (in *input) pruned(engineName string) bool {
-	return slices.ContainsFunc(in.view.Prune, func(p verified.PrunedVolume) bool { return p.DockerName == engineName })
+	return in.view.IsOfClosedPreview(engineName) ||
+		slices.ContainsFunc(in.view.Prune, func(p verified.PrunedVolume) bool { return p.DockerName == engineName })
 }
 
 // planRestoreCleanup plans the removal of volumes left by abandoned restores. It skips a volume

@@ -23,7 +23,9 @@ func (a *action) unnamedVolumes(clusterID string, img engine.Image) []protection
 	var out []protection.Volume
 	for _, target := range unnamedTargets(a.service, img) {
 		v := protection.UnnamedVolume(clusterID, a.replica, target)
-		if name := a.unnamed[target]; name != "" {
+		if id := a.accepted.Desired.PreviewID(); id != "" && a.command == nil {
+			v.Name = protection.UnnamedPreviewName(a.replica, id, target)
+		} else if name := a.unnamed[target]; name != "" {
 			v.Name = name
 		}
 		out = append(out, v)
@@ -79,8 +81,12 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 // to the replica slot that the record names. Without this check, a leader could mount any volume of
 // this node into a container by recording the volume for that container's slot.
 func (in *input) belongsToSlot(v *cluster.Volume) bool {
+	slot := cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}
+	if in.view.IsPreview(v.Deployment) {
+		return v.DockerName == protection.UnnamedPreviewName(slot, in.view.Deployments[v.Deployment].Desired.PreviewID(), v.Target)
+	}
 	if !isAnonymousVolume(v.DockerName) {
-		return v.DockerName == protection.UnnamedName(cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}, v.Target)
+		return v.DockerName == protection.UnnamedName(slot, v.Target)
 	}
 	// Earlier releases let the engine choose the name, so only a container shows the volume's
 	// owner.

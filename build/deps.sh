@@ -83,6 +83,7 @@ need_test() {
   need shellcheck shellcheck
   need nginx nginx-light
   need rclone rclone
+  need jq jq
   need busybox busybox-static # some test images contain only this file
   # The tests use only the PostgreSQL server's files, which are not on the PATH.
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)

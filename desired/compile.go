@@ -130,6 +130,7 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 		}
 	}
 	over = c.readOverlay()
+	c.readPreview(over)
 	if !c.legacy { // COMPOSE_FILE may name the files
 		c.readVariables(over)
 	}
@@ -177,6 +178,7 @@ type compilation struct {
 	triggers        map[string]*value        // the triggers field of each job, by name
 	tags            map[string]string        // contents of ImagesFile; nil until it is read
 	assignments     map[string]imageVariable // cached result of imageVariables
+	preview         *Preview                 // nil unless the environment has `preview: true`
 	hasImageUpdates bool                     // some service has x-jaco-update
 	skipValidation  bool                     // read returns the merged files even if fields are invalid
 }
@@ -255,6 +257,8 @@ func (b *builder) deployment() *Deployment {
 	d.Routes = b.routes(d)
 	noteUselessCanaries(b, d)
 	b.replaceOtherProxies(d)
+	previews := previewIsolator{compilation: b.compilation, deployment: d, tree: b.tree, overlay: b.overlay}
+	previews.isolate()
 	for i := range d.Services {
 		s := &d.Services[i]
 		separateSecretFields(b.secretChecks, s.Name, &s.Container)
@@ -268,6 +272,7 @@ func (b *builder) deployment() *Deployment {
 	b.warnOfProjectName(d)
 	b.readReplaces(d)
 	d.Needs = sortedNeeds(b.needs)
+	previews.finish()
 	return d
 }
 

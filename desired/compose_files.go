@@ -3,6 +3,7 @@ package desired
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -57,7 +58,7 @@ func (c *compilation) listedFiles(files *value, field string, rep *report) (name
 		switch {
 		case !c.checkInsideFolder(file.text, file.line, field, rep):
 		case !c.exists(path.Clean(file.text)):
-			rep.addf(file.line, field, "%s: no such file", quoted(file.text))
+			rep.addf(file.line, field, "%s: no such file%s", quoted(file.text), c.onlyInEnvironments(file.text))
 		default:
 			names = append(names, path.Clean(file.text))
 		}
@@ -74,4 +75,14 @@ func (c *compilation) listedFiles(files *value, field string, rep *report) (name
 			"to get that behaviour, replace the list with a compose.yaml that has `include: [{path: [%s]}]`", quoted(folder), strings.Join(names, ", "))
 	}
 	return names
+}
+
+// onlyInEnvironments returns the end of a message about a missing file that folders in env/ have, or "".
+func (c *compilation) onlyInEnvironments(name string) string {
+	folders, _ := fs.ReadDir(c.fsys.folder, environmentsFolder) // the folder is optional
+	hasFile := func(folder fs.DirEntry) bool { return c.exists(EnvironmentPath(folder.Name(), name)) }
+	if c.environmentName != "" || !slices.ContainsFunc(folders, hasFile) {
+		return ""
+	}
+	return " outside of env/; first push and approve the trust.yaml that gives this cluster its environments"
 }

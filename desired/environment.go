@@ -167,7 +167,7 @@ func (d *Deployment) isMisplaced(n Need) bool {
 // merge applies an environment's jaco.yaml to the shared jaco.yaml.
 func (o *overlay) merge(own *overlay) {
 	o.files, o.environment, o.profiles = cmp.Or(own.files, o.files), cmp.Or(own.environment, o.environment), cmp.Or(own.profiles, o.profiles)
-	o.replaces = cmp.Or(own.replaces, o.replaces)
+	o.replaces, o.preview = cmp.Or(own.replaces, o.replaces), cmp.Or(o.preview, own.preview)
 	maps.Copy(o.origins, own.origins)
 	for _, s := range own.services {
 		if shared := o.service(s.name); shared.at != nil {

@@ -156,6 +156,8 @@ func (c *compilation) applyImageTag(service *value) {
 	image.variable = parts[2] + parts[3]
 	if tag, found := c.imageTags()[image.variable]; found {
 		image.scalar = parts[1] + ":" + tag
+	} else if c.isFreePreview() { // the variable may have no value yet, and no container uses the image
+		image.scalar = parts[1] + ":free"
 	}
 }
 

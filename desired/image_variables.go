@@ -136,7 +136,7 @@ const maxUnusedVariables = 20
 // each variable that the bot cannot update, and for each variable that no image uses.
 func (b *builder) noteImageVariables() {
 	variables, images := b.imageVariables(), b.serviceImages(b.tree)
-	used, owners := map[string]bool{}, map[string]serviceImage{}
+	used, owners := map[string]bool{PreviewVariable: b.preview != nil}, map[string]serviceImage{}
 	for _, image := range images {
 		if image.variable == "" {
 			continue

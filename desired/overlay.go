@@ -13,6 +13,7 @@ type overlay struct {
 	environment *value // a file or a list of files; nil selects defaultEnvironment
 	replaces    *value // a project or a list of projects; see Deployment.ReplacedProjects
 	profiles    *value // nil selects the profiles in the environment file
+	preview     *value // nil unless it is true
 	services    []*overlayService
 	routes      []*overlayRoute
 	// origins holds the file of each value, relative to the deployment's folder.
@@ -124,6 +125,11 @@ func (o *overlay) read(tree *value, folder string, rep *report) {
 		"profiles": func(e entry, name string) {
 			if rep.texts(e.value, name) {
 				o.profiles = e.value
+			}
+		},
+		"preview": func(e entry, name string) {
+			if rep.boolean(e.value, name) {
+				o.preview = e.value
 			}
 		},
 		"services": func(e entry, name string) { o.readServices(e.value, name, rep) },

@@ -118,6 +118,9 @@ func (m *composer) noteOverriddenExtensions(merged *value) {
 		o.loser.field, o.winner.field = m.rep.originalField(o.loser.field), m.rep.originalField(o.winner.field)
 		note, found := o.extensionNote()
 		isEnvironmentSetting := m.environmentName != "" && strings.HasPrefix(o.winner.file, path.Join(m.prefix, m.fsys.dir)+"/")
+		if resetsVolume := isEnvironmentSetting && m.inFurtherEnvironment() && strings.HasPrefix(o.winner.id, definitionID("volumes", "")); resetsVolume {
+			continue // a further environment has its own data
+		}
 		if isEnvironmentSetting && note.Warning && o.mountsOtherData() { // the other environments need the key where it is
 			const own = "does not apply to environment %s, which mounts other data (%s); to back that up too, repeat the key there"
 			*m.rep.notes = append(*m.rep.notes, o.loser.notef(false, own, m.environmentName, o.winner.position()))

@@ -37,6 +37,8 @@ type Options struct {
 	// KeepProxyLabels keeps the labels of other proxies on services whose routes replace them. That changes
 	// the spec hashes, so use it only for containers that JACO does not run. Gate ignores this field.
 	KeepProxyLabels bool
+	// NoPreviews refuses `preview: true`, which the releases up to log format 15 do not accept.
+	NoPreviews bool
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,
@@ -150,6 +152,7 @@ func (d *Deployment) gate(o Options, rep *report) {
 		return
 	}
 	d.gateReservations(o, rep)
+	d.gatePreview(o, rep)
 	said := false // only the first problem shows the suggested `allow` entry
 	restored := d.gateRestores(o, rep)
 	for _, n := range d.Needs {
@@ -161,6 +164,7 @@ func (d *Deployment) gate(o Options, rep *report) {
 		case n.Privilege == forbidden:
 			rep.forFile(n.File).addf(n.Line, n.Field, "%s", refused(notPlanned, n.Why))
 		case n.Privilege == UnpinnedImage, o.grants(n):
+		case d.IsPreview() && !AllowedInPreview(n.Privilege): // no grant would help; see previewIsolator.finish
 		case n.From != "":
 			d.gateTakeOver(n, o, rep)
 		case said:

@@ -131,6 +131,7 @@ func each[T any](items []T, encode func(*T) encodedFields) []encodedFields {
 // specFields returns the canonical fields of a spec. Add new fields at the end.
 func specFields(d *Deployment, c *Container) encodedFields {
 	var f encodedFields
+	f.text("preview", d.PreviewID())
 	f.text("image", c.Image)
 	f.texts("command", c.Command)
 	f.texts("entrypoint", c.Entrypoint)

@@ -15,6 +15,8 @@ type Deployment struct {
 	// its folder below deployments/.
 	Folder      string `json:",omitempty"`
 	Environment string `json:",omitempty"`
+	// Preview is nil unless the environment has `preview: true`.
+	Preview *Preview `json:",omitempty"`
 	// Size counts all files in the folder, including files that no service uses.
 	Size Size `json:"-"`
 	// NearLimits lists the limits that the deployment has almost reached.

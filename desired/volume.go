@@ -43,7 +43,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		if used[name] {
 			b.checkHome(d, v)
 			out = append(out, v)
-		} else if v.Backup != nil || v.Restores() || v.FromPath() != "" {
+		} else if hasSettings := v.Backup != nil || v.Restores() || v.FromPath() != ""; hasSettings && !b.inFurtherEnvironment() {
 			b.warnf([]string{"volumes", name}, "no service mounts this volume, so its x-jaco settings have no effect; "+
 				"check whether a later compose file replaces the mount")
 		}

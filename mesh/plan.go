@@ -240,6 +240,9 @@ func BuildDNS(state *edgestate.State, local Local) dns.Config {
 			config.Listeners = append(config.Listeners, dns.Listener{Address: s.Prefix.Masked().Addr().Next(), Network: n.Name})
 		}
 	}
+	for _, c := range state.Counterparts {
+		config.Counterparts = append(config.Counterparts, dns.Counterpart(c))
+	}
 	nodes := map[string]nodeHealth{}
 	for i := range state.Nodes {
 		n := &state.Nodes[i]

@@ -49,7 +49,7 @@ type ServiceHealth struct {
 //   - Degraded if its newest revision failed and was rolled back, a rollout is paused, or a replica has
 //     failed, keeps crashing, is unhealthy, cannot be placed or is on a node with an outage (cluster.Node.Outage);
 //   - Missing if none of its replicas is running or starting;
-//   - Suspended if it has no desired replicas and no triggered job;
+//   - Suspended if it has no desired replicas and no triggered job, or is a free preview environment;
 //   - Progressing while it approaches its desired state without intervention.
 func Health(in Input) []DeploymentHealth {
 	if in.View == nil {
@@ -81,6 +81,9 @@ func Health(in Input) []DeploymentHealth {
 		d.State, d.Code, d.Reason = combineHealth(d.Services)
 		if d.State == status.HealthSuspended && slices.ContainsFunc(p.services.of(name), (*service).triggered) {
 			d.State = status.HealthHealthy
+		}
+		if len(d.Services) == 0 && p.accepted.IsPreview(name) {
+			d.State, d.Code, d.Reason = status.HealthSuspended, "", ""
 		}
 		p.waits.report(d, p.services)
 	}

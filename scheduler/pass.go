@@ -86,6 +86,7 @@ func newPass(in Input) *pass {
 	p.indexNodes()
 	p.actions.index()
 	p.indexServices(indexed)
+	clearPreviews(p.services)
 	p.waits.freeze(p.services)
 	p.freezeQuarantined()
 	p.services.indexNetworkUsers()

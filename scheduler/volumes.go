@@ -113,7 +113,9 @@ func (p *pass) indexVolumes() {
 		}
 	}
 	for i := range p.in.Volumes {
-		p.addCopy(p.in.Volumes[i])
+		if !p.accepted.IsHiddenByPreview(&p.in.Volumes[i]) {
+			p.addCopy(p.in.Volumes[i])
+		}
 	}
 	for _, s := range p.services.all {
 		p.indexVolumeUse(s)
@@ -207,6 +209,9 @@ func (p *pass) indexVolumeUse(s *service) {
 // earlier version of JACO has dropped its revision. The volumes are then inferred from the current spec
 // and the volume records.
 func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
+	if ranOtherPreview(s, r) {
+		return nil
+	}
 	uses := s.usesOf(s.likelySpecOf(r))
 	if s.specOf(r) == nil {
 		for i := range uses {

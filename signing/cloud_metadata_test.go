@@ -12,3 +12,12 @@ func TestCloudMetadataNeedsNewestRules(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceNamesNeedNewestRules(t *testing.T) {
+	for rules, want := range map[Rules]string{RulesRelease5: "v1 trust?", RulesRelease6: "v2"} {
+		b := newBranch(t)
+		b.rules = rules
+		b.approve("bob", "trust", b.add("alice", edits{trustFile: b.policy(2) + "service_names: environment"}))
+		b.want(want)
+	}
+}

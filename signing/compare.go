@@ -145,6 +145,11 @@ func (l layout) approvedContent(r CompareRequest) (Content, error) {
 	if err != nil || entry.mode != ModeTree {
 		return Content{}, err
 	}
+	folders, _ := environmentFolders(h.tree, entry.id) // withoutEnvironments reports the error
+	if r.BaseEnvironment == "" && slices.Contains(folders, h.environment) {
+		// The unit would have used that folder if the commit's trust.yaml had been in force. So env/ was an ordinary folder.
+		return Content{Tree: entry.id}, nil
+	}
 	tree, err := withoutEnvironments(h.tree, entry.id, drop, h.computed)
 	return Content{tree, r.BaseEnvironment}, err
 }

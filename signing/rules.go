@@ -22,7 +22,7 @@ const (
 	// It adds Trust.CombineApprovals and Change.RevertedBy, and a signer no longer waits for their own moved files.
 	RulesRelease5
 	// RulesRelease6 keeps tags with a future date from displacing other tags. A revision that it accepts waits if a service
-	// would leave its data, or would become a second writer of a host path.
+	// would leave its data, or would become a second writer of a host path. It adds Trust.NamesInEnvironment and previews.
 	RulesRelease6
 )
 
@@ -116,6 +116,8 @@ type procedure interface {
 // Accepting such a policy during an upgrade would make the nodes disagree.
 func (r Rules) checkPolicy(t *Trust) error {
 	switch {
+	case t.release6Field != "" && r < RulesRelease6:
+		return errNewField(t.release6Field)
 	case t.release5Field != "" && r < RulesRelease5:
 		return errNewField(t.release5Field)
 	case t.newField != "" && r < RulesChanges:

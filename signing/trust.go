@@ -108,6 +108,8 @@ type Trust struct {
 	// RestrictsMetadata is set if containers need the privilege cloud-metadata to reach a cloud's
 	// metadata service.
 	RestrictsMetadata bool
+	// NamesInEnvironment is set if a name such as db.shop resolves in the client's own environment, provided that shop runs there.
+	NamesInEnvironment bool
 	// MaxAge is the time without a new commit after which an alert is raised. Zero disables the
 	// alert.
 	MaxAge time.Duration
@@ -130,6 +132,7 @@ type Trust struct {
 	suspended     map[string]bool    // fingerprints; see WaitingPolicy.Suspended
 	keyring       *Keyring
 	nearLimits    limit.Warnings
+	release6Field string // a field of the file that needs RulesRelease6, or ""
 	release5Field string // a field of the file that needs RulesRelease5, or ""
 	newField      string // a field of the file that needs RulesChanges, or ""
 }
@@ -284,12 +287,20 @@ func (t *Trust) rule(path string) *rule {
 	if isSectionPath(path) {
 		return t.sections[path]
 	}
-	for i := len(t.rules) - 1; i >= 0; i-- {
-		if appliesIn(t.rules[i].environments, t.environment) && t.rules[i].matches(path) {
-			return &t.rules[i]
-		}
+	if i := t.RuleIndex(path); i >= 0 {
+		return &t.rules[i]
 	}
 	return nil
+}
+
+// RuleIndex returns the position under `rules` in trust.yaml of the rule that applies to a path, or -1.
+func (t *Trust) RuleIndex(path string) int {
+	for i := len(t.rules) - 1; i >= 0; i-- {
+		if appliesIn(t.rules[i].environments, t.environment) && t.rules[i].matches(path) {
+			return i
+		}
+	}
+	return -1
 }
 
 // HasDeploymentRule reports whether any rule applies to paths below deployments/. Without such a

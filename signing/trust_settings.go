@@ -36,12 +36,16 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		{"cloud_metadata", "restricted", &r.trust.RestrictsMetadata},
 		{"history", "first-parent", &r.trust.FirstParent},
 		{"images", "pinned", &r.trust.ImagesPinned},
+		{"service_names", "environment", &r.trust.NamesInEnvironment},
 		{"unsigned_commits", "wait", &r.trust.UnsignedWait},
 	}
 	for _, name := range []string{"cloud_metadata", "combine_approvals"} {
 		if top[name] != nil {
 			r.trust.release5Field = name
 		}
+	}
+	if top["service_names"] != nil {
+		r.trust.release6Field = "service_names"
 	}
 	if top["unsigned_commits"] != nil {
 		r.trust.newField = "unsigned_commits"

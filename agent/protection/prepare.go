@@ -193,7 +193,7 @@ func (p *preparer) mustNotCreate(s *Start, v *Volume, record *cluster.Volume) st
 	case v.declared != nil && v.declared.CopiesPath():
 		return fmt.Sprintf("volume %s is not on this node, and JACO copies host path %s only once; to start empty, write `x-jaco-from: %s`",
 			v.Name, v.declared.FromPath(), desired.FromNothing)
-	case s.Format < cluster.FormatRelease2:
+	case s.Format < cluster.FormatRelease2, s.Accepted.Desired.IsPreview():
 	case v.Target != "" && s.Service.Mode != desired.Global:
 		// The agent must check this, because the scheduler does not know which volumes an image
 		// declares.

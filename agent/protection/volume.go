@@ -57,8 +57,17 @@ func volumeLabels(clusterID string, r cluster.Replica) map[string]string {
 // UnnamedName returns the engine name for a new unnamed volume. Never change the format, because
 // existing volumes are found by this name.
 func UnnamedName(r cluster.Replica, target string) string {
+	return "jaco_" + r.Deployment + "_" + unnamedSuffix(r, target)
+}
+
+// UnnamedPreviewName is like UnnamedName for the preview with the given ID.
+func UnnamedPreviewName(r cluster.Replica, id, target string) string {
+	return desired.PreviewVolumeName(r.Deployment, id, unnamedSuffix(r, target))
+}
+
+func unnamedSuffix(r cluster.Replica, target string) string {
 	sum := sha256.Sum256([]byte(target))
-	return fmt.Sprintf("jaco_%s_%s.%d_%s", r.Deployment, r.Service, r.Slot, hex.EncodeToString(sum[:4]))
+	return fmt.Sprintf("%s.%d_%s", r.Service, r.Slot, hex.EncodeToString(sum[:4]))
 }
 
 // UnnamedVolume returns a new unnamed volume for a mount path of a replica.

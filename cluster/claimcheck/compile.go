@@ -35,6 +35,7 @@ func CompileOptions(rules signing.Rules, trust *signing.Trust, at signing.Positi
 	options := PolicyOptions(trust.For(at, name), trust.UnitPrivileges(at, name))
 	options.Strict = rules >= signing.RulesChanges
 	options.Legacy = rules < signing.RulesChanges
+	options.NoPreviews = rules < signing.RulesRelease6
 	return options
 }
 

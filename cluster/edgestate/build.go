@@ -42,6 +42,7 @@ func (c *Cache) Build(s *cluster.Snapshot, v *verified.View, node string, overla
 	c.join(c.currentParts(b, servesRoutes))
 	e.Services = c.services
 	e.Metrics, e.Metadata = b.metrics(v, e.Nodes), metadataAccess(v, e.Services, previous)
+	e.Counterparts = counterparts(v, previous)
 	if servesRoutes {
 		e.Routes = c.routes
 		e.Ingress, e.Certificates, e.PasswordFiles = b.view.Cluster.Ingress, c.view.certificates, c.view.passwordFiles

@@ -7,12 +7,12 @@ import (
 )
 
 // Summary returns a small copy of e with only the data that the next Build needs: the node's
-// networks and their services. It also keeps Metadata, and Metrics, which a restarted jacod needs before
+// networks and their services. It also keeps Metadata, Counterparts, and Metrics, which a restarted jacod needs before
 // it can build a State. The copy has no nodes, routes, members or endpoints. Any data that the copy shares
 // with e is never modified.
 func (e *State) Summary() *State {
 	kept := &State{Cluster: e.Cluster, Node: e.Node, Index: e.Index, Networks: slices.Clone(e.Networks), Services: slices.Clone(e.Services), Metrics: e.Metrics}
-	kept.Metadata = e.Metadata
+	kept.Metadata, kept.Counterparts = e.Metadata, e.Counterparts
 	for i := range kept.Networks {
 		kept.Networks[i].Members = nil
 	}

@@ -42,6 +42,9 @@ type State struct {
 	Metrics *Metrics `json:"metrics,omitempty"`
 	// Metadata is nil if all containers may reach a cloud's metadata service.
 	Metadata *MetadataAccess `json:"metadata,omitempty"`
+	// Counterparts lists the deployments of further environments whose folder's name means that deployment for the clients in
+	// its environment. It is sorted, and is empty without `service_names: environment`.
+	Counterparts []Counterpart `json:"counterparts,omitempty"`
 	// EventsSeen is the number of the newest edge event that is in the audit log. The edge need not
 	// resend events up to this number.
 	EventsSeen uint64 `json:"events_seen"`

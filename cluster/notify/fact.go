@@ -186,6 +186,10 @@ func channelFacts(in input) []fact {
 			add("expiry/"+string(e.Kind)+"/"+cmp.Or(e.ID, e.Name), e.At.Format(time.RFC3339), notice{Kind: desired.NoticeExpiring, Text: e.Warning})
 		}
 	}
+	// The pipeline of a pull request reports the problems of its preview.
+	facts = slices.DeleteFunc(facts, func(f fact) bool {
+		return f.notice.Kind != desired.NoticeAwaiting && in.view.IsPreview(f.notice.Deployment)
+	})
 	if len(in.drift) > 0 {
 		facts = append(facts, driftFact(in.drift))
 	}

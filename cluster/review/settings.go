@@ -84,6 +84,7 @@ var policyDangers = map[string]string{
 	"rollback_approvals": "the number of approvals for a rollback changes",
 	"combine_approvals":  "combine_approvals changes, which lets separately reviewed changes run together without a new approval",
 	"cloud_metadata":     "the access of containers to the cloud's metadata service changes",
+	"service_names":      "the environment in which names such as db.shop resolve changes",
 	"history":            "the commits that need a signature change",
 	"merges_approve":     "the effect of a signed merge changes",
 }

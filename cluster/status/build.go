@@ -269,7 +269,7 @@ func deploymentStatuses(in Input) []Deployment {
 	for name := range names {
 		d := deploymentStatus(in, name, replicas[name], pending[name])
 		if folder, environment := in.View.Locate(name); environment != "" {
-			d.Folder, d.Environment = folder, environment
+			d.Folder, d.Environment, d.Preview = folder, environment, previewOf(in.View, name)
 		}
 		out = append(out, d)
 	}

@@ -180,6 +180,8 @@ type Deployment struct {
 	// deployment's folder in deployments/.
 	Folder      string `json:"folder,omitempty"`
 	Environment string `json:"environment,omitempty"`
+	// Preview is set for an environment with `preview: true`.
+	Preview *Preview `json:"preview,omitempty"`
 
 	Revision string     `json:"revision"`
 	Target   string     `json:"target"`

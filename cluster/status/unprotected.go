@@ -75,6 +75,7 @@ func unprotectedData(in Input, volumes []Volume) (out []Unprotected) {
 			out = append(out, Unprotected{Deployment: v.Deployment, Volume: v.Engine, Nodes: []string{v.Node}})
 		}
 	}
+	out = slices.DeleteFunc(out, func(u Unprotected) bool { return in.View.IsPreview(u.Deployment) })
 	slices.SortStableFunc(out, func(a, b Unprotected) int {
 		return cmp.Or(cmp.Compare(a.Deployment, b.Deployment), cmp.Compare(a.HostPath, b.HostPath), cmp.Compare(a.Volume, b.Volume))
 	})

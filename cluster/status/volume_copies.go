@@ -108,6 +108,8 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) (Code, string) {
 	var code Code
 	var text string
 	switch {
+	case c.accepted.IsOfClosedPreview(v.DockerName):
+		code, text = CodeRemoving, "its preview is closed, so its node deletes it"
 	case v.IsFollowing() && v.Problem != "":
 		code, text = CodeVolumeStuck, "copying failed and will be retried: "+v.Problem
 	case v.IsFollowing():

@@ -126,6 +126,9 @@ func (b *Bindings) load(records []cluster.Volume) {
 	}
 	for i := range records {
 		v := &records[i]
+		if isPreviewVolume(v.DockerName) {
+			continue
+		}
 		if v.Binding.State != "" && !v.Binding.Since.Before(stored[v.DockerName].Since) {
 			stored[v.DockerName] = v.Binding
 		}
@@ -217,7 +220,7 @@ func (b *Bindings) applyReplicas(replicas []cluster.Replica, records []cluster.V
 	hasVolumes := map[string]bool{}
 	for name, a := range b.view.Deployments {
 		for d := range a.Revisions() {
-			if len(d.Volumes) > 0 || unnamed[name] != nil {
+			if !d.IsPreview() && (len(d.Volumes) > 0 || unnamed[name] != nil) {
 				hasVolumes[name] = true
 			}
 		}

@@ -58,10 +58,10 @@ type candidate struct {
 }
 
 // Check returns the hold on the newest revision of a deployment, or nil if the revision may start. A converged
-// revision is not checked again.
+// revision is not checked again. The data of a preview is disposable, so it causes no hold.
 func (g *DataGate) Check(deployment string) *DataHold {
 	a := g.view.Deployments[deployment]
-	if a == nil || a.Desired == nil || g.status(deployment).Converged == a.Revision {
+	if a == nil || a.Desired == nil || a.Desired.IsPreview() || g.status(deployment).Converged == a.Revision {
 		return nil
 	}
 	hasMounts := slices.ContainsFunc(a.Desired.Services, func(s desired.Service) bool { return len(s.Container.Mounts) > 0 })

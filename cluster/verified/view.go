@@ -37,7 +37,9 @@ type View struct {
 	TokenOwners map[string]TokenOwner
 	// RestrictsMetadata is signing.Trust.RestrictsMetadata of the current policy.
 	RestrictsMetadata bool
-	// TrustUnreadable is set if that policy could not be loaded. RestrictsMetadata and Accepted.Allowed are then unknown.
+	// NamesInEnvironment is signing.Trust.NamesInEnvironment of that policy.
+	NamesInEnvironment bool
+	// TrustUnreadable is set if that policy could not be loaded. The two fields above and Accepted.Allowed are then unknown.
 	TrustUnreadable bool
 	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
 	ImageTagRules []signing.ImageTagRule

@@ -104,7 +104,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 	var list []signing.Reapproval
 	view.TrustUnreadable = err != nil
 	if err == nil {
-		view.RestrictsMetadata = trust.RestrictsMetadata
+		view.RestrictsMetadata, view.NamesInEnvironment = trust.RestrictsMetadata, trust.NamesInEnvironment
 		for name, a := range view.Deployments {
 			a.Allowed = trust.UnitPrivileges(record.Position, name)
 		}

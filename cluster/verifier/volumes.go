@@ -119,7 +119,9 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming claimcheck.Re
 	var replaced []string // an unchanged deployment still uses all its volumes
 	for name, unit := range record.Units {
 		if unit.Active != e.Units[name].Active {
-			if d := v.cache(nil).deployment(name, unit.Active); d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.Prune }) {
+			d := v.cache(nil).deployment(name, unit.Active)
+			needsEntries := d != nil && !d.IsPreview() // the name of a preview's volume shows whether it is still needed
+			if needsEntries && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.Prune }) {
 				replaced = append(replaced, name)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/adopt"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
+	"github.com/jaco-sh/jaco/cmd/jaco/environment"
 	"github.com/jaco-sh/jaco/cmd/jaco/restore"
 	"github.com/jaco-sh/jaco/cmd/jaco/secret"
 	"github.com/jaco-sh/jaco/cmd/jaco/signer"
@@ -64,6 +65,7 @@ func newBootstrap(global *cli.Flags) *cobra.Command {
 		adopt.ImportCommand(global),
 		adopt.ExportCommand(global),
 		adopt.ProbeCommand(global),
+		environment.Command(global),
 		secret.Command(global),
 		signer.Command(global),
 	)

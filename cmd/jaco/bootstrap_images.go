@@ -43,6 +43,9 @@ type imagesFlags struct {
 	printRevision bool
 	downgrade     bool
 
+	preview previewFlags
+	output  string
+
 	pin    string
 	newest bool
 }
@@ -68,6 +71,10 @@ x-jaco-update: {tag: set}. With --promote, copy the tags of one environment to
 another. Both make one commit. A variable that has a newer build is skipped,
 and the exit code is still 0.
 
+With --preview, --set opens or updates a pull request's preview in a free preview
+environment, and --close ends it. Every run also closes the previews that have
+had no update for --preview-ttl.
+
 With --pin, add digests to the images of a deployment in your clone, and commit
 nothing. That needs no bot key. Each service keeps the image that it runs, and a
 new service or tag gets the registry's image. With --newest, every service gets
@@ -76,12 +83,15 @@ the image that its tag points to now, and no cluster is needed.`,
 			"  jaco bootstrap images --repo https://git.example.com/ops/fleet.git --token-file token --signing-key bot\n" +
 			"  jaco bootstrap images --repo git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts --dry-run\n" +
 			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --set shop@staging/WEB_TAG=sha-1a2b3c4 --order 42\n" +
-			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --promote shop/staging:prod",
+			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --promote shop/staging:prod\n" +
+			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --preview 123 --set shop/WEB_TAG=sha-1a2b3c4 --order 42\n" +
+			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --preview 123 --close shop --order 43",
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("pin") {
 				return flags.runPin(cmd, global)
 			}
+			flags.preview.isSet = cmd.Flags().Changed("preview")
 			if err := flags.check(); err != nil {
 				return err
 			}
@@ -89,9 +99,12 @@ the image that its tag points to now, and no cluster is needed.`,
 			if err != nil {
 				return err
 			}
-			report, err := flags.run(cmd.Context(), action)
+			report, err := flags.run(cmd.Context(), flags.preview.afterExpiry(action, cmd.ErrOrStderr()))
 			if err != nil {
 				return err
+			}
+			if encoded, err := cli.EncodeOutput(cmd.OutOrStdout(), flags.output, newPreviewResult(report)); encoded {
+				return errors.Join(err, flags.print(cmd.ErrOrStderr(), report))
 			}
 			if !flags.printRevision {
 				return flags.print(cmd.OutOrStdout(), report)
@@ -114,13 +127,15 @@ the image that its tag points to now, and no cluster is needed.`,
 	cmd.Flags().StringVar(&flags.revision, "revision", "", "with --promote, copy the tags of this `commit` instead of the branch head")
 	cmd.Flags().BoolVar(&flags.downgrade, "allow-downgrade", false, "with --promote, also copy tags with a lower version")
 	cmd.Flags().BoolVar(&flags.printRevision, "print-revision", false, "with --set or --promote, print only the commit's hash to stdout")
+	cmd.Flags().StringVarP(&flags.output, "output", "o", "table", "with --preview, the output `format`: table, json or yaml")
+	flags.preview.addTo(cmd)
 	flags.access.addTo(cmd)
 	return cmd
 }
 
 // runPin implements --pin.
 func (f *imagesFlags) runPin(cmd *cobra.Command, global *cli.Flags) error {
-	for _, name := range []string{"set", "promote", "order", "revision", "environment", "allow-downgrade", "print-revision", "signing-key"} {
+	for _, name := range []string{"set", "promote", "order", "revision", "environment", "allow-downgrade", "print-revision", "signing-key", "preview", "close"} {
 		if cmd.Flags().Changed(name) {
 			return cli.Usagef("--pin cannot be combined with --%s", name)
 		}
@@ -162,18 +177,24 @@ func (f *imagesFlags) check() error {
 		return cli.Usagef("--print-revision cannot be combined with --dry-run")
 	case f.environment != "" && !f.polls():
 		return cli.Usagef("--environment cannot be combined with --set or --promote, which name their environments")
+	case f.output != "table" && (!f.preview.isSet || f.printRevision):
+		return cli.Usagef("--output requires --preview, and cannot be combined with --print-revision")
 	}
-	return nil
+	return cmp.Or(cli.CheckOutput(f.output), f.preview.check(len(f.set) > 0, len(f.promote) > 0))
 }
 
 // polls reports whether the command checks the registries for newer images.
-func (f *imagesFlags) polls() bool { return len(f.set)+len(f.promote) == 0 }
+func (f *imagesFlags) polls() bool { return len(f.set)+len(f.promote) == 0 && !f.preview.isSet }
 
 // action parses the flags that select the work.
 func (f *imagesFlags) action(hasOrder bool) (imagesAction, error) {
 	switch {
-	case hasOrder && len(f.set) == 0:
-		return nil, cli.Usagef("--order requires --set")
+	case hasOrder && len(f.set) == 0 && f.preview.close == "":
+		return nil, cli.Usagef("--order requires --set or --close")
+	case f.preview.close != "" && !hasOrder:
+		return nil, cli.Usagef("--close requires --order")
+	case f.preview.close != "":
+		return f.preview.closeAction(f.order), nil
 	case len(f.set) > 0 && !hasOrder:
 		return nil, cli.WithHint(cli.Usagef("--set requires --order"), "Pass a number that increases with each build, such as $GITHUB_RUN_NUMBER or $CI_PIPELINE_IID.")
 	case len(f.set) > 0:
@@ -195,6 +216,9 @@ func (f *imagesFlags) setAction() (imagesAction, error) {
 			return nil, cli.Usagef("--set names %s/%s twice", a.Target, a.Variable)
 		}
 		all = append(all, a)
+	}
+	if f.preview.isSet {
+		return f.preview.setAction(all, f.order)
 	}
 	return func(ctx context.Context, u *images.Updater) (*images.Report, error) { return u.Set(ctx, all, f.order) }, nil
 }
@@ -295,7 +319,7 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 		fmt.Fprintln(out, "No newer images found.")
 	case f.dryRun:
 		fmt.Fprintln(out, "Dry run: nothing was pushed.")
-	case len(report.Commits) == 0:
+	case len(report.Commits) == 0 && report.Preview == nil:
 		fmt.Fprintf(out, "Nothing to push: the tags were last changed in %s.\n", report.Revision.Short())
 	}
 	if n := report.Untracked; n > 0 {
@@ -303,6 +327,9 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 	}
 	for _, commit := range report.Commits {
 		fmt.Fprintf(out, "Pushed %s to %s\n", commit.Short(), f.branch)
+	}
+	if report.Preview != nil {
+		fmt.Fprintln(out, f.preview.describe(report.Preview))
 	}
 	for _, waiting := range report.Waiting {
 		fmt.Fprintf(out, "%s\n  Run `jaco status sync` to see the approval command.\n", waiting)

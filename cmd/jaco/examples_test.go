@@ -54,11 +54,14 @@ func TestExamplePipelines(t *testing.T) {
 		"dir=" + dir, "FLEET=" + dir, "FLEET_TOKEN=" + reader, "CI_KEY=" + reader, "rev=" + commitA, "REVISION=" + commitA,
 		"STAGING=https://127.0.0.1:1", "PROD=https://127.0.0.1:1", "STAGING_READ_TOKEN=" + reader, "PROD_READ_TOKEN=" + reader,
 		"GITHUB_SHA=" + commitB, "GITHUB_RUN_NUMBER=1", "DIGEST=sha256:" + strings.Repeat("0", 64), "CI_COMMIT_SHORT_SHA=b2b2b2b2", "CI_PIPELINE_IID=1",
+		"PR=7", "CI_MERGE_REQUEST_IID=7", "order=1", "deployment=shop@pr1", "PREVIEW_KEY=" + reader, "RELEASE_KEY=" + reader, "READ_TOKEN=" + reader,
 		"BASE=" + commitA, "CI_MERGE_REQUEST_DIFF_BASE_SHA=" + commitA,
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel() // no command gets as far as a connection
-	for file, want := range map[string]int{"github/plan.yaml": 2, "github/deploy.yaml": 6, "gitlab/plan.yaml": 2, "gitlab/deploy.yaml": 6} {
+	for file, want := range map[string]int{
+		"github/plan.yaml": 2, "github/deploy.yaml": 6, "github/pipeline.yaml": 6, "gitlab/plan.yaml": 2, "gitlab/deploy.yaml": 6, "gitlab/pipeline.yaml": 6,
+	} {
 		data, err := os.ReadFile(filepath.Join(pipelines, file))
 		check(t, err)
 		var document yaml.Node

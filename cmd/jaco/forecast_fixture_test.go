@@ -44,6 +44,8 @@ type team struct {
 	node   *verifyingNode
 }
 
+const teamClusterID = "0123456789012345"
+
 const teamShop = "services:\n  web:\n    image: shop:${TAG}\n    x-jaco-update: {tag: manual}\n    environment:\n      A: a0\n      P: p\n      Q: q\n      B: b0\n"
 
 // teamRules lets people approve deployments, and the bot set image tags.
@@ -157,6 +159,7 @@ func (m *team) sync() {
 	}
 	tip := rig.Must[signing.Hash](m.t)(signing.ParseHash(strings.TrimSpace(m.sh("git -C " + m.origin + " rev-parse main"))))
 	options := cluster.VerifyOptions(cluster.RulesOf(cluster.FormatNewest), time.Now(), "main", tags)
+	options.ClusterID = teamClusterID
 	v := rig.Must[*signing.Verdict](m.t)(signing.Verify(objects.Over(noObjects{}), n.at, tip, options))
 	if v.Refusal != nil {
 		m.t.Fatalf("the node refuses the branch: %+v", v.Refusal)
@@ -245,7 +248,7 @@ type verifyingNode struct {
 func (n *verifyingNode) Position() rpc.Position {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return rpc.Position{Position: n.at, Rules: cluster.RulesOf(cluster.FormatNewest), Branch: "main"}
+	return rpc.Position{Position: n.at, Rules: cluster.RulesOf(cluster.FormatNewest), Branch: "main", ClusterID: teamClusterID}
 }
 
 // unitKey returns the key that a verifyingNode has for a unit.

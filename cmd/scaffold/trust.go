@@ -56,6 +56,8 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 		"combine_approvals: true\n")
 	fmt.Fprintf(&b, "# Containers need a privilege to reach the cloud's metadata service (docs/approve/privileges.md#cloud-metadata).\n"+
 		"cloud_metadata: restricted\n")
+	fmt.Fprintf(&b, "# In staging, a name such as db.shop means staging's database (docs/network/service-names.md#names-in-environments).\n"+
+		"service_names: environment\n")
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}

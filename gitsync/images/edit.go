@@ -13,7 +13,9 @@ import (
 type edit struct {
 	target   Target
 	before   string            // the file's content at the branch head
-	recorded map[string]uint64 // the order numbers in before, by variable
+	base     string            // the content to which the tags are added; it differs from before only for a preview
+	recorded map[string]uint64 // the order numbers in base, by variable
+	subject  string            // replaces the default subject of the commit, unless it is ""
 
 	tags       map[string]string // new values, by variable
 	orders     map[string]uint64 // new order numbers, by variable
@@ -23,7 +25,11 @@ type edit struct {
 
 func newEdit(head *snapshot, t Target) (*edit, error) {
 	text, err := head.text(t)
-	return &edit{target: t, before: text, recorded: readOrders(text), tags: map[string]string{}, orders: map[string]uint64{}}, err
+	return editOf(t, text), err
+}
+
+func editOf(t Target, text string) *edit {
+	return &edit{target: t, before: text, base: text, recorded: readOrders(text), tags: map[string]string{}, orders: map[string]uint64{}}
 }
 
 // setTag sets the value of an image's variable.
@@ -51,9 +57,9 @@ func (e *edit) setBuild(image desired.ImageUpdate, value string, order uint64) {
 // text returns the file's new content.
 func (e *edit) text() string {
 	if len(e.tags) == 0 {
-		return e.before
+		return e.base
 	}
-	return setOrders(desired.SetImageTags(e.before, e.tags), e.orders)
+	return setOrders(desired.SetImageTags(e.base, e.tags), e.orders)
 }
 
 // tagOf returns the tag of a value of the form TAG or TAG@DIGEST.
@@ -84,9 +90,7 @@ func (u *Updater) commit(builder *commitBuilder, head *snapshot, edits []*edit, 
 	files := map[string]string{}
 	for _, e := range edits {
 		files[e.target.file()] = e.text()
-		needs := head.trust.In(e.target.Environment).AlsoApproves(e.target.file(), e.target.file(), signing.Unit{}, u.Now())
-		others := slices.DeleteFunc(slices.Clone(needs.Eligible), func(name string) bool { return name == signer })
-		if missing := needs.Need - (len(needs.Eligible) - len(others)); missing > 0 {
+		if missing, others := u.missingApprovals(head, e.target, signer); missing > 0 {
 			report.Waiting = append(report.Waiting, fmt.Sprintf("%s waits for approval by %d of: %s", e.target, missing, strings.Join(others, ", ")))
 		}
 	}
@@ -96,6 +100,13 @@ func (u *Updater) commit(builder *commitBuilder, head *snapshot, edits []*edit, 
 	}
 	report.Commits, report.Revision = append(report.Commits, commit.ID), commit.ID
 	return nil
+}
+
+// missingApprovals returns how many approvals a change of a target's file needs besides the signer's, and who may give them.
+func (u *Updater) missingApprovals(head *snapshot, t Target, signer string) (missing int, others []string) {
+	needs := head.trust.In(t.Environment).AlsoApproves(t.file(), t.file(), signing.Unit{}, u.Now())
+	others = slices.DeleteFunc(slices.Clone(needs.Eligible), func(name string) bool { return name == signer })
+	return needs.Need - (len(needs.Eligible) - len(others)), others
 }
 
 // commitMessage returns the message for a commit. It includes the Deploy-Target trailer that
@@ -110,10 +121,12 @@ func commitMessage(edits []*edit, verb, branch string) string {
 		names, changes = append(names, e.target.String()), append(changes, e.changes...)
 	}
 	fmt.Fprintf(&text, "%s: ", strings.Join(names, ", "))
-	switch len(changes) {
-	case 0:
+	switch {
+	case edits[0].subject != "":
+		fmt.Fprintf(&text, "%s\n\n", edits[0].subject)
+	case len(changes) == 0:
 		text.WriteString("record a build whose images are unchanged\n")
-	case 1:
+	case len(changes) == 1:
 		fmt.Fprintf(&text, "%s %s to %s\n\n", verb, changes[0].Image, tagOf(changes[0].To))
 	default:
 		fmt.Fprintf(&text, "%s %d images\n\n", verb, len(changes))

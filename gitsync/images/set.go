@@ -48,32 +48,46 @@ func (u *Updater) Set(ctx context.Context, assignments []Assignment, order uint6
 	return u.retry(ctx, func(head *snapshot) (*Report, error) {
 		edits := editSet{}
 		for _, a := range assignments {
-			image, err := imageToSet(head, a)
-			if err != nil {
-				return nil, fmt.Errorf("set %s/%s: %w", a.Target, a.Variable, err)
+			if head.isPreview(a.Target) {
+				return nil, fmt.Errorf("set %s/%s: that is a preview environment; omit it, and add --preview with the pull request's number", a.Target, a.Variable)
 			}
 			e, err := edits.of(head, a.Target)
+			if err == nil {
+				err = u.assign(ctx, head, e, a, order, digests)
+			}
 			if err != nil {
 				return nil, err
 			}
-			// A superseded build needs no digest, and the registry may have deleted its image.
-			value, reference := a.Tag, image.Image+":"+a.Tag
-			if !strings.Contains(value, "@") && order >= e.recorded[a.Variable] {
-				if digests[reference] == "" {
-					if digests[reference], err = u.Registry.Digest(ctx, image.Image, a.Tag); err != nil {
-						return nil, fmt.Errorf("look up %s: %w", reference, err)
-					}
-				}
-				value += "@" + digests[reference]
-			}
-			if recorded, found := e.recorded[a.Variable]; found && recorded == order && tagOf(image.Value) != tagOf(value) {
-				return nil, fmt.Errorf("set %s/%s: %s has tag %s for order %d; use a higher --order to replace it with %s",
-					a.Target, a.Variable, a.Target.file(), tagOf(image.Value), order, tagOf(value))
-			}
-			e.setBuild(image, value, order)
 		}
 		return u.pushOneCommit(ctx, head, edits, "set")
 	})
+}
+
+// assign adds an assignment to an edit. The map "digests" caches the registry's responses by IMAGE:TAG.
+func (u *Updater) assign(ctx context.Context, head *snapshot, e *edit, a Assignment, order uint64, digests map[string]string) error {
+	image, err := imageToSet(head, a)
+	if err != nil {
+		return fmt.Errorf("set %s/%s: %w", a.Target, a.Variable, err)
+	}
+	if e.base != e.before { // a free preview environment has only a placeholder
+		image.Value = desired.ImageTags(e.base)[a.Variable]
+	}
+	// A superseded build needs no digest, and the registry may have deleted its image.
+	value, reference := a.Tag, image.Image+":"+a.Tag
+	if !strings.Contains(value, "@") && order >= e.recorded[a.Variable] {
+		if digests[reference] == "" {
+			if digests[reference], err = u.Registry.Digest(ctx, image.Image, a.Tag); err != nil {
+				return fmt.Errorf("look up %s: %w", reference, err)
+			}
+		}
+		value += "@" + digests[reference]
+	}
+	if recorded, found := e.recorded[a.Variable]; found && recorded == order && tagOf(image.Value) != tagOf(value) {
+		return fmt.Errorf("set %s/%s: %s has tag %s for order %d; use a higher --order to replace it with %s",
+			a.Target, a.Variable, a.Target.file(), tagOf(image.Value), order, tagOf(value))
+	}
+	e.setBuild(image, value, order)
+	return nil
 }
 
 // imageToSet returns the image whose tag is the assignment's variable, if CI may set that variable.
@@ -148,6 +162,9 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 	from, to := Target{p.Folder, p.From}, Target{p.Folder, p.To}
 	if err := errors.Join(source.checkTarget(from), head.checkTarget(to)); err != nil {
 		return err
+	}
+	if source.isPreview(from) || head.isPreview(to) {
+		return errors.New("a preview environment cannot take part in a promotion, because its images are not reviewed")
 	}
 	check := promotionCheck{repository: u.Repository, options: u.branchAt(source.commit.ID).Options(), source: source.commit, target: from}
 	if err := check.run(); err != nil {

@@ -7,7 +7,7 @@
 //     they verify its commits like any others.
 //   - It writes only desired.ImagesFile in the folders of deployments.
 //   - It lowers a version only on request, and never replaces a build with an older build.
-//   - It promotes only tags that are approved in the source environment.
+//   - It promotes only tags that are approved in the source environment, and never those of a preview.
 //   - It updates a variable only if every image that uses the variable takes the same new value.
 package images
 
@@ -101,6 +101,8 @@ type Report struct {
 	Waiting []string
 	// Untracked is the number of images that Run has not checked, because their services do not set x-jaco-update.
 	Untracked int
+	// Preview is set by SetPreview and ClosePreview.
+	Preview *Preview
 	// Doubt is set if the run relied on a trust policy that may not be in force.
 	Doubt string
 }
@@ -239,7 +241,7 @@ func (u *Updater) readTrackedImages(head *snapshot, report *Report) ([]trackedIm
 			report.Problems = append(report.Problems, Problem{Deployment: folder.Name(), Err: err})
 		}
 		for _, t := range targets {
-			if u.Environment != "" && t.Environment != u.Environment {
+			if u.Environment != "" && t.Environment != u.Environment || head.isPreview(t) {
 				continue
 			}
 			updates, err := head.variables(t)

@@ -55,7 +55,12 @@ type Config struct {
 	Pool netip.Prefix
 	// Metrics is the address of this node's metrics listener, or the zero value if it is disabled.
 	Metrics netip.Addr
+	// Counterparts redirects names such as db.shop for the clients in further environments.
+	Counterparts []Counterpart
 }
+
+// Counterpart is the deployment that clients in an environment mean by the name of a folder.
+type Counterpart struct{ Environment, Folder, Deployment string }
 
 // metricsName resolves to Config.Metrics for every client. No service or alias can override it.
 const metricsName = "metrics.jaco.internal"

@@ -3,6 +3,7 @@ package dns
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestAliasesOnANetworkThatEnvironmentsShare(t *testing.T) {
@@ -51,5 +52,47 @@ func TestAliasesOnANetworkThatEnvironmentsShare(t *testing.T) {
 		if strings.Join(got, " ") != test.want {
 			t.Errorf("%s resolves %s to %q, want %q", test.client, test.name, got, test.want)
 		}
+	}
+}
+
+func TestNamesStayInTheirEnvironment(t *testing.T) {
+	service := func(deployment, environment, name, at string) Service {
+		return Service{
+			Deployment: deployment, Environment: environment, Name: name, Networks: []Attachment{{Network: "shared"}},
+			Endpoints: []Endpoint{{Slot: 1, Addresses: on("shared=" + at), Ready: true}},
+		}
+	}
+	const gateway, prodClient, stagingClient = "10.64.0.1", "10.64.0.8", "10.64.0.9"
+	config := Config{
+		Listeners: []Listener{{Address: address(gateway), Network: "shared"}},
+		Services: []Service{
+			service("shop", "", "db", "10.64.0.2"), service("shop", "", "cache", "10.64.0.3"), service("mail", "", "smtp", "10.64.0.4"),
+			service("shop--staging", "staging", "db", "10.64.0.5"),
+		},
+		Clients: []Client{
+			{Address: address(prodClient), Deployment: "worker", Networks: []string{"shared"}},
+			{Address: address(stagingClient), Deployment: "worker--staging", Environment: "staging", Networks: []string{"shared"}},
+		},
+	}
+	released := newTestServer(config, forwarded)
+	config.Counterparts = []Counterpart{{"staging", "shop", "shop--staging"}}
+	switched := newTestServer(config, forwarded)
+	for _, test := range []struct {
+		server             *Server
+		client, name, want string
+	}{
+		{released, stagingClient, "db.shop", "2"}, {switched, prodClient, "db.shop", "2"},
+		{switched, stagingClient, "db.shop", "5"}, {switched, stagingClient, "1.db.shop", "5"}, {switched, stagingClient, "tasks.db.shop", "5"},
+		{switched, stagingClient, "shop_db", "5"}, {switched, stagingClient, "smtp.mail", "4"},
+		{switched, stagingClient, "cache.shop", ""}, {switched, stagingClient, "shop_cache", ""},
+	} {
+		reply := test.server.answer(t.Context(), incomingQuery{question4(test.name + "."), address(test.client), address(gateway)})
+		if _, got, _ := strings.Cut(strings.Join(printed(reply)[1:], "\n"), " A 10.64.0."); got != test.want {
+			t.Errorf("%s resolves %s to %q, want the address that ends in %q", test.client, test.name, printed(reply), test.want)
+		}
+	}
+	// A container that has just started may belong to either environment.
+	if f := newTable(config, nil, time.Time{}).client(address("10.64.0.20"), address(gateway)).lookup("db.shop"); !f.ambiguous || f.known {
+		t.Errorf("an unknown client gets %+v", f)
 	}
 }

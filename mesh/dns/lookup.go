@@ -2,6 +2,7 @@ package dns
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -35,16 +36,16 @@ func (c *client) lookup(name string) found {
 	if f := c.tasks(name); f.known || f.ambiguous {
 		return f
 	}
-	if f := c.qualified(name); f.known {
+	if f := c.qualified(name); f.known || f.ambiguous {
 		return f
 	}
 	if isSlot {
-		if f := c.qualified(rest); f.known {
+		if f := c.qualified(rest); f.known || f.ambiguous {
 			return f.only(slot)
 		}
 	}
 	if isSlot {
-		if f := c.stackService(rest); f.known {
+		if f := c.stackService(rest); f.known || f.ambiguous {
 			return f.only(slot)
 		}
 	}
@@ -58,7 +59,7 @@ func (c *client) lookup(name string) found {
 	if f := c.environmentAlias(name); f.known || f.ambiguous {
 		return f
 	}
-	if stack.known {
+	if stack.known || stack.ambiguous {
 		return stack
 	}
 	if f := c.first(func(n *network) *group { return n.aliases[key{"", name}] }); f.known {
@@ -134,8 +135,28 @@ func (c *client) qualified(name string) found {
 	if i < 0 {
 		return found{}
 	}
-	k := key{name[i+1:], name[:i]}
-	return c.first(func(n *network) *group { return n.services[k] })
+	return c.serviceOf(name[i+1:], name[:i])
+}
+
+// serviceOf looks up a service of a named deployment. If that deployment also runs in the client's environment, only its
+// service there is returned. The answer is empty if the client shares a network with only the other service.
+func (c *client) serviceOf(deployment, service string) found {
+	in := func(deployment string) found {
+		return c.first(func(n *network) *group { return n.services[key{deployment, service}] })
+	}
+	named := in(deployment)
+	if own := c.counterparts[deployment]; own != "" {
+		f := in(own)
+		f.known = f.known || named.known
+		return f
+	}
+	for environment, folders := range c.anyCounterparts {
+		mayBeClients := func(n *network) bool { return n.environments[environment] != nil }
+		if named.known && folders[deployment] != "" && slices.ContainsFunc(c.networks, mayBeClients) {
+			return found{ambiguous: true}
+		}
+	}
+	return named
 }
 
 // first looks up a group of endpoints on each of the client's networks in order, using the

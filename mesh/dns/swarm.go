@@ -35,7 +35,7 @@ func (c *client) tasks(name string) found {
 // stackService looks up "<deployment>_<service>". Deployment names contain no underscores.
 func (c *client) stackService(name string) found {
 	deployment, service, _ := strings.Cut(name, "_")
-	return c.first(func(n *network) *group { return n.services[key{deployment, service}] })
+	return c.serviceOf(deployment, service)
 }
 
 // replica looks up one of the Endpoint.Names in the client's own deployment.

@@ -17,19 +17,24 @@ type table struct {
 	pool      netip.Prefix
 	metrics   netip.Addr
 	marks     marks
+	// counterparts holds Config.Counterparts, by environment and folder.
+	counterparts map[string]map[string]string
 	// replaced is closed when a newer table replaces this one.
 	replaced chan struct{}
 }
 
 // client is a configured Client, or a placeholder for an unknown source address.
 type client struct {
-	known       bool
-	deployment  string
-	environment string
-	networks    []*network // for an unknown client, the listener's network if there is one
-	upstreams   []netip.AddrPort
-	neighbours  bool // see Client.Neighbours
-	confined    bool // the client is only on internal networks
+	known        bool
+	deployment   string
+	environment  string
+	counterparts map[string]string // of the client's environment, by folder
+	// anyCounterparts is table.counterparts for an unknown client, and nil otherwise.
+	anyCounterparts map[string]map[string]string
+	networks        []*network // for an unknown client, the listener's network if there is one
+	upstreams       []netip.AddrPort
+	neighbours      bool // see Client.Neighbours
+	confined        bool // the client is only on internal networks
 }
 
 // network holds the names that exist on one network.
@@ -103,6 +108,13 @@ func newTable(c Config, earlier marks, now time.Time) *table {
 	for _, name := range c.Internal {
 		t.network(name).internal = true
 	}
+	t.counterparts = map[string]map[string]string{}
+	for _, other := range c.Counterparts {
+		if t.counterparts[other.Environment] == nil {
+			t.counterparts[other.Environment] = map[string]string{}
+		}
+		t.counterparts[other.Environment][other.Folder] = other.Deployment
+	}
 	for i := range c.Clients {
 		t.addClient(&c.Clients[i])
 	}
@@ -124,6 +136,7 @@ func (t *table) network(name string) *network {
 
 func (t *table) addClient(c *Client) {
 	out := &client{known: true, deployment: strings.ToLower(c.Deployment), environment: c.Environment, neighbours: c.Neighbours, confined: len(c.Networks) > 0}
+	out.counterparts = t.counterparts[c.Environment]
 	for _, name := range c.Networks {
 		n := t.network(name)
 		out.networks = append(out.networks, n)
@@ -262,7 +275,7 @@ func (t *table) client(source, listener netip.Addr) *client {
 	if c := t.clients[source]; c != nil {
 		return c
 	}
-	c := &client{confined: true} // forward no queries if the listener is being removed
+	c := &client{confined: true, anyCounterparts: t.counterparts} // forward no queries if the listener is being removed
 	if n := t.networks[t.listeners[listener]]; n != nil {
 		c.networks, c.confined = []*network{n}, n.internal
 	}

@@ -4,15 +4,21 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// AddSigner adds a person with one key file to a trust.yaml.
-func AddSigner(text []byte, name, keyFile string) ([]byte, error) {
+// AddSigner adds a signer with one key file to a trust.yaml.
+func AddSigner(text []byte, name, keyFile string, class signing.Class) ([]byte, error) {
 	return edit(text, func(d *document) {
 		keys := &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{word(keyFile)}}
 		signers := d.mapping(d.root, "signers")
-		signers.Content = append(signers.Content, word(name),
-			&yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{scalar("keys"), keys}})
+		entry := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
+		if class != signing.Person {
+			d.set(entry, "class", scalar(string(class)))
+		}
+		d.set(entry, "keys", keys)
+		signers.Content = append(signers.Content, word(name), entry)
 	})
 }
 

@@ -10,17 +10,20 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // content holds the plaintext of a file while it is edited.
@@ -32,7 +35,7 @@ type content struct {
 // edit sets or removes a value. It asks for the value last, so that the user types no secret in vain.
 func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error {
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
-	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
+	cluster, err := f.openCluster(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -76,6 +79,36 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	}
 	f.printUsers(ctx, out, readers.at, before)
 	return nil
+}
+
+// acceptTimeout limits the wait for a trust policy that was just pushed, and acceptInterval is the time between checks.
+const (
+	acceptTimeout  = 10 * time.Second
+	acceptInterval = 200 * time.Millisecond
+)
+
+// openCluster returns the node's state. If the file is in an environment that the node lacks, the user may just have pushed
+// that environment. The cluster then polls the repository first.
+func (f *file) openCluster(ctx context.Context, client *rpc.Client) (*secretfile.Cluster, error) {
+	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
+	if err != nil || f.environmentFolder() == "" || cluster.Trust.Declares(f.environmentFolder()) {
+		return cluster, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, acceptTimeout)
+	defer cancel()
+	head, _, unreachable := client.Refresh(waiting, "")
+	for err == nil && unreachable == nil && cluster.Position.Commit.String() != head && wait.Sleep(waiting, acceptInterval) {
+		cluster, err = secretfile.OpenCluster(ctx, client, f.repo)
+	}
+	return cluster, err
+}
+
+// environmentFolder returns NAME for a file in deployments/*/env/NAME/, and otherwise "".
+func (f *file) environmentFolder() string {
+	if parts := strings.Split(f.path, "/"); len(parts) > 4 && parts[2] == signing.EnvironmentsDir {
+		return parts[3]
+	}
+	return ""
 }
 
 // parseForEdit returns the existing file, or nil if the command starts a new file. It refuses a file that would lose something.

@@ -2,6 +2,7 @@ package secret
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -101,6 +102,9 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 		return []string{l.at.Environment}, nil
 	case len(trust.Environments) > 0 && strings.HasPrefix(rest, "env/"):
 		return nil, cli.Usagef("%s is in no environment of the trust policy in force, which declares %s", l.at.Path, strings.Join(trust.Environments, ", "))
+	case len(trust.Environments) == 0 && strings.HasPrefix(rest, "env/") && declaresEnvironments(root):
+		return nil, cli.WithHint(errors.New("the trust policy in force declares no environments, unlike the trust.yaml of your clone"),
+			"Push that policy first. If it waits for approval, `jaco audit review trust` shows it.")
 	case len(named) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(named))), nil
 	case hasEnvironments:
@@ -109,6 +113,14 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 				"If only "+present[0]+" needs it, add: --environment "+present[0])
 	}
 	return []string{""}, nil
+}
+
+// declaresEnvironments reports whether the trust.yaml in a clone is valid and has environments.
+func declaresEnvironments(root string) bool {
+	read := func(path string) ([]byte, error) { return os.ReadFile(filepath.Join(root, path)) }
+	text, _ := read(cli.TrustFile) // a missing file is invalid
+	trust, err := signing.ParseTrust(text, read)
+	return err == nil && len(trust.Environments) > 0
 }
 
 func (l *readerList) findDeployments(ctx context.Context, root string, named []string) error {

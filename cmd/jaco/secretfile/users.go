@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -65,10 +66,11 @@ func (c Compiled) Replaced(after Compiled) (services []string) {
 	return services
 }
 
-// MayUse reports whether a deployment uses an encrypted file, or is invalid.
+// MayUse reports whether a deployment uses an encrypted file, or is invalid. A free preview environment does not show its files.
 func (c Compiled) MayUse(path string) bool {
 	for _, d := range c {
-		if d == nil || slices.ContainsFunc(d.EncryptedFiles(), func(f desired.EncryptedFile) bool { return f.Path == path }) {
+		isOfFreePreview := d.IsPreview() && d.PreviewID() == "" && strings.HasPrefix(path, d.Path()+"/"+desired.EnvironmentPath(d.Environment, "")+"/")
+		if d == nil || isOfFreePreview || slices.ContainsFunc(d.EncryptedFiles(), func(f desired.EncryptedFile) bool { return f.Path == path }) {
 			return true
 		}
 	}

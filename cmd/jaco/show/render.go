@@ -46,6 +46,9 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
+		if d.IsFreePreview() && !wide {
+			continue
+		}
 		t.Add(
 			terminal.TextCell(d.DisplayName()),
 			syncCell(d.Sync),
@@ -59,6 +62,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
+	renderPreviews(out, st.Deployments)
 	writer := newProblemWriter(out, wide)
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
@@ -82,6 +86,23 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		renderOtherIgnoredTags(out, &st.Sync)
 	}
 	return nil
+}
+
+// renderPreviews prints the pull request and the address of each preview, and the number of free preview environments.
+func renderPreviews(out io.Writer, deployments []status.Deployment) {
+	prefix, free := "\n", 0
+	for i := range deployments {
+		switch d := &deployments[i]; {
+		case d.IsFreePreview():
+			free++
+		case d.Preview != nil && d.Preview.PullRequest != "":
+			fmt.Fprintf(out, "%sPreview  %s: %s\n", prefix, d.DisplayName(), d.Preview)
+			prefix = ""
+		}
+	}
+	if free > 0 {
+		fmt.Fprintf(out, "%s%d preview %s free.\n", prefix, free, cluster.OneOrMany(free, "environment is", "environments are"))
+	}
 }
 
 // renderWarnings prints the cluster's warnings. They are never truncated, because the user must act
@@ -201,6 +222,9 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
 		terminal.OrDash(terminal.ShortID(d.Revision)), terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
+	if d.Preview != nil {
+		fmt.Fprintf(out, "Preview  %s\n", d.Preview)
+	}
 	if d.Requests != nil {
 		fmt.Fprintf(out, "Requests %s\n", d.Requests)
 	}

@@ -124,10 +124,15 @@ func watchOutcome(
 	}
 }
 
+// isAwaited reports whether a wait covers a deployment. A preview runs untested code, so only a wait that names it does.
+func isAwaited(d *status.Deployment, t cli.Target) bool {
+	return t.Deployment == d.Name || t.Deployment == "" && d.Preview == nil
+}
+
 // hasFailedRoute reports whether an awaited deployment is degraded, and one of its routes is not ready
 // although it has endpoints.
 func hasFailedRoute(st *status.Status, d *status.Deployment, t cli.Target) bool {
-	return d.Health == status.HealthDegraded && (t.Deployment == "" || t.Deployment == d.Name) &&
+	return d.Health == status.HealthDegraded && isAwaited(d, t) &&
 		slices.ContainsFunc(st.Routes, func(r status.Route) bool { return r.Deployment == d.Name && !r.Ready && r.Endpoints > 0 })
 }
 
@@ -238,7 +243,7 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 	}
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
-		if t.Deployment != "" && d.Name != t.Deployment {
+		if !isAwaited(d, t) {
 			continue
 		}
 		switch name, healthy := d.DisplayName(), d.IsRolledOut(); {
@@ -326,7 +331,7 @@ func convergedError(st *status.Status, t cli.Target) error {
 	}
 	outcome := checkConvergence(st, st.Sync.Accepted, t)
 	for i := range st.Deployments {
-		if d := &st.Deployments[i]; d.RolledBackOnRequest && (t.Deployment == "" || t.Deployment == d.Name) {
+		if d := &st.Deployments[i]; d.RolledBackOnRequest && isAwaited(d, t) {
 			outcome = heldOutcome(d)
 		}
 	}

@@ -43,18 +43,18 @@ func readClusterFacts(ctx context.Context, global *cli.Flags) (facts clusterFact
 }
 
 func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
-	r.printChanges()
+	r.PrintChanges(r.secrets.changes)
 	r.printReaders()
 	r.printSkipped("Not changed")
-	r.printPolicySteps("Remove signer " + r.name)
+	r.PrintPolicySteps("Remove signer " + r.name)
 	r.printSecretsToChange(keys)
 	r.printSecretsStep("Remove " + r.name + " from the secrets")
 	r.printRemainingAccess(keys)
-	if len(r.policy.changes) > 0 {
+	if len(r.Policy.Changes) > 0 {
 		r.printOutdated(facts)
 	}
 	r.printTokens(facts.status)
-	r.step("Remove " + r.name + " from the git host, the nodes' SSH keys, your OIDC issuer and password files.\n" +
+	r.Step("Remove " + r.name + " from the git host, the nodes' SSH keys, your OIDC issuer and password files.\n" +
 		"   Root on a voter can read all secrets and backup passwords. If " + r.name + " had that access, see\n" +
 		"   docs/security/incidents.md#after-a-voter-was-compromised.")
 }
@@ -68,7 +68,7 @@ func (r *signerReport) printRemainingAccess(keys readingKeys) {
 			readable = append(readable, f.path)
 		}
 		strangers := slices.DeleteFunc(f.holders(), func(key string) bool {
-			return keys.has(key) || slices.ContainsFunc(r.policy.before.Signers, func(s signing.Signer) bool { return r.policy.readingKeys(s.Name).has(key) })
+			return keys.has(key) || slices.ContainsFunc(r.Policy.Before.Signers, func(s signing.Signer) bool { return readingKeysOf(&s).has(key) })
 		})
 		if isEdited {
 			unknown = append(unknown, slices.DeleteFunc(strangers, func(key string) bool { return r.secrets.deploymentKeys[key] })...)
@@ -77,16 +77,16 @@ func (r *signerReport) printRemainingAccess(keys readingKeys) {
 		}
 	}
 	if len(readable) > 0 {
-		r.step("Delete the files that were not changed, or fix the cause. Then a reader of them must run:", r.cleanupCommands(keys)...)
-		r.list("   Until then, "+r.name+" can read every new value in:", readable)
+		r.Step("Delete the files that were not changed, or fix the cause. Then a reader of them must run:", r.cleanupCommands(keys)...)
+		r.List("   Until then, "+r.name+" can read every new value in:", readable)
 	}
 	if len(unknown) > 0 {
-		r.step("Check who has these keys. `jaco status recipient NAME` prints a deployment's own key.")
-		r.list("   If a key is "+r.name+"'s, run `jaco bootstrap signer remove "+r.name+" --age KEY`:", slices.Compact(slices.Sorted(slices.Values(unknown))))
+		r.Step("Check who has these keys. `jaco status recipient NAME` prints a deployment's own key.")
+		r.List("   If a key is "+r.name+"'s, run `jaco bootstrap signer remove "+r.name+" --age KEY`:", slices.Compact(slices.Sorted(slices.Values(unknown))))
 	}
 	if len(r.secrets.unparsed) > 0 {
-		r.step("Remove " + r.name + " from these files with `sops rotate`, and change their secrets.")
-		r.list("   JACO cannot read their recipients:", r.secrets.unparsed)
+		r.Step("Remove " + r.name + " from these files with `sops rotate`, and change their secrets.")
+		r.List("   JACO cannot read their recipients:", r.secrets.unparsed)
 	}
 }
 
@@ -109,26 +109,26 @@ func (r *signerReport) cleanupCommands(keys readingKeys) (commands []string) {
 func (r *signerReport) printOutdated(facts clusterFacts) {
 	const command = "jaco audit review --sign"
 	if facts.position == nil {
-		r.step("Deployments that rely on an approval by "+r.name+" keep running, as PolicyOutdated.\n   Approve them again:", command)
+		r.Step("Deployments that rely on an approval by "+r.name+" keep running, as PolicyOutdated.\n   Approve them again:", command)
 		return
 	}
 	at := facts.position.Position
 	var outdated []string
 	for _, unit := range slices.Sorted(maps.Keys(at.Units)) {
-		if unit != signing.TrustUnit && r.policy.after.For(at, unit).Judge(unit, at.Units[unit]).Outdated {
+		if unit != signing.TrustUnit && r.Policy.After.For(at, unit).Judge(unit, at.Units[unit]).Outdated {
 			outdated = append(outdated, facts.status.Cluster.DisplayName(unit))
 		}
 	}
 	if len(outdated) > 0 {
-		r.step("Once the policy is in force, approve again what relies on "+r.name+"'s approval:", command)
-		r.list("   These keep running and can be rolled back, but are PolicyOutdated until then:", outdated)
+		r.Step("Once the policy is in force, approve again what relies on "+r.name+"'s approval:", command)
+		r.List("   These keep running and can be rolled back, but are PolicyOutdated until then:", outdated)
 	}
 }
 
 // printTokens lists all active tokens, because a token's owner need not be its user.
 func (r *signerReport) printTokens(st *status.Status) {
 	if st == nil {
-		r.step("No cluster answered. On a node, list the tokens, and revoke each one that "+r.name+" has or knows.\n"+
+		r.Step("No cluster answered. On a node, list the tokens, and revoke each one that "+r.name+" has or knows.\n"+
 			"   The new policy revokes only the tokens that "+r.name+" owns.", "jaco status tokens")
 		return
 	}
@@ -147,10 +147,10 @@ func (r *signerReport) printTokens(st *status.Status) {
 		}
 	}
 	if len(owned)+len(likely)+len(others) == 0 {
-		r.step("Check on a node that no token is active. You can see none from here.", "jaco status tokens")
+		r.Step("Check on a node that no token is active. You can see none from here.", "jaco status tokens")
 		return
 	}
-	r.step("Revoke tokens on a node, and replace those that CI uses.")
+	r.Step("Revoke tokens on a node, and replace those that CI uses.")
 	for _, group := range []struct {
 		heading  string
 		commands []string
@@ -160,8 +160,8 @@ func (r *signerReport) printTokens(st *status.Status) {
 		{"These stay valid too. Revoke each one that " + r.name + " has or knows:", others},
 	} {
 		if len(group.commands) > 0 {
-			fmt.Fprintln(r.out, "   "+group.heading)
-			r.commands(group.commands...)
+			fmt.Fprintln(r.Out, "   "+group.heading)
+			r.Commands(group.commands...)
 		}
 	}
 }
@@ -180,21 +180,21 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 			files = append(files, f.path+": "+key)
 		}
 	}
-	readable, others := clusterSecrets(os.DirFS(r.policy.dir), keys)
+	readable, others := clusterSecrets(os.DirFS(r.Policy.Dir), keys)
 	if len(files)+len(readable)+len(others) == 0 {
 		return
 	}
-	r.step("Change the secrets that " + r.name + " could read. The old commits still contain them.\n" +
+	r.Step("Change the secrets that " + r.name + " could read. The old commits still contain them.\n" +
 		"   If you change them before you commit the secrets, each service restarts only once.")
-	r.list("   With `jaco bootstrap secret FILE [NAME]`:", files)
-	r.list("   With `jaco bootstrap secret cluster`, or `backup` for that section:", readable)
-	r.list("   These are not encrypted to "+r.name+". Change those that "+r.name+" wrote or knows:", others)
+	r.List("   With `jaco bootstrap secret FILE [NAME]`:", files)
+	r.List("   With `jaco bootstrap secret cluster`, or `backup` for that section:", readable)
+	r.List("   These are not encrypted to "+r.name+". Change those that "+r.name+" wrote or knows:", others)
 	if len(files) > 0 {
-		fmt.Fprintf(r.out, "   For a database, first change the password in the database, and then its secret. The database\n"+
+		fmt.Fprintf(r.Out, "   For a database, first change the password in the database, and then its secret. The database\n"+
 			"   ignores a new secret. See %s.\n", review.PasswordGuide)
 	}
 	if len(readable)+len(others) > 0 {
-		fmt.Fprintln(r.out, "   Keep an old backup password; see docs/data/backup-targets.md#change-a-targets-password.")
+		fmt.Fprintln(r.Out, "   Keep an old backup password; see docs/data/backup-targets.md#change-a-targets-password.")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -29,11 +30,11 @@ func readSignerKey(file, age string) (key signerKey, err error) {
 	const hint = "Ask for a public key, such as ~/.ssh/id_ed25519.pub or the output of gpg --armor --export."
 	text := strings.TrimSpace(strings.ReplaceAll(string(cli.DecodeText(data)), "\r\n", "\n"))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "AGE-SECRET-KEY") {
-		return key, refuseEdit(file+" contains a private key", hint)
+		return key, policyedit.Refuse(file+" contains a private key", hint)
 	}
 	key.material = []byte(text + "\n")
 	if key.keys, err = signing.ParseKeys(key.material); err != nil {
-		return key, refuseEdit(fmt.Sprintf("%s: %v", file, err), hint)
+		return key, policyedit.Refuse(fmt.Sprintf("%s: %v", file, err), hint)
 	}
 	if age != "" {
 		key.age, err = checkAgeFlag(age)

@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -243,7 +244,7 @@ func (s *secretsEdit) editConfig(name string, edit func([]byte) ([]byte, error))
 	}
 	text, err := edit(old)
 	if err != nil {
-		return refuseEdit(fmt.Sprintf("cannot edit %s: %v", terminal.Sanitize(name), err), "Fix that file, or add --no-secrets to change only the trust policy.")
+		return policyedit.Refuse(fmt.Sprintf("cannot edit %s: %v", terminal.Sanitize(name), err), "Fix that file, or add --no-secrets to change only the trust policy.")
 	}
 	if !bytes.Equal(old, text) {
 		s.changes = slices.Insert(s.changes, 0, cli.FileChange{Path: name, Data: text})

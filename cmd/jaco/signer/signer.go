@@ -4,8 +4,6 @@ package signer
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 )
 
@@ -22,6 +21,7 @@ import (
 type signerFlags struct {
 	repo, age       string
 	root, noSecrets bool
+	bot             []string // the deployments whose image tags the signer may set
 }
 
 // Command returns the command "bootstrap signer".
@@ -35,21 +35,29 @@ func Command(global *cli.Flags) *cobra.Command {
 	var flags signerFlags
 	add := &cobra.Command{
 		Use:   "add NAME KEYFILE",
-		Short: "Write the edits that add a colleague",
+		Short: "Write the edits that add a colleague or a bot",
 		Long: `Add a person's public SSH or OpenPGP key to keys/ and trust.yaml in your clone,
 and print the commands that commit the edits.
 
 The person also gets access to the approved encrypted files that you can read and
 that they may approve. This needs a node, sops and your private key. For an
-existing signer, the command adds only the missing access.`,
-		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…",
-		Args:    cli.UsageArgs(cobra.ExactArgs(2)),
+existing signer, the command adds only the missing access.
+
+With --bot, add the key of a pipeline instead. The bot may set the image tags of
+the named deployments without an approval, and gets no secrets.`,
+		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…\n" +
+			"  jaco bootstrap signer add ci ci.pub --bot shop@staging,shop@prod",
+		Args: cli.UsageArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(flags.bot) > 0 {
+				return addBot(cmd.Context(), cmd.OutOrStdout(), global, args[0], args[1], flags)
+			}
 			return addSigner(cmd.Context(), cmd.OutOrStdout(), global, args[0], args[1], flags)
 		},
 	}
 	add.Flags().BoolVar(&flags.root, "root", false, "also let the person approve changes of trust.yaml")
 	add.Flags().StringVar(&flags.age, "age", "", "public age `key` for secrets, unless KEYFILE is ssh-ed25519 or ssh-rsa")
+	add.Flags().StringSliceVar(&flags.bot, "bot", nil, "add a bot that sets the image tags of these comma-separated `deployments`")
 	remove := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Write the edits that remove a colleague",
@@ -86,18 +94,18 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	if err := policy.add(name, key, flags.root); err != nil {
 		return err
 	}
-	secrets, err := openSecretsEdit(ctx, policy.dir)
+	secrets, err := openSecretsEdit(ctx, policy.Dir)
 	if err != nil {
 		return err
 	}
 	recipients := policy.recipientsOf(name, key)
 	if !flags.noSecrets && len(recipients) > 0 && len(secrets.files) > 0 {
-		err := withCluster(ctx, global, policy.dir, func(cluster *secretfile.Cluster) error {
-			trust := policy.after
-			if cluster.Trust.Digest != policy.before.Digest { // an unapproved policy decides nothing
+		err := withCluster(ctx, global, policy.Dir, func(cluster *secretfile.Cluster) error {
+			trust := policy.After
+			if cluster.Trust.Digest != policy.Before.Digest { // an unapproved policy decides nothing
 				trust = cluster.Trust
-				if len(policy.changes) > 0 || ownerOf(trust, key.keys[0].Fingerprint) != name {
-					return refuseEdit("cannot share secrets, because this clone's trust policy is not the policy in force",
+				if len(policy.Changes) > 0 || policyedit.OwnerOf(trust, key.keys[0].Fingerprint) != name {
+					return policyedit.Refuse("cannot share secrets, because this clone's trust policy is not the policy in force",
 						"Approve or revert that policy first; `jaco audit review trust` shows it.\n"+noSecretsHint)
 				}
 				recipients = readers.RecipientsOf(trust, findSigner(trust, name), time.Now())
@@ -130,17 +138,17 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 		keys.recipients = append(keys.recipients, recipient)
 	}
 	// With --age, the command also cleans up the secrets of a person who is no longer a signer.
-	if findSigner(policy.before, name) != nil || flags.age == "" {
+	if findSigner(policy.Before, name) != nil || flags.age == "" {
 		if err := policy.remove(name); err != nil {
 			return err
 		}
 	}
-	secrets, err := openSecretsEdit(ctx, policy.dir)
+	secrets, err := openSecretsEdit(ctx, policy.Dir)
 	if err != nil {
 		return err
 	}
 	if !flags.noSecrets && secrets.listsAny(keys) {
-		err = withCluster(ctx, global, policy.dir, func(cluster *secretfile.Cluster) error { return secrets.withdraw(ctx, cluster, keys) })
+		err = withCluster(ctx, global, policy.Dir, func(cluster *secretfile.Cluster) error { return secrets.withdraw(ctx, cluster, keys) })
 	}
 	if !flags.noSecrets && err == nil {
 		err = secrets.withdrawFromConfigs(keys)
@@ -174,26 +182,18 @@ func withCluster(ctx context.Context, global *cli.Flags, dir string, edit func(*
 		return edit(cluster)
 	})
 	if err != nil && !isOpen {
-		return refuseEdit("only a node can check the encrypted files: "+err.Error(), "Run the command where `jaco status` works. "+noSecretsHint)
+		return policyedit.Refuse("only a node can check the encrypted files: "+err.Error(), "Run the command where `jaco status` works. "+noSecretsHint)
 	}
 	return err
 }
 
 // applySignerEdits writes all files or none, and returns the report about them.
 func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
-	folders := secrets.folders(policy.before)
-	before := secretfile.Compile(ctx, policy.dir, folders...)
-	if err := cli.WriteChanges(policy.dir, slices.Concat(policy.changes, secrets.changes)); err != nil {
+	folders := secrets.folders(policy.Before)
+	before := secretfile.Compile(ctx, policy.Dir, folders...)
+	if err := cli.WriteChanges(policy.Dir, slices.Concat(policy.Changes, secrets.changes)); err != nil {
 		return nil, err
 	}
-	restarts := before.Replaced(secretfile.Compile(ctx, policy.dir, folders...))
-	return &signerReport{out: out, name: name, policy: policy, secrets: secrets, restarts: restarts}, nil
-}
-
-// errUnchanged ends the errors of the signer commands.
-var errUnchanged = errors.New("nothing was changed")
-
-// refuseEdit returns an error that states that no file was written, followed by the fix.
-func refuseEdit(problem, fix string) error {
-	return cli.WithHint(fmt.Errorf("%s; %w", problem, errUnchanged), fix)
+	restarts := before.Replaced(secretfile.Compile(ctx, policy.Dir, folders...))
+	return &signerReport{Report: policyedit.Report{Out: out, Policy: policy.Edit}, name: name, secrets: secrets, restarts: restarts}, nil
 }

@@ -26,6 +26,8 @@ const composeHeader = `# Written by "jaco bootstrap export". This file may conta
 type composeFile struct {
 	*project
 	in                         *Input
+	projects                   []*project // all deployments of the export
+	claims                     proxyClaims
 	entries, volumes, networks mapping
 }
 
@@ -34,8 +36,8 @@ func (f *composeFile) decrypt(file desired.EncryptedFile) (*sops.Plaintext, erro
 }
 
 // writeComposeFile adds the compose file, and the files that it mounts, to p.files.
-func (p *project) writeComposeFile(in *Input) error {
-	f := &composeFile{project: p, in: in, entries: newMapping(), volumes: newMapping(), networks: newMapping()}
+func (p *project) writeComposeFile(in *Input, projects []*project, claims proxyClaims) error {
+	f := &composeFile{project: p, in: in, projects: projects, claims: claims, entries: newMapping(), volumes: newMapping(), networks: newMapping()}
 	for _, s := range p.services {
 		if err := f.addService(s); err != nil {
 			return err
@@ -122,8 +124,10 @@ func (f *composeFile) formatSlot(s *service, slot int) (out mapping, err error) 
 	if err != nil {
 		return out, err
 	}
+	f.separateProxySettings(s.Name, &c)
 	out = newMapping()
 	setContainer(out, &c)
+	out.setTexts("external_links", f.environmentLinks(s))
 	out.setTexts("expose", formatExposed(s.Expose))
 	out.setText("restart", formatRestart(s))
 	if s.isManual() {
@@ -173,7 +177,7 @@ func (f *composeFile) setNetworks(out mapping, s *service, slot int, isOneReplic
 	attachments := newMapping()
 	for _, at := range s.Container.Networks {
 		attachment := newMapping()
-		attachment.setTexts("aliases", sortedSet(slices.Concat(names, at.Aliases)))
+		attachment.setTexts("aliases", sortedSet(slices.Concat(names, f.aliasesOn(s, at))))
 		attachments.setMapping(at.Network, attachment)
 	}
 	out.setMapping("networks", attachments)

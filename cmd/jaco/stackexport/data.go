@@ -70,7 +70,7 @@ func listUnusedData(st *status.Status, projects []*project, leftOut []string) (u
 	for i := range st.Volumes {
 		v := &st.Volumes[i]
 		exists := v.State != cluster.VolumePlanned && v.State != cluster.VolumeMissing
-		if exists && !v.Removable && !slices.Contains(leftOut, v.Deployment) {
+		if _, preview := desired.PreviewOfVolume(v.Engine); exists && preview == "" && !v.Removable && !slices.Contains(leftOut, v.Deployment) {
 			add(v.Engine, v.Node)
 		}
 	}

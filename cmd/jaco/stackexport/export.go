@@ -70,20 +70,31 @@ type leftOut struct {
 
 var errNeverRan = errors.New("the deployment has never run")
 
-// Export converts each deployment, or leaves it out if its revision, data or secrets are unavailable.
+// Export converts each deployment, or leaves it out if its revision, data or secrets are unavailable. It skips previews.
 func Export(in Input) *Result {
-	var projects []*project
+	var selected, projects []*project
 	var failures []leftOut
 	var neverRan []string
 	result := &Result{}
 	for i := range in.Status.Deployments {
 		d := &in.Status.Deployments[i]
-		switch p, err := exportDeployment(&in, d); {
+		if d.Preview != nil { // its data is disposable
+			continue
+		}
+		switch p, err := selectDeployment(&in, d); {
 		case errors.Is(err, errNeverRan):
 			neverRan = append(neverRan, d.Name)
 		case err != nil:
 			failures, result.LeftOut = append(failures, leftOut{d.Name, err}), append(result.LeftOut, d.Name)
 		default:
+			selected = append(selected, p)
+		}
+	}
+	claims := findProxyClaims(selected)
+	for _, p := range selected {
+		if err := p.writeComposeFile(&in, selected, claims); err != nil {
+			failures, result.LeftOut = append(failures, leftOut{p.name, err}), append(result.LeftOut, p.name)
+		} else {
 			projects, result.Files = append(projects, p), append(result.Files, p.files...)
 		}
 	}
@@ -98,7 +109,8 @@ func Export(in Input) *Result {
 	return result
 }
 
-func exportDeployment(in *Input, d *status.Deployment) (*project, error) {
+// selectDeployment finds the revisions and the data of a deployment.
+func selectDeployment(in *Input, d *status.Deployment) (*project, error) {
 	if err := desired.CheckName(d.Name); err != nil {
 		return nil, err
 	}
@@ -114,7 +126,7 @@ func exportDeployment(in *Input, d *status.Deployment) (*project, error) {
 			return nil, fmt.Errorf("service %s: %w", s.Name, err)
 		}
 	}
-	return p, p.writeComposeFile(in)
+	return p, nil
 }
 
 // addNote records a difference from JACO for the report.

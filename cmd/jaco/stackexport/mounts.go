@@ -13,7 +13,7 @@ import (
 // markerFolder is the folder in a container below which the marker volumes are mounted.
 const markerFolder = "/.jaco-export"
 
-// fileOwner holds the owner and mode that leave.sh gives to a mounted file.
+// fileOwner holds the owner and mode that leave.sh gives to a mounted file or folder.
 type fileOwner struct {
 	path           string
 	uid, gid, mode uint32
@@ -31,7 +31,7 @@ func (f *composeFile) setMounts(out mapping, s *service, slot int, secrets []str
 		case desired.BindMount:
 			mounts = append(mounts, formatBind(m, s.Relabel[m.Target]))
 		case desired.FilesMount:
-			m.Source = f.addFiles(fmt.Sprintf("files/%s/%d/%s", s.Name, i, path.Base(m.Target)), m.Files)
+			m.Source = f.addFiles(fmt.Sprintf("files/%s/%d/%s", s.Name, i, path.Base(m.Target)), m.Files, !m.ReadOnly)
 			mounts = append(mounts, formatBind(m, ""))
 		case desired.VolumeMount:
 			if m.Volume != "" {
@@ -50,7 +50,7 @@ func (f *composeFile) setMounts(out mapping, s *service, slot int, secrets []str
 	}
 	for i, secret := range s.Container.Secrets {
 		file := desired.File{Data: secrets[i], Mode: secret.Mode, UID: secret.UID, GID: secret.GID}
-		source := f.addFiles(fmt.Sprintf("secrets/%s/%d/%s", s.Name, i, path.Base(secret.Target)), []desired.File{file})
+		source := f.addFiles(fmt.Sprintf("secrets/%s/%d/%s", s.Name, i, path.Base(secret.Target)), []desired.File{file}, false)
 		mounts = append(mounts, formatBind(desired.Mount{Source: source, Target: secret.Target, ReadOnly: true}, ""))
 	}
 	var markers []string
@@ -66,15 +66,19 @@ func (f *composeFile) setMounts(out mapping, s *service, slot int, secrets []str
 
 // addFiles adds the files of one mount to the project, and returns the mount's source. Every user of a
 // container can read the files until leave.sh sets their owners. The project's folder keeps them private.
-func (f *composeFile) addFiles(source string, files []desired.File) string {
+func (f *composeFile) addFiles(source string, files []desired.File, writable bool) string {
 	for _, file := range files {
 		name, readable := path.Join(f.name, source, file.Path), file.Mode&0o777|0o444
 		if slices.ContainsFunc(f.files, func(known File) bool { return known.Path == name }) { // from another slot
 			break
 		}
 		f.files = append(f.files, File{name, file.Data, fs.FileMode(readable)})
-		if file.UID != 0 || file.GID != 0 || file.Mode != readable {
+		if writable || file.UID != 0 || file.GID != 0 || file.Mode != readable {
 			f.owners = append(f.owners, fileOwner{name, file.UID, file.GID, file.Mode & 0o777})
+		}
+		for below := file.Path; writable && below != "" && below != "."; { // as on a node, the folders have the files' owner
+			below = path.Dir(below)
+			f.owners = append(f.owners, fileOwner{path.Join(f.name, source, below), file.UID, file.GID, 0o755})
 		}
 	}
 	return "./" + source

@@ -19,9 +19,9 @@ type fleetPage struct {
 	Find     string
 	Filters  []fleetFilter
 	Rows     []fleetRow
-	// Healthy is the number of healthy deployments, regardless of the filters.
-	Healthy int
-	Matches int // number of matching deployments on all pages
+	// Healthy is the number of healthy deployments, regardless of the filters. Total omits free preview environments.
+	Healthy, Total int
+	Matches        int // number of matching deployments on all pages
 	// Previous and Next are the URLs of the previous and next page, or "" if there is none.
 	Previous, Next string
 }
@@ -104,6 +104,9 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 	counts := map[string]int{}
 	for i := range all {
 		state := &all[i]
+		if !state.IsFreePreview() {
+			f.Total++
+		}
 		if state.Health == status.HealthHealthy {
 			f.Healthy++
 		}

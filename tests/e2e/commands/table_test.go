@@ -63,6 +63,7 @@ var table = []row{
 	{command: "bootstrap import", check: checkImport},
 	{command: "audit verify", check: checkVerify},
 	{command: "audit export", check: checkBundle},
+	{command: "bootstrap environment add", check: checkEnvironmentAdd}, // last, because it changes the fleet's layout
 
 	{command: "bootstrap init", exempt: "it creates each fleet of this suite"},
 	{command: "bootstrap reanchor", exempt: "it only passes a commit to the node; see suite rotation"},
@@ -89,6 +90,7 @@ var table = []row{
 	{command: "bootstrap", exempt: onlyHelp},
 	{command: "bootstrap backup", exempt: onlyHelp},
 	{command: "bootstrap context", exempt: onlyHelp},
+	{command: "bootstrap environment", exempt: onlyHelp},
 	{command: "bootstrap signer", exempt: onlyHelp},
 }
 

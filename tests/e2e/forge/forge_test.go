@@ -54,7 +54,8 @@ func newFleet(t *testing.T) *fleet {
 		t.Fatal(err)
 	}
 	c := stage.NewCluster(t, stage.ClusterConfig{
-		Nodes: 1, Transport: stage.HTTP, NoInit: true, Settings: map[string]any{"secret_files": map[string]string{"statuses": writer}},
+		Nodes: 1, Transport: stage.HTTP, NoInit: true, Registry: true,
+		Settings: map[string]any{"secret_files": map[string]string{"statuses": writer}},
 	})
 	f := &fleet{Cluster: c, t: t, gitea: startGitea(t, c, program), node: c.Member(0), tags: map[string]int{}}
 	c.Check(os.WriteFile(reader, []byte(f.gitea.newToken("read:repository")), 0o600))

@@ -2,7 +2,6 @@ package month
 
 import (
 	"cmp"
-	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -27,7 +26,7 @@ func startComposeHost(t *testing.T) *month {
 		},
 	})
 	host := c.Member(0)
-	for _, image := range []rig.Image{traefik, exampleImage(t), {Ref: baseImage, Binary: rig.Must[string](t)(rig.Bin("app"))}} {
+	for _, image := range []rig.Image{traefik, stage.BusyBoxImage(t), {Ref: baseImage, Binary: rig.Must[string](t)(rig.Bin("app"))}} {
 		rig.Must[string](t)(host.Node.Engine.Build(ctx, image))
 	}
 
@@ -52,14 +51,3 @@ func startComposeHost(t *testing.T) *month {
 	return m
 }
 
-// exampleImage returns the image of the deployment that "jaco bootstrap init" writes, with Debian's BusyBox.
-func exampleImage(t *testing.T) rig.Image {
-	busybox := rig.Tool(t, "busybox")
-	files := rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), "/usr/bin/env"))
-	libraries, _ := rig.SharedFiles(t.Context(), busybox) // it fails for the package busybox-static
-	maps.Copy(files, libraries)
-	for _, applet := range []string{"sh", "hostname", "httpd", "wget"} {
-		files["/bin/"+applet] = busybox
-	}
-	return rig.Image{Ref: "busybox:1.37", Binary: "/usr/bin/env", Copies: files, Files: map[string]string{"/tmp/index.html": ""}}
-}

@@ -1,7 +1,8 @@
 // Package month takes one cluster through a team's month, and never resets it. The cluster starts as a
 // Docker Compose host with Traefik, a shop on PostgreSQL and a blog. The team follows the quick start and
 // the import guide, and undoes a broken cutover. It adds staging to the shop, while the blog keeps its folder
-// without env/, and CI promotes images from staging. The team grows the cluster to three nodes, and lives
+// without env/, and CI previews pull requests and promotes images from staging.
+// The team grows the cluster to three nodes, and lives
 // through releases, rollbacks and faults. It backs up the database's folder,
 // converts it into a volume, moves it, restores it after a failed migration, gives it its own deployment, and replaces its server.
 // Finally it exports the deployments, and runs them under Docker Compose again.

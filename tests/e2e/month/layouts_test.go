@@ -54,7 +54,7 @@ func TestLayouts(t *testing.T) {
 
 func followTutorial(t *testing.T, l layout) {
 	c := stage.NewCluster(t, stage.ClusterConfig{
-		Nodes: 2, NoInit: true, Transport: stage.HTTP, Images: []rig.Image{exampleImage(t)}, Settings: map[string]any{"advertise_address": nil},
+		Nodes: 2, NoInit: true, Transport: stage.HTTP, Images: []rig.Image{stage.BusyBoxImage(t)}, Settings: map[string]any{"advertise_address": nil},
 	})
 	m, net := &month{Cluster: c, root: t, t: t}, newNetwork(c)
 	for i, connect := range l.servers {

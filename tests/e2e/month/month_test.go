@@ -25,6 +25,7 @@ var steps = []step{
 	{"import", importHost, nil},
 	{"team", addTeam, after{"import"}},
 	{"staging", addStaging, after{"team"}},
+	{"previews", previewPullRequest, after{"staging"}},
 	{"colleague", addAndRemoveColleague, after{"staging"}},
 	{"expiring-signer", renewExpiringSigner, after{"team"}},
 	{"second-node", addNode, after{"import"}},

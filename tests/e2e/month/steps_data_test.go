@@ -61,7 +61,7 @@ func convertFolder(m *month) {
 	compose := m.openYAML(m.shop.file("compose.yaml"))
 	compose.set("services.db.volumes", `["data:/data"]`)
 	compose.set("volumes.data", "x-jaco-backup:"+strings.ReplaceAll(databaseBackup, "\n", "\n  "))
-	winner := m.mustPrint("jaco status plan", `services\.db\.volumes\[/data\]: this change has no effect, because (\S+/env/prod/[^:]+):`)[1]
+	winner := m.mustPrint("jaco status plan", `services\.db\.volumes\[/data\]: this change has no effect, because (\S+/compose\.jaco\.yaml):`)[1]
 	production := m.openYAML(winner)
 	production.cut("services.db")
 	production.set("volumes.data", "x-jaco-from: "+m.databaseFolder())
@@ -203,7 +203,7 @@ func moveDatabaseFiles(m *month, to *deployment) {
 	old.cut("services.web.depends_on")
 	compose.set("services.db", old.cut("services.db"))
 	compose.set("services.db.networks", "[proxy]")
-	compose.set("volumes.data", m.openYAML(m.shop.ownFile("compose.jaco.yaml")).cut("volumes.data"))
+	compose.set("volumes.data", m.openYAML(m.shop.file("compose.jaco.yaml")).cut("volumes.data"))
 	compose.set("volumes.data.x-jaco-backup", old.cut("volumes.data.x-jaco-backup"))
 	old.cut("volumes.data")
 

@@ -5,9 +5,11 @@ import (
 	"maps"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
 // stagingOverride reduces the shop to its web service, with its own volume and network. Without the proxy's
@@ -26,23 +28,26 @@ networks:
 
 // stagingSettings is staging's jaco.yaml. Its format argument is a node that no step destroys.
 const stagingSettings = `files: [compose.yaml, override.yaml]
+environment: [.env]
 services:
   - {name: web, placement: hosts, hosts: [%s]}
 routes:
   - {domain: shop--staging.test, service: web, port: 8080, tls: off}
 `
 
+// maxStagingCommands is the most commands, including git, that a working staging may take.
+const maxStagingCommands = 8
+
 // addStaging follows the page "Environments" for the shop, and promotes a build. The blog keeps its folder
 // without env/. From then on, a change of staging needs only one person.
 func addStaging(m *month) {
-	declareEnvironments(m)
-	moveProductionFiles(m)
+	startStaging(m)
+	m.edit("trust.yaml", `approvals: 2}`, "approvals: 1}\n  - {paths: [\"deployments/**\"], environments: [prod], approvals: 2}")
+	m.pushTrust("Let one person change staging")
+	m.runPrinted(m.alice, m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@staging"), "git ")
 
 	first := release{build: m.shop.committed.build, message: "staging"}
-	m.staging = &site{deployment: deployment{m: m, name: "shop--staging", environment: "staging"}, committed: first, expected: first}
-	copyProductionToStaging(m)
-
-	m.alice.Run("git rm -rq " + m.staging.ownFile(""))
+	m.alice.Run("jaco status --wait && git rm -rq " + m.staging.ownFile(""))
 	m.Check(m.Repo.Write(map[string]string{
 		m.staging.ownFile("override.yaml"): stagingOverride,
 		m.staging.ownFile("jaco.yaml"):     fmt.Sprintf(stagingSettings, m.Member(0).Name()),
@@ -55,27 +60,23 @@ func addStaging(m *month) {
 	promoteBuild(m)
 }
 
-// copyProductionToStaging starts staging from a copy of the import's files, which mount production's data. Alice then does
-// only what JACO prints. Staging must get an empty database, while production keeps running.
-func copyProductionToStaging(m *month) {
+// startStaging adds staging to the imported shop with only the printed commands. Staging must get an empty database, while
+// production keeps running.
+func startStaging(m *month) {
 	running := m.Started(m.shop.name)
 	_, failures := m.customer.waitForOrders()
-	m.alice.Run("cd deployments/shop/env && cp -r prod staging && rm staging/secrets.sops.env")
-	m.edit(m.staging.ownFile("jaco.yaml"), `shop\.test`, "shop--staging.test")
-	m.mustPrint("echo staging | jaco bootstrap secret "+m.staging.ownFile("secrets.sops.env")+" DB_PASSWORD", `Readers: shop@staging, alice, bob$`)
-	patch := m.mustPrint("jaco status plan; test $? = 4", `(?s)shop@prod/db keeps its data in .*(jaco status plan --patch)`)[1]
-	advice := m.alice.Run(patch + " | git apply")
-	if policy := m.alice.Run("git diff -U0 trust.yaml | grep '^+'"); strings.Contains(policy, "bind:") || strings.Contains(policy, "volume:") {
-		m.t.Fatalf("the patch grants production's data:\n%s", policy)
+	m.staging = &site{deployment: deployment{m: m, name: "shop--staging", environment: "staging"}, committed: m.shop.committed}
+	command := stage.SectionCommands(m.t, "docs/deploy/environments.md", "Add staging")[0]
+	if count := followEnvironmentSteps(m, strings.Replace(command, "staging.example.com", "shop--staging.test", 1)); count > maxStagingCommands {
+		m.t.Errorf("staging took %d commands, want at most %d", count, maxStagingCommands)
 	}
-	for _, command := range regexp.MustCompile(`git add .*`).FindAllString(advice, -1) {
-		m.alice.Run(command)
-	}
-	m.Deliver(m.Any())
-	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status", `jaco audit review shop@staging --sign`)[0])
-	m.staging.committed = m.shop.committed
+	m.shop.environment = "prod"
 	m.staging.waitForRollout()
+	m.shop.waitForRollout()
 
+	if policy := m.alice.Run("grep staging trust.yaml"); strings.Contains(policy, "bind:") || strings.Contains(policy, "volume:") {
+		m.t.Errorf("staging is granted production's data:\n%s", policy)
+	}
 	if orders := m.staging.mustRequest(http.MethodGet, "/orders"); orders != "" {
 		m.t.Errorf("staging has the orders %.100q, want none", orders)
 	}
@@ -86,29 +87,50 @@ func copyProductionToStaging(m *month) {
 	checkOrders(m)
 }
 
-// declareEnvironments assigns both environments to the cluster, and lets the bot approve tags in both.
-func declareEnvironments(m *month) {
-	clusters := fmt.Sprintf("clusters:\n  main: {id: %q, environments: [prod, staging]}\n", m.Any().Status().Cluster.ID)
-	m.edit("trust.yaml", `(?m)^rules:`, "environments: [staging, prod]\n"+clusters+"$0")
-	m.edit("trust.yaml", `approvals: 2}`, "approvals: 1}\n  - {paths: [\"deployments/**\"], environments: [prod], approvals: 2}")
-	m.edit("trust.yaml", `"deployments/\*/images.env"`, `$0, "deployments/*/env/*/images.env"`)
-	m.pushTrust("Declare the environments")
-	m.mustPrint("jaco status", `shop@prod`)
+// followEnvironmentSteps runs "jaco bootstrap environment add" and the commands that it prints, up to the approval. It returns
+// the number of alice's commands. Bob gives the second approval.
+func followEnvironmentSteps(m *month, command string) (count int) {
+	out := m.alice.Run(command)
+	m.t.Logf("$ %s\n%s", command, out)
+	for _, match := range regexp.MustCompile(`(?m)^ {5}((?:git|jaco) .*)`).FindAllStringSubmatch(out, -1) {
+		line := match[1]
+		count += 1 + strings.Count(line, " && ")
+		m.t.Logf("$ %s\n%s", line, m.alice.Run("echo test-secret | "+strings.Replace(line, "jaco audit", "yes | jaco audit", 1)))
+		if strings.HasPrefix(line, "jaco audit") {
+			m.bob.Run("yes | " + line)
+			break
+		}
+	}
+	return 1 + count
 }
 
-// moveProductionFiles leaves only the compose file shared. Production's host path, volume and secrets are in the
-// files of the import, so staging gets none of them. No container may restart.
-func moveProductionFiles(m *month) {
+// previewPullRequest adds a preview environment, takes two pull requests through it, and removes it.
+func previewPullRequest(m *month) {
 	running := m.Started(m.shop.name)
-	m.alice.Run("cd deployments/shop && mkdir -p env/prod && git mv .env images.env jaco.yaml compose.jaco.yaml secrets.sops.env env/prod/")
-	m.shop.environment = "prod"
-	if plan := readJSON[preview.Plan](m, "jaco status plan"); len(plan.Replicas) > 0 {
-		m.t.Errorf("the plan replaces replicas:\n%s", m.alice.Run("jaco status plan"))
+	preview := &site{deployment: deployment{m: m, name: "shop--pr1", environment: "pr1"}}
+	followEnvironmentSteps(m, "jaco bootstrap environment add shop pr1 --preview --domain 'shop--{env}.test'")
+	m.runPrinted(m.alice, m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@pr1"), "git ")
+	m.alice.Run("jaco status shop@pr1 --wait")
+	m.mustPrint("jaco status", `1 preview environment is free`)
+	for _, number := range []int{7, 8} {
+		preview.committed = release{build: m.buildImage(), message: m.shop.committed.message}
+		m.runBot(fmt.Sprintf("--preview %d --set shop/WEB_TAG=%s --order %d", number, preview.committed.build, m.builds))
+		preview.waitForRollout()
+		m.mustPrint("jaco status", fmt.Sprintf(`shop@pr1: pull request %d at http://shop--pr1.test`, number))
+		if receipts := preview.mustRequest(http.MethodGet, "/receipts"); receipts != "" {
+			m.t.Errorf("the preview has the receipts %.100q, want none", receipts)
+		}
+		m.runBot(fmt.Sprintf("--preview %d --close shop --order %d", number, m.builds))
 	}
-	m.shop.pushApproved("Move the files of production")
-	m.shop.waitForRollout()
+	m.alice.Run("jaco status shop@pr1 --wait")
+	m.Eventually(waitTimeout, "the deletion of the previews' volumes", func(st *status.Status) (bool, string) {
+		return !slices.ContainsFunc(st.Volumes, func(v status.Volume) bool { return v.Deployment == preview.name }), fmt.Sprintf("%+v", st.Volumes)
+	})
+	m.alice.Run("git rm -rq " + preview.ownFile(""))
+	m.pushAllApproved("Remove the preview environment")
+	m.alice.Run("jaco status --wait")
 	if now := m.Started(m.shop.name); !maps.Equal(now, running) {
-		m.t.Errorf("moving the files restarted the shop: %v became %v", running, now)
+		m.t.Errorf("the previews restarted production: %v became %v", running, now)
 	}
 }
 

@@ -119,6 +119,9 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	for i := range s.Deployments {
 		d := &s.Deployments[i]
+		if d.Preview != nil { // a broken pull request must not raise an alert
+			continue
+		}
 		gauge(descSynced, boolValue(d.Sync == status.AxisSynced), d.Name)
 		gauge(descHealthy, boolValue(d.Health == status.HealthHealthy), d.Name)
 		for j := range d.Services {

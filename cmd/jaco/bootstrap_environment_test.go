@@ -1,0 +1,206 @@
+package main
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+// importedShop has every kind of setting that ties a deployment to production.
+var importedShop = map[string]string{
+	"compose.yaml": `services:
+  web:
+    image: shop:${TAG}
+    x-jaco-update: {tag: set}
+    ports: ["8080:80"]
+    environment: {DATABASE_URL: "postgres://app:${DB}@db/app", SITE: "https://shop.example.com", SMTP_HOST: mail.example.com, CACHE_HOST: db, VIRTUAL_HOST: shop.example.com}
+    labels: ["traefik.http.routers.shop.rule=Host(` + "`shop.example.com`" + `)", "team=a$$b"]
+    volumes: ["/srv/uploads:/uploads", "/etc/localtime:/etc/localtime:ro", "cache:/cache"]
+    networks: [default, proxy]
+  files: {image: nginx, volumes: ["/srv/uploads:/www:ro"]}
+  db:
+    image: postgres:17
+    volumes: [{type: bind, source: /srv/db, target: /data, x-jaco-backup: {schedule: "0 3 * * *"}}]
+jobs:
+  mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}
+volumes:
+  cache: {external: true, name: shop_cache, x-jaco-backup: {schedule: "0 3 * * *"}}
+networks: {proxy: {external: true}}
+secrets: {users: {file: users.sops.txt}}
+`,
+	"jaco.yaml": `environment: [app.sops.env]
+replaces: shop
+routes:
+  # The shop itself
+  - &site {domain: shop.example.com, service: web, port: 80, redirect_from: [www.shop.example.com]}
+  - {<<: *site, path: /admin, redirect_from: [], auth: {basic: users}, allow: [10.0.0.0/8]}
+  - {listen: 5432/tcp, service: db, port: 5432}
+`,
+}
+
+// newImportedTeam returns a team without environments that runs importedShop. The user is a root signer.
+func newImportedTeam(t *testing.T) *team {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	m := newTeam(t, "rules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, root]}\n"+
+		"allow: [{deployment: shop, privileges: [env-secrets]}]\n")
+	m.as("root").sh("git branch -qu origin/main")
+	m.serve()
+	for name, text := range importedShop {
+		check(t, m.Write(map[string]string{"deployments/shop/" + name: text}))
+	}
+	m.setSecret("production", "deployments/shop/app.sops.env DB")
+	m.setSecret("admin:x", "deployments/shop/users.sops.txt")
+	m.pushAll("root")
+	return m.as("root")
+}
+
+// followSteps runs the printed commands up to the approval.
+func (m *team) followSteps(output string) {
+	m.t.Helper()
+	for _, match := range regexp.MustCompile(`(?m)^ {5}((?:git|jaco) .*)`).FindAllStringSubmatch(output, -1) {
+		switch arguments, isSecret := strings.CutPrefix(match[1], "jaco bootstrap secret "); {
+		case isSecret:
+			m.setSecret("test", arguments)
+		case strings.HasPrefix(match[1], "git "):
+			m.sh(match[1])
+			m.sync()
+		case strings.HasPrefix(match[1], "jaco audit"):
+			m.run(strings.Repeat("y\n", 5), strings.TrimPrefix(match[1], "jaco "))
+		}
+	}
+}
+
+// approved compiles the revision that the node has approved. If gate is set, it also checks the privileges.
+func (m *team) approved(name string, gate bool) (*desired.Deployment, error) {
+	m.t.Helper()
+	objects := maps.Clone(m.node.computed)
+	for _, object := range allObjects(m.t, m.origin) {
+		objects[object.ID] = object.Object
+	}
+	src, at := objects.Over(noObjects{}), m.node.at
+	options := claimcheck.CompileOptions(signing.RulesRelease6, rig.Must[*signing.Trust](m.t)(at.Trust(src)), at, name)
+	options.Ungated = !gate
+	return claimcheck.Compile(signing.NewTreeFS(src, at.Units[name].Tree), name, at.Units[name], options)
+}
+
+func (m *team) mustBeApproved(name string, gate bool) *desired.Deployment {
+	m.t.Helper()
+	return rig.Must[*desired.Deployment](m.t)(m.approved(name, gate))
+}
+
+func TestEnvironmentAdd(t *testing.T) {
+	m := newImportedTeam(t)
+	before := m.mustBeApproved("shop", false)
+	out := m.run("", "bootstrap environment add shop staging")
+	wantParts(t, out, "shop@staging needs a DNS record for staging.shop.example.com.", "web: SITE=https://shop.example.com", "web: SMTP_HOST=mail.example.com",
+		"mail: this job runs on the same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
+		"secret deployments/shop/env/staging/app.sops.env DB\n", "For users.sops.txt, enter the output of: htpasswd")
+	if strings.Contains(out, "CACHE_HOST") || strings.Contains(out, "DATABASE_URL") {
+		t.Errorf("an address inside the environment is listed:\n%s", out)
+	}
+	m.followSteps(out)
+	m.wantWaiting()
+	m.wantClean()
+
+	after, staging := m.mustBeApproved("shop", false), m.mustBeApproved("shop--staging", true)
+	if after.Environment != "prod" || after.Replaces != "shop" || len(after.Routes) != len(before.Routes) {
+		t.Errorf("production has changed: %+v", after)
+	}
+	for _, change := range desired.Diff(before, after) {
+		if !slices.Equal(change.Fields, []string{"routes.shop.example.com/admin"}) { // its password file has moved
+			t.Errorf("production has changed: %+v", change)
+		}
+	}
+	web := staging.Service("web").Container
+	if len(web.Ports) > 0 || web.Environment["VIRTUAL_HOST"] != "" || !maps.Equal(web.Labels, map[string]string{"traefik.enable": "false", "team": "a$b"}) {
+		t.Errorf("staging can get production's traffic: %+v", web)
+	}
+	if uploads := staging.Service("files").Container.Mounts[0]; !uploads.ReadOnly || !slices.ContainsFunc(web.Mounts, func(m desired.Mount) bool { return m.Volume == uploads.Volume }) {
+		t.Errorf("the reader mounts %+v, and the writer %+v", uploads, web.Mounts)
+	}
+	if len(staging.BackedUp()) > 0 || staging.Replaces != "" || slices.ContainsFunc(staging.Ignored, func(n desired.Note) bool { return n.Warning }) {
+		t.Errorf("staging has the backups %v, and the notes %v", staging.BackedUp(), staging.Ignored)
+	}
+	if admin := staging.Routes[len(staging.Routes)-1]; len(staging.Routes) != 2 || admin.Key() != "staging.shop.example.com/admin" || admin.Auth == nil || admin.Allow == nil {
+		t.Errorf("staging has the routes %+v", staging.Routes)
+	}
+	wantParts(t, m.sh("cat trust.yaml deployments/shop/env/prod/jaco.yaml"), "service_names: environment", "# The shop itself",
+		`{paths: ["deployments/shop/env/prod/images.env"], signers: [bot, alice, root]}`)
+
+	m.followSteps(m.run("", "bootstrap environment add shop pr1 pr2 --preview --domain {env}.example.net"))
+	m.wantWaiting()
+	if p := m.mustBeApproved("shop--pr2", true).Preview; p == nil || p.URL != "https://pr2.example.net" {
+		t.Errorf("the preview is %+v", p)
+	}
+}
+
+// A user may push the deployment before the policy is in force. Production must not run without its routes then.
+func TestEnvironmentAddInTheWrongOrder(t *testing.T) {
+	m := newTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
+	m.as("root").sh("git branch -qu origin/main")
+	m.serve()
+	check(t, m.Write(map[string]string{"deployments/shop/jaco.yaml": "routes: [{domain: shop.example.com, service: web, port: 80}]\n"}))
+	m.pushAll("root")
+	m.as("root").run("", "bootstrap environment add shop staging")
+	wantParts(t, m.run("x", "bootstrap secret deployments/shop/env/staging/a.sops.txt"), "Push that policy first")
+	m.pushAll("root")
+	if d, err := m.approved("shop", false); err == nil || !strings.Contains(err.Error(), "first push and approve the trust.yaml") {
+		t.Fatalf("production would run %+v: %v", d, err)
+	}
+	for range 2 {
+		m.as("root").run("y\ny\ny\n", "audit review --sign")
+		m.sync()
+	}
+	if m.wantWaiting(); len(m.mustBeApproved("shop", true).Routes) != 1 {
+		t.Error("production has lost its route")
+	}
+}
+
+func TestEnvironmentAddRefusals(t *testing.T) {
+	m := newImportedTeam(t)
+	for arguments, want := range map[string]string{
+		"blog staging":                           "no deployment blog",
+		"shop prod":                              "first environment",
+		"shop a a":                               "named twice",
+		"shop staging --domain shop.example.com": "would be used twice",
+		"shop a b --domain test.example.com":     "would be used twice",
+		"shop staging --domain x.test=y.test":    "where OLD is shop.example.com",
+		"shop staging --domain https://x.test":   "is not a domain",
+	} {
+		wantParts(t, m.run("", "bootstrap environment add "+arguments), "error: ", want)
+		m.wantClean()
+	}
+	check(t, m.Write(map[string]string{"deployments/blog/compose.yaml": "services: {web: {image: web, env_file: env/staging/a.env}}", "deployments/blog/env/staging/a.env": "A=1\n"}))
+	m.pushAll("root")
+	wantParts(t, m.as("root").run("", "bootstrap environment add shop staging"), "deployments/blog/env would become")
+	m.wantClean()
+}
+
+func TestSignerAddsBot(t *testing.T) {
+	m := newTeam(t, "clusters: {test: {id: fedcba9876543210, environments: [staging], ca: [\"sha256:"+strings.Repeat("0", 64)+"\"]}}\n"+
+		"rules:\n  - {paths: [\"deployments/**\"], approvals: 2}\n"+
+		"  - {paths: [\"deployments/blog/**\"], environments: [prod], signers: [alice], verified_in: {environment: staging, for: 1m}}\n", "prod", "staging")
+	m.as("root").sh("git branch -qu origin/main")
+	m.keys["ci"] = rig.Must[*rig.Key](t)(m.git.NewSSHKey(t.Context(), "ci", "ed25519"))
+	add := "bootstrap signer add ci " + m.publicKeyFile("ci") + " --bot "
+	wantParts(t, m.run("", add+"shop"), "name shop@prod or shop@staging")
+	wantParts(t, m.run("", add+"shp"), "no such deployment")
+	out := m.run("", add+"shop@staging")
+	wantParts(t, out, "without a second approval")
+	m.runGitStep(out, 0)
+	m.as("ci").edit(stagingFolder+"images.env", "s/1/2/").push()
+	m.wantWaiting()
+	m.edit(prodFolder+"images.env", "s/1/2/").push()
+	m.wantWaiting("shop")
+	wantParts(t, m.as("root").run("", add+"shop@staging"), "No file was changed.")
+	m.sh("mkdir -p deployments/blog/env/prod")
+	m.run("", add+"blog@prod")
+	wantParts(t, m.sh("cat trust.yaml"), "blog/env/prod/images.env\"], environments: [prod], signers: [ci, alice], verified_in:")
+}

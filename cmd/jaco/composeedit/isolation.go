@@ -1,0 +1,194 @@
+package composeedit
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/proxyimport"
+)
+
+// Isolation is an override file that separates a new environment from the data and the traffic of production.
+type Isolation struct {
+	Text []byte
+	// Differences describes each setting that the environment does not inherit.
+	Differences []string
+}
+
+// isolator builds an Isolation.
+type isolator struct {
+	*document
+	deployment   *desired.Deployment
+	hasLabelFile bool
+	written      []string          // the host paths with data to which a service writes
+	volumes      map[string]string // the new volume for each host path
+	differences  []string
+}
+
+// Isolate returns the override file for a deployment that was compiled from the shared files, with desired.Options.KeepProxyLabels.
+// The parameter hasLabelFile is set if those files use label_file.
+func Isolate(d *desired.Deployment, hasLabelFile bool) (result Isolation, err error) {
+	i := &isolator{deployment: d, hasLabelFile: hasLabelFile, volumes: map[string]string{}}
+	for _, s := range d.Services {
+		for _, m := range s.Container.Mounts {
+			if m.Kind == desired.BindMount && !m.ReadOnly && !isSystemPath(m.Source) {
+				i.written = append(i.written, m.Source)
+			}
+		}
+	}
+	header := "# Overrides the shared compose files in " + d.Environment + ". To see the result, run: jaco status plan --config " + d.Reference() + "\n"
+	result.Text, err = edit([]byte(header), func(doc *document) {
+		i.document = doc
+		doc.mapping(doc.root, "services")
+		for at := range d.Services {
+			i.removePorts(&d.Services[at])
+			i.removeProxySettings(&d.Services[at])
+			i.replaceMounts(&d.Services[at])
+		}
+		i.resetVolumes()
+		i.resetNetworks()
+	})
+	result.Differences = i.differences
+	return result, err
+}
+
+// isSystemPath reports whether a host path gives access to the node, so that an empty volume cannot replace it.
+func isSystemPath(hostPath string) bool {
+	roots := []string{"/dev", "/proc", "/run", "/sys", "/var/run", "/etc/localtime", "/etc/timezone"}
+	return hostPath == "/" || slices.ContainsFunc(roots, func(root string) bool { return desired.PathWithin(hostPath, root) })
+}
+
+func (i *isolator) notef(format string, args ...any) {
+	i.differences = append(i.differences, fmt.Sprintf(format, args...))
+}
+
+// replacement returns an empty mapping that replaces the mapping of an earlier file.
+func replacement() *yaml.Node {
+	return &yaml.Node{Kind: yaml.MappingNode, Tag: "!override", Style: yaml.FlowStyle}
+}
+
+// verbatim returns a string in which Compose expands no variable.
+func verbatim(text string) *yaml.Node { return word(strings.ReplaceAll(text, "$", "$$")) }
+
+func (i *isolator) removePorts(s *desired.Service) {
+	if len(s.Container.Ports) > 0 {
+		i.set(i.service(s), "ports", reset())
+		i.notef("%s publishes no host port", s.Name)
+	}
+}
+
+func (i *isolator) removeProxySettings(s *desired.Service) {
+	c := &s.Container
+	for _, name := range proxyimport.HostVariables(c.Environment) {
+		i.set(i.mapping(i.service(s), "environment"), name, word(""))
+		i.notef("%s has an empty %s", s.Name, name)
+	}
+	keys := slices.Concat(slices.Sorted(maps.Keys(c.Labels)), slices.Sorted(maps.Keys(c.SecretFields.Labels)))
+	if !slices.ContainsFunc(keys, proxyimport.IsLabel) {
+		return
+	}
+	labels := replacement()
+	i.set(labels, proxyimport.TraefikEnable, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Value: "false"})
+	for _, key := range keys {
+		if value, isPlain := c.Labels[key]; isPlain && !proxyimport.IsLabel(key) {
+			labels.Content = append(labels.Content, word(key), verbatim(value))
+		}
+	}
+	i.set(i.service(s), "labels", labels)
+	if i.hasLabelFile {
+		i.set(i.service(s), "label_file", reset())
+	}
+	i.notef("%s has no labels for other proxies", s.Name)
+}
+
+// replaceMounts mounts a volume in place of each host path that holds production's data. It also removes x-jaco-backup from mounts.
+func (i *isolator) replaceMounts(s *desired.Service) {
+	mounts := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, m := range s.Container.Mounts {
+		volume := m.Volume
+		holdsData := slices.ContainsFunc(i.written, func(written string) bool { return desired.PathsOverlap(written, m.Source) })
+		switch declared := i.deployment.Volume(m.Volume); {
+		case m.Kind == desired.BindMount && holdsData && !isSystemPath(m.Source):
+			volume = i.volumeFor(m.Source)
+			i.notef("%s has the volume %s in place of %s", s.Name, volume, m.Source)
+		case m.Kind != desired.VolumeMount || declared == nil || !declared.Folder || declared.Backup == nil:
+			continue
+		}
+		mount := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{
+			scalar("type"), scalar("volume"), scalar("source"), word(volume), scalar("target"), verbatim(m.Target),
+		}}
+		if m.ReadOnly {
+			i.set(mount, "read_only", scalar("true"))
+		}
+		i.set(mount, "x-jaco-backup", reset()) // a later mount inherits this key
+		mounts.Content = append(mounts.Content, mount)
+	}
+	if len(mounts.Content) > 0 {
+		i.set(i.service(s), "volumes", mounts)
+	}
+}
+
+var unusableInName = regexp.MustCompile(`[^a-zA-Z0-9]+`)
+
+// volumeFor returns the volume that replaces a host path. It is named after the last element of the path.
+func (i *isolator) volumeFor(hostPath string) string {
+	if i.volumes[hostPath] == "" {
+		const maxStem = 40
+		stem := strings.Trim(unusableInName.ReplaceAllString(path.Base(hostPath), "-"), "-")
+		stem = strings.TrimSuffix("own-"+stem[:min(len(stem), maxStem)], "-")
+		name, taken := stem, slices.Collect(maps.Values(i.volumes))
+		for n := 2; i.deployment.Volume(name) != nil || slices.Contains(taken, name); n++ {
+			name = fmt.Sprint(stem, "-", n)
+		}
+		i.volumes[hostPath] = name
+	}
+	return i.volumes[hostPath]
+}
+
+// resetVolumes declares every volume without settings, so that it also ignores a backup or restore that is added to a shared file later.
+func (i *isolator) resetVolumes() {
+	for _, v := range i.deployment.Volumes {
+		settings := replacement()
+		if v.Shared {
+			i.set(settings, "x-jaco-shared", scalar("true"))
+		}
+		i.set(i.mapping(i.root, "volumes"), v.Name, settings)
+		if v.Engine != "" || v.From != "" || v.Driver != "" || len(v.Options) > 0 {
+			i.notef("the volume %s is a plain volume of this environment", v.Name)
+		}
+	}
+	for _, hostPath := range slices.Sorted(maps.Keys(i.volumes)) {
+		settings := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
+		if i.hasSeveralWriters(hostPath) {
+			i.set(settings, "x-jaco-shared", scalar("true"))
+		}
+		i.set(i.mapping(i.root, "volumes"), i.volumes[hostPath], settings)
+	}
+}
+
+// hasSeveralWriters reports whether the replicas of a service share a host path.
+func (i *isolator) hasSeveralWriters(hostPath string) bool {
+	return slices.ContainsFunc(i.deployment.Services, func(s desired.Service) bool {
+		return s.Replicas > 1 && slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Source == hostPath && !m.ReadOnly })
+	})
+}
+
+func (i *isolator) resetNetworks() {
+	for _, n := range i.deployment.Networks {
+		if n.Engine == "" {
+			continue
+		}
+		settings := replacement()
+		if n.Internal {
+			i.set(settings, "internal", scalar("true"))
+		}
+		i.set(i.mapping(i.root, "networks"), n.Name, settings)
+		i.notef("the network %s is not shared with other deployments", n.Name)
+	}
+}

@@ -1,0 +1,106 @@
+// Package environment implements "jaco bootstrap environment". It gives a deployment further environments by editing the user's
+// clone, and prints the remaining steps.
+package environment
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// request holds the arguments and flags of "environment add".
+type request struct {
+	repo, deployment string
+	names            []string
+	first            string // the name for the cluster's first environment, if it has none yet
+	preview          bool
+	domains          []string
+}
+
+// Command returns the command "bootstrap environment".
+func Command(global *cli.Flags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "environment",
+		Short: "Add staging or previews to a deployment",
+		Args:  cli.UsageArgs(cobra.NoArgs),
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	var r request
+	add := &cobra.Command{
+		Use:   "add DEPLOYMENT ENVIRONMENT...",
+		Short: "Write the edits that add environments to a deployment",
+		Long: `Edit your clone so that a deployment also runs in further environments, and
+print the commands that commit the edits. Production does not restart.
+
+Production's secrets and routes move to its own folder. A new environment gets
+its own domains with the same protection, and empty volumes. It inherits no
+host port, proxy label, shared network, backup or restore.`,
+		Example: "  jaco bootstrap environment add shop staging --domain staging.example.com\n" +
+			"  jaco bootstrap environment add shop pr1 pr2 pr3 --preview --domain '{env}.example.net'",
+		Args: cli.UsageArgs(cobra.MinimumNArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.deployment, r.names = args[0], args[1:]
+			if err := r.check(); err != nil {
+				return err
+			}
+			return r.run(cmd.Context(), cmd.OutOrStdout(), global)
+		},
+	}
+	add.Flags().StringArrayVar(&r.domains, "domain", nil, "new domain as `[OLD=]NEW`, where {env} is the environment (repeatable; default {env}.OLD)")
+	add.Flags().BoolVar(&r.preview, "preview", false, "use the environments for previews of pull requests")
+	add.Flags().StringVar(&r.first, "production", "prod", "`name` for the existing environment, if the cluster has no environments yet")
+	add.Flags().StringVar(&r.repo, "repo", ".", "`directory` of the clone")
+	cmd.AddCommand(add)
+	return cmd
+}
+
+func (r *request) check() error {
+	if err := desired.CheckName(r.deployment); err != nil {
+		return cli.Usagef("%v", err)
+	}
+	for i, name := range slices.Concat(r.names, []string{r.first}) {
+		if err := signing.CheckEnvironmentName(name); err != nil {
+			return cli.Usagef("%v", err)
+		}
+		if i < len(r.names) && slices.Contains(r.names[:i], name) {
+			return cli.Usagef("the environment %s is named twice", name)
+		}
+	}
+	return nil
+}
+
+func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) error {
+	policy, err := policyedit.Open(ctx, global, r.repo)
+	if err != nil {
+		return err
+	}
+	var node *rpc.Position
+	err = cli.WithClient(global, func(client *rpc.Client) (err error) {
+		node, err = client.Position(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	tree, err := cli.ReadTree(ctx, policy.Dir)
+	if err != nil {
+		return err
+	}
+	p, err := newPlan(r, policy, node, tree)
+	if err != nil {
+		return err
+	}
+	if err := cli.WriteChanges(policy.Dir, slices.Concat(policy.Changes, p.changes)); err != nil {
+		return err
+	}
+	p.print(out)
+	return nil
+}

@@ -1,0 +1,71 @@
+package environment
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// environmentPlaceholder stands for the name of the environment in --domain.
+const environmentPlaceholder = "{env}"
+
+// domainMap holds the values of --domain, by production's domain.
+type domainMap map[string]string
+
+// httpDomains returns the domains of a deployment's routes, without the redirects.
+func httpDomains(d *desired.Deployment) (domains []string) {
+	for i := range d.Routes {
+		if r := &d.Routes[i]; r.Domain != "" && r.RedirectTo() == "" {
+			domains = append(domains, r.Domain)
+		}
+	}
+	return slices.Compact(domains)
+}
+
+// parseDomains parses --domain, and checks that every environment gets different domains.
+func parseDomains(values []string, production *desired.Deployment, environments []string) (domainMap, error) {
+	old, m := httpDomains(production), domainMap{}
+	for _, value := range values {
+		from, to, namesOld := strings.Cut(strings.ToLower(value), "=")
+		if !namesOld && len(old) == 1 {
+			from, to = old[0], from
+		}
+		switch {
+		case len(old) == 0:
+			return nil, cli.Usagef("invalid --domain %q: %s has no route with a domain", value, production.Reference())
+		case !slices.Contains(old, from):
+			return nil, cli.Usagef("invalid --domain %q: write OLD=NEW, where OLD is %s", value, strings.Join(old, " or "))
+		case desired.ProxyRules().Domain(strings.ReplaceAll(to, environmentPlaceholder, environments[0])) == "":
+			return nil, cli.Usagef("invalid --domain %q: %q is not a domain", value, to)
+		}
+		m[from] = to
+	}
+	taken := map[string]bool{}
+	for i := range production.Routes {
+		taken[production.Routes[i].Domain] = true
+	}
+	for _, environment := range environments {
+		for _, from := range old {
+			to := m.domain(from, environment)
+			if taken[to] {
+				return nil, cli.Usagef("the domain %s would be used twice; choose another --domain, with %s in it for several environments", to, environmentPlaceholder)
+			}
+			taken[to] = true
+		}
+	}
+	return m, nil
+}
+
+// domain returns an environment's counterpart of a domain of production.
+func (m domainMap) domain(old, environment string) string {
+	old = strings.ToLower(old)
+	if pattern, found := m[old]; found {
+		return strings.ReplaceAll(pattern, environmentPlaceholder, environment)
+	}
+	if parent, isWildcard := strings.CutPrefix(old, "*."); isWildcard {
+		return "*." + environment + "." + parent
+	}
+	return environment + "." + old
+}

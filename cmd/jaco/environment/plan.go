@@ -1,0 +1,234 @@
+package environment
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// plan holds the edits for a request. Computing it writes no file.
+type plan struct {
+	*request
+	policy *policyedit.Edit
+	node   *rpc.Position
+	// pinned lists the cluster's environments before the edit, as the clone's trust.yaml extends them.
+	pinned []string
+
+	production *desired.Deployment // before the edit
+	folder     *folderEdit
+	additions  []*addition
+	changes    []cli.FileChange // apart from the trust policy
+	restarts   []string         // the services that mount an edited file
+}
+
+func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position, tree []preview.File) (*plan, error) {
+	p := &plan{request: r, policy: policy, node: node, pinned: policy.Before.Extend(node.Environments, node.ClusterID)}
+	if len(p.pinned) > 0 {
+		r.first = p.pinned[0]
+	}
+	switch {
+	case slices.Contains(r.names, r.first):
+		return nil, cli.Usagef("%s is the cluster's first environment, in which %s already runs; choose another name", r.first, r.deployment)
+	case r.preview && node.Rules < signing.RulesRelease6:
+		return nil, policyedit.Refuse("previews need a newer version of JACO on every node", "Finish the upgrade first.")
+	}
+	before, err := readDrafts(tree, p.pinned)
+	if err != nil {
+		return nil, err
+	}
+	draft, found := before[r.deployment]
+	if !found {
+		return nil, policyedit.Refuse("this cluster has no deployment "+r.deployment, "Name a folder in deployments/.")
+	}
+	if p.production, err = draft.Compile(); err != nil {
+		return nil, policyedit.Refuse(fmt.Sprintf("%s is invalid:\n%v", draft, err), "Fix those problems, and run the command again.")
+	}
+	if err := p.editFolder(tree, before); err != nil {
+		return nil, err
+	}
+	if err := p.editPolicy(); err != nil {
+		return nil, err
+	}
+	p.changes = p.folder.changes()
+	return p, p.checkUnaffected(before, applyChanges(tree, slices.Concat(policy.Changes, p.changes)))
+}
+
+func readDrafts(files []preview.File, environments []string) (map[string]fleet.Draft, error) {
+	tree, err := cli.OpenFiles(files)
+	if err != nil {
+		return nil, err
+	}
+	return tree.Drafts(environments)
+}
+
+func applyChanges(files []preview.File, changes []cli.FileChange) []preview.File {
+	files = slices.Clone(files)
+	for _, c := range changes {
+		files = slices.DeleteFunc(files, func(f preview.File) bool { return f.Path == c.Path })
+		if !c.Remove {
+			files = append(files, preview.File{Path: c.Path, Mode: preview.Plain, Data: c.Data})
+		}
+	}
+	return files
+}
+
+// editFolder moves production's files, and adds the folders of the new environments.
+func (p *plan) editFolder(tree []preview.File, drafts map[string]fleet.Draft) error {
+	domains, err := parseDomains(p.domains, p.production, p.names)
+	if err != nil {
+		return err
+	}
+	p.folder = newFolderEdit(tree, p.production, p.first)
+	if err := p.folder.separateProduction(secretsOfOthers(drafts, p.deployment), len(p.node.Environments) == 0); err != nil {
+		return policyedit.Refuse(err.Error(), "Move production's routes to "+p.folder.path(p.first, desired.OverlayFile)+", and run the command again.")
+	}
+	for _, name := range p.names {
+		added, err := p.folder.addEnvironment(name, p.preview, domains)
+		if err != nil {
+			return err
+		}
+		p.additions = append(p.additions, added)
+	}
+	return nil
+}
+
+// secretsOfOthers returns the paths of the encrypted files that the further environments of a folder use.
+func secretsOfOthers(drafts map[string]fleet.Draft, folder string) (paths []string) {
+	for name, draft := range drafts {
+		if draft.Folder != folder || name == folder {
+			continue
+		}
+		if d, err := draft.Compile(); err == nil {
+			for _, file := range d.EncryptedFiles() {
+				paths = append(paths, file.Path)
+			}
+		}
+	}
+	return paths
+}
+
+// assigned returns the new environments that this cluster runs. An environment that is declared, but not for this cluster,
+// belongs to another cluster.
+func (p *plan) assigned() []string {
+	return slices.DeleteFunc(slices.Clone(p.names), func(name string) bool { return p.policy.Before.Declares(name) && !slices.Contains(p.pinned, name) })
+}
+
+// editPolicy declares the environments, grants them the privileges for their own secrets, and keeps the rules of the moved files.
+func (p *plan) editPolicy() error {
+	all := slices.Concat([]string{p.first}, p.names)
+	edit := composeedit.Environments{Declare: all, Cluster: clusterKey(p.policy.Before, p.node.ClusterID), ID: p.node.ClusterID}
+	assigned := slices.Concat([]string{p.first}, p.assigned())
+	if slices.ContainsFunc(assigned, func(name string) bool { return !slices.Contains(p.pinned, name) }) {
+		edit.Assign = assigned
+	}
+	edit.OwnNames = len(p.policy.Before.Environments) == 0 && p.node.Rules >= signing.RulesRelease6 // no existing name changes its meaning
+	text, err := composeedit.AddEnvironments(p.policy.Text, edit)
+	if err != nil {
+		return fmt.Errorf("edit trust.yaml: %w", err)
+	}
+	var grants []composeedit.Grant
+	for _, a := range p.additions {
+		if len(a.granted) > 0 {
+			grants = append(grants, composeedit.Grant{Deployment: p.deployment, Environment: a.name, Privileges: a.granted})
+		}
+	}
+	if len(grants) > 0 {
+		text, err = composeedit.AddGrants(text, grants)
+	}
+	for _, rule := range p.rulesOfMovedFiles() {
+		if err == nil {
+			text, err = composeedit.AddRule(text, rule)
+		}
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("edit trust.yaml: %w", err)
+	case bytes.Equal(text, p.policy.Text):
+		return nil
+	}
+	return p.policy.Finish(text)
+}
+
+// clusterKey returns the key of a cluster's entry under `clusters`, or an unused key.
+func clusterKey(trust *signing.Trust, id string) string {
+	key := "main"
+	for _, c := range trust.Clusters {
+		if c.ID == id {
+			return c.Name
+		}
+		if c.Name == key {
+			key = "cluster-" + id
+		}
+	}
+	return key
+}
+
+// rulesOfMovedFiles returns copies of the rules that name production's files by their former paths.
+func (p *plan) rulesOfMovedFiles() (rules []composeedit.Rule) {
+	trust := p.policy.Before.In(p.first)
+	for _, to := range slices.Sorted(maps.Keys(p.folder.successors)) {
+		base := trust.RuleIndex(p.folder.successors[to])
+		if base <= trust.RuleIndex(to) {
+			continue
+		}
+		if i := slices.IndexFunc(rules, func(r composeedit.Rule) bool { return r.Base == base }); i >= 0 {
+			rules[i].Paths = append(rules[i].Paths, to)
+		} else {
+			rules = append(rules, composeedit.Rule{Base: base, Paths: []string{to}})
+		}
+	}
+	return rules
+}
+
+// checkUnaffected compiles the edited tree as a node would. It returns an error if an existing deployment would change, unless
+// that is only because a service mounts an edited file.
+func (p *plan) checkUnaffected(before map[string]fleet.Draft, edited []preview.File) error {
+	after, err := readDrafts(edited, p.policy.After.Extend(p.node.Environments, p.node.ClusterID))
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		draft, found := after[name]
+		if !found || draft.OnlyIfRunning && !before[name].OnlyIfRunning {
+			return policyedit.Refuse("deployments/"+before[name].Folder+"/env would become a folder of environments", "Rename that folder first.")
+		}
+		if before[name].Tree == draft.Tree {
+			continue
+		}
+		old, err := before[name].Compile()
+		if err != nil {
+			continue // it does not run these files
+		}
+		next, err := draft.Compile()
+		if err != nil {
+			return policyedit.Refuse(fmt.Sprintf("the edit would make %s invalid:\n%v", draft, err), manualHint)
+		}
+		if !sameRoutesAndVolumes(old, next) {
+			return policyedit.Refuse(fmt.Sprintf("the edit would change the routes or volumes of %s", draft), manualHint)
+		}
+		p.restarts = append(p.restarts, secretfile.Compiled{draft.String(): old}.Replaced(secretfile.Compiled{draft.String(): next})...)
+	}
+	return nil
+}
+
+const manualHint = "To add the environment manually, see docs/deploy/environments.md#how-files-are-merged."
+
+func sameRoutesAndVolumes(old, next *desired.Deployment) bool {
+	sameRoute := func(a, b desired.Route) bool {
+		a.File, a.Line = b.File, b.Line
+		return a.Equal(&b)
+	}
+	sameVolume := func(a, b desired.Volume) bool { return a.EngineName(old.Name) == b.EngineName(next.Name) }
+	return slices.EqualFunc(old.Routes, next.Routes, sameRoute) && slices.EqualFunc(old.Volumes, next.Volumes, sameVolume)
+}

@@ -1,0 +1,128 @@
+package environment
+
+import (
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// print prints the written files, the differences from production, and the remaining steps.
+func (p *plan) print(out io.Writer) {
+	r := &policyedit.Report{Out: out, Policy: p.policy}
+	r.PrintChanges(p.changes)
+	fmt.Fprintln(out)
+	for _, a := range p.additions {
+		p.printAddress(out, a)
+	}
+	first := p.additions[0] // the others differ only in their names
+	fmt.Fprintln(out)
+	r.List("Its volumes start empty, and have no backups. It also differs from production in these ways:", p.differences(first))
+	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.folder.path(first.name, p.folder.override)),
+		inheritedRisks(first.deployment, p.production))
+	if p.preview {
+		r.List("A preview cannot have these privileges. Remove their settings in each "+p.folder.override+" before you commit:", first.ungranted)
+	} else {
+		r.List("These privileges can give access to production, so they are not granted. Remove their settings\n"+
+			"in "+p.folder.override+", or grant them with `jaco status plan --patch`:", first.ungranted)
+	}
+	r.List("Note:", p.notes(first))
+	r.List("These services restart, because they mount an edited file:", p.restarts)
+	if len(p.restarts) == 0 {
+		fmt.Fprintln(out, "Production does not restart.")
+	}
+	p.printSteps(r)
+}
+
+func (p *plan) printAddress(out io.Writer, a *addition) {
+	if domains := httpDomains(a.deployment); len(domains) > 0 {
+		fmt.Fprintf(out, "%s needs a DNS record for %s.\n", a.deployment.Reference(), strings.Join(domains, ", "))
+	} else {
+		fmt.Fprintf(out, "%s has no route. To reach it, add one to %s.\n", a.deployment.Reference(), p.folder.path(a.name, desired.OverlayFile))
+	}
+}
+
+// differences lists the settings and files of production that an environment lacks.
+func (p *plan) differences(a *addition) []string {
+	list := slices.Clone(a.differences)
+	for i := range p.production.Routes {
+		switch r := &p.production.Routes[i]; {
+		case r.Listen != 0:
+			list = append(list, "it has no route for "+r.Key())
+		case r.TLS.Mode == desired.TLSSecret:
+			list = append(list, "its route for "+r.Key()+" gets a public certificate")
+		}
+	}
+	for _, name := range p.folder.onlyInProduction(a.name) {
+		list = append(list, "it lacks "+p.folder.path(p.first, name))
+	}
+	return list
+}
+
+// notes lists what the user may have to change outside of the new files.
+func (p *plan) notes(a *addition) (notes []string) {
+	for _, name := range p.names {
+		if !slices.Contains(p.assigned(), name) {
+			notes = append(notes, "trust.yaml already declares "+name+" for another cluster, so this cluster does not run it")
+		}
+	}
+	prefix := p.production.Path()
+	updates, _ := desired.ImageVariables(p.folder.withPlaceholders(a.name).FS(), a.deployment.Name, prefix, a.name) // the files compile
+	isSetByCI := slices.ContainsFunc(updates, func(u desired.ImageUpdate) bool { return u.Chooser == desired.ChosenByCI })
+	if isSetByCI && p.production.Environment == "" {
+		notes = append(notes, fmt.Sprintf("a pipeline that runs `--set %s/…` must now name %s", p.deployment, signing.QualifiedName(p.deployment, p.first)))
+	}
+	if p.preview && !isSetByCI {
+		notes = append(notes, "no service has `x-jaco-update: {tag: set}`, so a pipeline cannot choose an image yet (docs/deploy/pipeline.md)")
+	}
+	if p.preview && !p.policy.After.RestrictsMetadata {
+		notes = append(notes, "previews can read the node's cloud credentials, unless trust.yaml has `cloud_metadata: restricted`")
+	}
+	return notes
+}
+
+func (p *plan) printSteps(r *policyedit.Report) {
+	var references, secrets []string
+	for _, a := range p.additions {
+		references = append(references, a.deployment.Reference())
+		for _, file := range a.secrets {
+			secrets = append(secrets, secretCommands(file)...)
+		}
+	}
+	r.PrintPolicySteps("Declare " + cli.DescribeEnvironments(p.names))
+	if len(secrets) > 0 {
+		r.Step("Set the secrets. Do not use production's values:", secrets...)
+		for _, file := range p.additions[0].deployment.PasswordFiles {
+			fmt.Fprintf(r.Out, "   For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
+		}
+	}
+	folder := p.production.Path()
+	r.Step("Commit the deployment:", fmt.Sprintf("git add %s && git commit -S -m %q %[1]s && git push", folder, "Add "+strings.Join(references, ", ")))
+	r.Step("Approve it. If your rules need more approvals, the other signers run the same command:", "jaco audit review --sign")
+	if p.preview {
+		r.Step("Authorize the pipeline with its own key:",
+			"ssh-keygen -t ed25519 -N '' -f ~/preview-bot", "jaco bootstrap signer add preview-bot ~/preview-bot.pub --bot "+strings.Join(references, ","))
+	}
+}
+
+// secretCommands returns the commands that set each value of an encrypted file.
+func secretCommands(file desired.EncryptedFile) (commands []string) {
+	command := "jaco bootstrap secret " + status.ShellQuote(terminal.Sanitize(file.Path))
+	parsed, err := sops.Parse(file.Path, []byte(file.Data))
+	if err != nil || parsed.Format() == sops.Binary {
+		return []string{command}
+	}
+	for _, name := range parsed.Keys() {
+		commands = append(commands, command+" "+status.ShellQuote(terminal.Sanitize(name)))
+	}
+	return commands
+}

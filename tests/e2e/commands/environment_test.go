@@ -1,0 +1,25 @@
+package commands
+
+import (
+	"regexp"
+	"strings"
+)
+
+// checkEnvironmentAdd gives the shop a further environment with the printed commands. No existing service may restart.
+func checkEnvironmentAdd(f *fleet) {
+	const added = "shop--qa"
+	f.approveWaiting()
+	before := f.containers()
+	r := f.run(f.alice, "jaco bootstrap environment add shop qa")
+	f.wantText(r, "Production does not restart.")
+	for _, line := range regexp.MustCompile(`(?m)^ {5}(git|jaco bootstrap secret) .*`).FindAllString(r.stdout, -1) {
+		if f.run(f.alice, "echo token of qa | "+line); strings.Contains(line, "trust.yaml") {
+			f.settlePolicy()
+		}
+	}
+	f.deployments = append(f.deployments, added)
+	f.settle()
+	f.approveWaiting()
+	f.wantApproved(r)
+	f.wantSame("the started services", []string{added + "/db", added + "/web"}, f.replacedSince(before), r)
+}
