@@ -147,6 +147,7 @@ var overlayDescriptions = map[string]string{
 	"environment": "The file or files with the values for ${VAR}. A *.sops.env file is encrypted. The default is .env.",
 	"replaces":    "A Compose project or Swarm stack, or a list of them. Replicas wait for the cutover.",
 	"files":       "The compose files, instead of the default file. Later files override earlier files.",
+	"preview":     "If true, this environment runs one pull request at a time, with disposable data. Only for env/NAME/jaco.yaml.",
 	"profiles":    "The active compose profiles. They override COMPOSE_PROFILES.",
 
 	"services":             "Settings for services of the compose file.",

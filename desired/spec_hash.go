@@ -131,7 +131,6 @@ func each[T any](items []T, encode func(*T) encodedFields) []encodedFields {
 // specFields returns the canonical fields of a spec. Add new fields at the end.
 func specFields(d *Deployment, c *Container) encodedFields {
 	var f encodedFields
-	f.text("preview", d.PreviewID())
 	f.text("image", c.Image)
 	f.texts("command", c.Command)
 	f.texts("entrypoint", c.Entrypoint)
@@ -179,6 +178,7 @@ func specFields(d *Deployment, c *Container) encodedFields {
 	f.group("secret_entrypoint", secretCommandFields(&c.SecretFields.Entrypoint))
 	f.group("secret_healthcheck", secretCommandFields(&c.SecretFields.Healthcheck))
 	f.pairs("secret_labels", encodedSecretTexts(c.SecretFields.Labels))
+	f.text("preview", d.PreviewID())
 	return f
 }
 
