@@ -28,7 +28,11 @@ func CancelledEdits(before, after fs.FS, name, prefix string, options Options) [
 		if note, _ := o.extensionNote(); note.Warning {
 			notes = append(notes, note)
 		} else if o.changesValue() && (!existed || was != o.loser.content) {
-			notes = append(notes, o.loser.notef(true, "this change has no effect, because %s overrides it; make the change in that file", o.winner.position()))
+			advice := "make the change in that file"
+			if name != path.Base(prefix) { // the first environment may still need the change
+				advice = "if " + options.Environment + " needs the change, repeat it in that file"
+			}
+			notes = append(notes, o.loser.notef(true, "this change has no effect, because %s overrides it; %s", o.winner.position(), advice))
 		}
 	}
 	for _, o := range old.overrides {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 func TestCancelledEdits(t *testing.T) {
@@ -111,5 +112,20 @@ func TestOverriddenExtensionsAreReported(t *testing.T) {
 		if len(d.Ignored) != 1 || d.Ignored[0].Warning != want.warning || !strings.Contains(d.Ignored[0].String(), want.note) {
 			t.Errorf("%s: the notes are %+v", later, d.Ignored)
 		}
+	}
+}
+
+// Moving such a key to staging's file would end production's backups.
+func TestBackupOfProductionIsNotCancelledByStaging(t *testing.T) {
+	folder := func(backup string) fstest.MapFS {
+		return files("compose.yaml", "services: {db: {image: db, volumes: ['data:/data', {type: bind, source: /srv, target: /srv"+backup+"}]}}\n"+
+			"volumes: {data: {x-jaco-shared: true"+backup+"}}\n",
+			"env/staging/jaco.yaml", "files: [compose.yaml, o.yaml]\n",
+			"env/staging/o.yaml", "services: {db: {volumes: [{type: bind, source: ./own, target: /srv, x-jaco-backup: !reset null}]}}\nvolumes: {data: !override {}}\n")
+	}
+	after := folder(", x-jaco-backup: {schedule: '0 3 * * *'}")
+	mustCompileIn(t, after, "shop--staging", "staging")
+	if notes := CancelledEdits(folder(""), after, "shop--staging", "deployments/shop", Options{Environment: "staging"}); len(notes) > 0 {
+		t.Errorf("got the warnings %v", notes)
 	}
 }

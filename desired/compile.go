@@ -58,6 +58,9 @@ func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment,
 	if c.budget.exceeded() {
 		return nil, c.budget.problem(prefix)
 	}
+	if err != nil && !options.Strict && c.isFreePreview() && c.inFurtherEnvironment() {
+		return c.brokenFreePreview(err), nil
+	}
 	return d, err
 }
 
@@ -119,7 +122,7 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 		return nil, "", nil, c.rep.err()
 	}
 	if !c.skipValidation { // measureFiles reads every file
-		if c.size, err = measureFiles(c.fsys.folder, ".", c.rep); err != nil {
+		if c.size, err = measureFiles(c.fsys.folder, ".", c.environmentName, c.rep); err != nil {
 			return nil, "", nil, err
 		}
 	}

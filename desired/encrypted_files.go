@@ -3,6 +3,7 @@ package desired
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"strings"
 
@@ -31,7 +32,11 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	if !known {
 		var err error
 		if data, err = readFile(c.fsys, name); err != nil {
-			rep.addf(at.line, at.name, "%s: %s", quoted(name), readError(err))
+			problem := readError(err)
+			if errors.Is(err, fs.ErrNotExist) && c.environmentName != "" {
+				problem += "; create " + sanitize(path.Join(c.prefix, EnvironmentPath(c.environmentName, name))) + " with `jaco bootstrap secret`"
+			}
+			rep.addf(at.line, at.name, "%s: %s", quoted(name), problem)
 			return none, nil, false
 		}
 		c.envFiles[layer] = data

@@ -64,22 +64,22 @@ const maxNumber = 64
 // contents. In messages, paths start with the given prefix in place of dir. Compile applies
 // the same checks to the deployment's folder.
 func CheckFiles(fsys fs.FS, dir, prefix string) error {
-	_, err := measureFiles(fsys, dir, newReport(prefix))
+	_, err := measureFiles(fsys, dir, "", newReport(prefix))
 	return err
 }
 
 // measureFiles is like CheckFiles, but adds the problems to rep, and also returns the size of the
 // files.
-func measureFiles(fsys fs.FS, dir string, rep *report) (Size, error) {
-	count, err := countFiles(fsys, dir, rep)
+func measureFiles(fsys fs.FS, dir, environment string, rep *report) (Size, error) {
+	count, err := countFiles(fsys, dir, environment, rep)
 	if err != nil {
 		rep.addf(0, "", "%s", readError(err))
 	}
 	return Size{Files: count.files, Bytes: count.bytes}, rep.err()
 }
 
-// countFiles counts the files below dir and adds any problems to rep.
-func countFiles(fsys fs.FS, dir string, rep *report) (fileCount, error) {
+// countFiles counts the files below dir and adds any problems to rep. If an environment is given, it skips the folders of the others.
+func countFiles(fsys fs.FS, dir, environment string, rep *report) (fileCount, error) {
 	c := fileCount{rep: rep}
 	err := fs.WalkDir(fsys, dir, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -89,6 +89,9 @@ func countFiles(fsys fs.FS, dir string, rep *report) (fileCount, error) {
 		if name != dir && strings.Count(below, "/") >= MaxFolders {
 			rep.addf(0, "", "folders nested deeper than the limit of %d", MaxFolders)
 			return fs.SkipAll
+		}
+		if isOther := environment != "" && path.Dir(below) == environmentsFolder && entry.Name() != environment; isOther && entry.IsDir() {
+			return fs.SkipDir
 		}
 		if entry.IsDir() {
 			return nil
@@ -132,7 +135,7 @@ func CheckDeployments(deployments []fs.FS, dir string) error {
 // is within the limits.
 func (c *fileCount) addFolder(fsys fs.FS, dir string) bool {
 	alone := newReport(dir)
-	if folder, err := countFiles(fsys, dir, alone); err == nil && !alone.failed() {
+	if folder, err := countFiles(fsys, dir, "", alone); err == nil && !alone.failed() {
 		c.files += folder.files
 		c.bytes += folder.bytes
 	}

@@ -117,9 +117,9 @@ func (m *composer) noteOverriddenExtensions(merged *value) {
 	for _, o := range m.rep.trace.overrides {
 		o.loser.field, o.winner.field = m.rep.originalField(o.loser.field), m.rep.originalField(o.winner.field)
 		note, found := o.extensionNote()
-		isEnvironmentSetting := m.environmentName != "" && strings.HasPrefix(o.winner.file, path.Join(m.prefix, m.fsys.dir)+"/")
-		if resetsVolume := isEnvironmentSetting && m.inFurtherEnvironment() && strings.HasPrefix(o.winner.id, definitionID("volumes", "")); resetsVolume {
-			continue // a further environment has its own data
+		isEnvironmentSetting := m.isEnvironmentFile(o.winner.file)
+		if m.keepsOwnData(o) && o.replacesVolume() {
+			continue
 		}
 		if isEnvironmentSetting && note.Warning && o.mountsOtherData() { // the other environments need the key where it is
 			const own = "does not apply to environment %s, which mounts other data (%s); to back that up too, repeat the key there"
@@ -128,6 +128,24 @@ func (m *composer) noteOverriddenExtensions(merged *value) {
 			*m.rep.notes = append(*m.rep.notes, note)
 		}
 	}
+	m.rep.trace.overrides = slices.DeleteFunc(m.rep.trace.overrides, m.keepsOwnData)
+}
+
+// isEnvironmentFile reports whether a path of the repository is in the folder of the compiled environment.
+func (c *compilation) isEnvironmentFile(file string) bool {
+	return c.environmentName != "" && strings.HasPrefix(file, path.Join(c.prefix, c.fsys.dir)+"/")
+}
+
+// keepsOwnData reports whether a further environment overrides a shared setting of production's data. That setting must stay where it is.
+func (c *compilation) keepsOwnData(o override) bool {
+	isMountBackup := o.loser.extension != nil && strings.HasSuffix(o.loser.extension.id, definitionID(backupKey))
+	isSharedSetting := c.isEnvironmentFile(o.winner.file) && !c.isEnvironmentFile(o.loser.file)
+	return c.inFurtherEnvironment() && isSharedSetting && (o.replacesVolume() || isMountBackup)
+}
+
+// replacesVolume reports whether the winner is under the top-level key volumes.
+func (o override) replacesVolume() bool {
+	return strings.HasPrefix(o.winner.id, definitionID("volumes", ""))
 }
 
 // outline returns the definitions in the tree of a compose file.

@@ -96,6 +96,13 @@ func (c *compilation) readPreview(over *overlay) {
 // isFreePreview reports whether the compilation is for a preview environment without a pull request.
 func (c *compilation) isFreePreview() bool { return c.preview != nil && c.preview.ID == "" }
 
+// brokenFreePreview returns the deployment of a free preview environment whose files are invalid. No file matters while nothing runs.
+func (c *compilation) brokenFreePreview(problem error) *Deployment {
+	note := Note{File: path.Join(c.prefix, EnvironmentPath(c.environmentName, OverlayFile)), Warning: true}
+	note.Message = "no preview can be opened: " + strings.ReplaceAll(problem.Error(), "\n", "; ")
+	return &Deployment{Name: c.name, Folder: c.folder, Environment: c.environmentName, Preview: c.preview, Ignored: []Note{note}, Size: c.size}
+}
+
 // previewIsolator checks that a preview can reach nothing of another environment, and gives it disposable volumes.
 type previewIsolator struct {
 	*compilation
@@ -142,7 +149,7 @@ func (p previewIsolator) finish() {
 	for _, n := range d.Needs {
 		if n.Privilege != UnpinnedImage && n.Privilege != forbidden && !AllowedInPreview(n.Privilege) {
 			p.rep.forFile(n.File).addf(n.Line, n.Field, "refused: a preview runs unreviewed code, so it cannot have the privilege %s; "+
-				"remove the setting in the environment's override file", sanitize(n.Privilege))
+				"replace the setting in the environment's override file (docs/deploy/environments.md#replace-a-host-file-or-a-shared-network)", sanitize(n.Privilege))
 		}
 	}
 	if d.Preview.ID == "" {

@@ -69,6 +69,7 @@ func TestPreviewRefusals(t *testing.T) {
 	}
 	secret := sealedFile(t, "good/dotenv/db.sops.env")
 	for want, more := range map[string][]string{
+		"env/pr1/db.sops.env with `jaco":    with("services: {db: {env_file: db.sops.env}}"),
 		"all environments share this file":  {"jaco.yaml", "preview: true\n"},
 		"must hold the numbers":             {"env/pr1/images.env", "JACO_PREVIEW=1-1_x\nTAG=1\n"},
 		"privilege privileged":              with("services: {db: {privileged: true}}"),
@@ -79,7 +80,8 @@ func TestPreviewRefusals(t *testing.T) {
 		"x-jaco-restore: refused":           with("volumes: {data: {x-jaco-restore: latest}}"),
 		"would decrypt the shared file":     append(with("services: {db: {env_file: db.sops.env}}"), "db.sops.env", secret),
 	} {
-		if _, err := compileIn(previewFolder(more...), "shop--pr1", "pr1"); err == nil || !strings.Contains(err.Error(), want) {
+		options := Options{Environment: "pr1", Ungated: true, Strict: true}
+		if _, err := CompileWith(previewFolder(more...), "shop--pr1", "deployments/shop", options); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

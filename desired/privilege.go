@@ -29,6 +29,7 @@ type Options struct {
 	// Strict refuses content that takes more than MaxReadBytes to read, or that has characters that can
 	// hide text in a diff. Leave it unset for content that was accepted earlier and must keep running.
 	// Gate ignores this field.
+	// Without Strict, a free preview environment compiles even if its compose files are invalid.
 	Strict bool
 	// Legacy compiles as the releases up to log format 13 did, where later releases correct their result
 	// or accept more. Set it for content that was accepted under those formats, so that an upgrade

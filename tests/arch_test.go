@@ -68,7 +68,7 @@ var heavy = map[string][]string{
 	"github.com/caddyserver/certmagic":       {"ingress", "ingress/storage"},
 	"github.com/caddyserver/caddy":           {"ingress"},
 	"github.com/mholt/caddy-l4":              {"ingress"},
-	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/cli", "cmd/jaco/plan", "cmd/jaco/restore", "cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod"},
+	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/cli", "cmd/jaco/environment", "cmd/jaco/plan", "cmd/jaco/restore", "cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod"},
 	"github.com/prometheus/":                 {"cmd/jacod/edge", "cmd/jacod/node/logs", "cmd/jacod/node/metrics"},
 	"github.com/docker/docker":               {}, // replaced by github.com/moby/moby/client
 }

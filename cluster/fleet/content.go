@@ -65,6 +65,11 @@ func (d Draft) Compile() (*desired.Deployment, error) {
 	return d.compile(desired.Options{Ungated: true, Strict: true})
 }
 
+// CompileWithProxyLabels is like Compile, but keeps the labels of other proxies; see desired.Options.KeepProxyLabels.
+func (d Draft) CompileWithProxyLabels() (*desired.Deployment, error) {
+	return d.compile(desired.Options{Ungated: true, Strict: true, KeepProxyLabels: true})
+}
+
 // Config returns the draft's merged compose files; see desired.MergedConfig.
 func (d Draft) Config() ([]byte, error) {
 	return desired.MergedConfig(d.files, d.Name, d.Path(), d.Environment)

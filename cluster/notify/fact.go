@@ -186,15 +186,17 @@ func channelFacts(in input) []fact {
 			add("expiry/"+string(e.Kind)+"/"+cmp.Or(e.ID, e.Name), e.At.Format(time.RFC3339), notice{Kind: desired.NoticeExpiring, Text: e.Warning})
 		}
 	}
-	// The pipeline of a pull request reports the problems of its preview.
-	facts = slices.DeleteFunc(facts, func(f fact) bool {
-		return f.notice.Kind != desired.NoticeAwaiting && in.view.IsPreview(f.notice.Deployment)
-	})
+	facts = slices.DeleteFunc(facts, in.concernsPreview)
 	if len(in.drift) > 0 {
 		facts = append(facts, driftFact(in.drift))
 	}
 	slices.SortFunc(facts, func(a, b fact) int { return strings.Compare(a.subject, b.subject) })
 	return facts
+}
+
+// concernsPreview reports whether a fact is about the state of a preview, which its pipeline reports.
+func (in input) concernsPreview(f fact) bool {
+	return f.notice.Kind != desired.NoticeAwaiting && in.view.IsPreview(f.notice.Deployment)
 }
 
 // reapprovalCommand returns the command that approves a deployment's running revision again, or ""

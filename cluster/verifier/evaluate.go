@@ -195,6 +195,12 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			}
 			result.policy = policy
 		}
+		if result.invalid != nil && cache.deployment(name, e.Units[name].Active).PreviewID() != "" {
+			var err error
+			if result, err = closePreview(src, key, result); err != nil {
+				return err
+			}
+		}
 		if results[name] = result; result.invalid == nil {
 			e.compiled[key] = result
 		}
@@ -244,6 +250,17 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		e.Units[name] = before.next(pin)
 	}
 	return nil
+}
+
+// closePreview returns the empty deployment of an invalid revision that closes a preview, so that no mistake in a shared file keeps
+// unreviewed code running. For any other revision, it returns the invalid result.
+func closePreview(src signing.Source, key contentKey, invalid *compiled) (*compiled, error) {
+	lenient, err := compileUnit(src, key, desired.Options{Ungated: true})
+	if err != nil || !lenient.deployment.IsPreview() || lenient.deployment.PreviewID() != "" {
+		return invalid, err
+	}
+	lenient.policy = invalid.policy
+	return lenient, nil
 }
 
 // changesPreview reports whether a revision opens or closes a preview, or changes whether the environment is for previews.

@@ -41,6 +41,7 @@ routes:
   # The shop itself
   - &site {domain: shop.example.com, service: web, port: 80, redirect_from: [www.shop.example.com]}
   - {<<: *site, path: /admin, redirect_from: [], auth: {basic: users}, allow: [10.0.0.0/8]}
+  - {domain: api.shop.example.com, service: web, port: 80}
   - {listen: 5432/tcp, service: db, port: 5432}
 `,
 }
@@ -99,7 +100,8 @@ func TestEnvironmentAdd(t *testing.T) {
 	m := newImportedTeam(t)
 	before := m.mustBeApproved("shop", false)
 	out := m.run("", "bootstrap environment add shop staging")
-	wantParts(t, out, "shop@staging needs a DNS record for staging.shop.example.com.", "web: SITE=https://shop.example.com", "web: SMTP_HOST=mail.example.com",
+	wantParts(t, out, "shop@staging needs a DNS record for staging.api.shop.example.com, staging.shop.example.com.",
+		"web: SITE=https://shop.example.com", "web: SMTP_HOST=mail.example.com",
 		"mail: this job runs on the same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
 		"secret deployments/shop/env/staging/app.sops.env DB\n", "For users.sops.txt, enter the output of: htpasswd")
 	if strings.Contains(out, "CACHE_HOST") || strings.Contains(out, "DATABASE_URL") {
@@ -125,16 +127,23 @@ func TestEnvironmentAdd(t *testing.T) {
 	if uploads := staging.Service("files").Container.Mounts[0]; !uploads.ReadOnly || !slices.ContainsFunc(web.Mounts, func(m desired.Mount) bool { return m.Volume == uploads.Volume }) {
 		t.Errorf("the reader mounts %+v, and the writer %+v", uploads, web.Mounts)
 	}
+	if uploads := staging.Volume(staging.Service("files").Container.Mounts[0].Volume); !uploads.Folder {
+		t.Errorf("a service without root could not write to %+v", uploads)
+	}
 	if len(staging.BackedUp()) > 0 || staging.Replaces != "" || slices.ContainsFunc(staging.Ignored, func(n desired.Note) bool { return n.Warning }) {
 		t.Errorf("staging has the backups %v, and the notes %v", staging.BackedUp(), staging.Ignored)
 	}
-	if admin := staging.Routes[len(staging.Routes)-1]; len(staging.Routes) != 2 || admin.Key() != "staging.shop.example.com/admin" || admin.Auth == nil || admin.Allow == nil {
+	if admin := staging.Routes[len(staging.Routes)-1]; len(staging.Routes) != 3 || admin.Key() != "staging.shop.example.com/admin" || admin.Auth == nil || admin.Allow == nil {
 		t.Errorf("staging has the routes %+v", staging.Routes)
 	}
 	wantParts(t, m.sh("cat trust.yaml deployments/shop/env/prod/jaco.yaml"), "service_names: environment", "# The shop itself",
 		`{paths: ["deployments/shop/env/prod/images.env"], signers: [bot, alice, root]}`)
 
-	m.followSteps(m.run("", "bootstrap environment add shop pr1 pr2 --preview --domain {env}.example.net"))
+	wantParts(t, m.run("x", "bootstrap secret deployments/shop/app.sops.env DB --environment prod"), "error: ", "deployments/shop/env/prod/app.sops.env")
+
+	out = m.run("", "bootstrap environment add shop pr1 pr2 --preview --domain {env}.example.net")
+	wantParts(t, out, "api.pr2.example.net, pr2.example.net")
+	m.followSteps(out)
 	m.wantWaiting()
 	if p := m.mustBeApproved("shop--pr2", true).Preview; p == nil || p.URL != "https://pr2.example.net" {
 		t.Errorf("the preview is %+v", p)
@@ -171,7 +180,7 @@ func TestEnvironmentAddRefusals(t *testing.T) {
 		"shop a a":                               "named twice",
 		"shop staging --domain shop.example.com": "would be used twice",
 		"shop a b --domain test.example.com":     "would be used twice",
-		"shop staging --domain x.test=y.test":    "where OLD is shop.example.com",
+		"shop staging --domain x.test=y.test":    "where OLD is api.shop.example.com or shop.example.com",
 		"shop staging --domain https://x.test":   "is not a domain",
 	} {
 		wantParts(t, m.run("", "bootstrap environment add "+arguments), "error: ", want)

@@ -135,8 +135,10 @@ func TestPromoteNeedsApprovedSource(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "is not approved") {
 				t.Fatalf("error %v, want a refusal", err)
 			}
-			_, command, _ := strings.Cut(err.Error(), "to approve it, run: ")
-			f.runAsAlice(command)
+			if want := "to approve it, run: jaco audit review shop@staging --sign"; !strings.HasSuffix(err.Error(), want) {
+				t.Errorf("error %v, want a command that shows the change: %s", err, want)
+			}
+			f.runAsAlice("git tag -s -m Approve approve/shop@staging/1 HEAD && git push origin approve/shop@staging/1")
 			if report := rig.Must[*Report](t)(f.promote()); len(report.Commits) != 1 {
 				t.Errorf("after the approval: %+v", report)
 			}
@@ -144,7 +146,7 @@ func TestPromoteNeedsApprovedSource(t *testing.T) {
 	}
 }
 
-// runAsAlice runs a printed approval command, which consists of git commands.
+// runAsAlice runs git commands with alice's key.
 func (f *fleet) runAsAlice(command string) {
 	f.t.Helper()
 	for part := range strings.SplitSeq(command, " && ") {

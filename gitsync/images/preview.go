@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	fleetstate "github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -140,7 +141,7 @@ func (s *snapshot) previewURL(t Target) (string, error) {
 		return "", err
 	}
 	name := signing.UnitName([]string{"", t.Environment}, t.Folder, t.Environment)
-	d, err := desired.CompileWith(files, name, prefix, desired.Options{Environment: t.Environment, Ungated: true})
+	d, err := fleetstate.NewDraft(files, name, t.Folder, t.Environment).Compile()
 	if err != nil {
 		return "", fmt.Errorf("%s is invalid: %w", t, err)
 	}
@@ -183,8 +184,7 @@ func (u *Updater) ClosePreview(ctx context.Context, pullRequest uint64, folder s
 	})
 }
 
-// ExpirePreviews closes the previews that have had no update for the given time, and returns them. It skips a preview that the
-// bot cannot close without another signer, because that commit would block the environment.
+// ExpirePreviews closes the previews that have had no update for the given time, and returns them.
 func (u *Updater) ExpirePreviews(ctx context.Context, ttl time.Duration) (expired []Preview, err error) {
 	_, err = u.retry(ctx, func(head *snapshot) (*Report, error) {
 		expired = nil
@@ -196,7 +196,7 @@ func (u *Updater) ExpirePreviews(ctx context.Context, ttl time.Duration) (expire
 		for _, folder := range folders {
 			slots, _ := head.previewSlots(folder.Name()) // a damaged folder must not stop the bot's other work
 			for _, s := range slots {
-				if s.file.isFree() || u.Now().Sub(s.file.updated) < ttl || !u.approvesAlone(head, s.target) {
+				if s.file.isFree() || u.Now().Sub(s.file.updated) < ttl || !u.mayExpire(head, s.target) {
 					continue
 				}
 				edits[s.target] = s.edit(s.file.freed(u.Now()), "close the previews that have expired")
@@ -211,8 +211,13 @@ func (u *Updater) ExpirePreviews(ctx context.Context, ttl time.Duration) (expire
 	return expired, err
 }
 
-// approvesAlone reports whether the bot's signature is enough for a target's file. A dry run without a key assumes so.
-func (u *Updater) approvesAlone(head *snapshot, t Target) bool {
+// mayExpire reports whether the bot may close a preview unasked. The environment must be approved, or anyone could mark staging as a
+// preview. The bot's signature must be enough, or its commit would block the environment. A dry run without a key assumes that it is.
+func (u *Updater) mayExpire(head *snapshot, t Target) bool {
+	check := promotionCheck{repository: u.Repository, options: u.branchAt(head.commit.ID).Options(), source: head.commit, target: t}
+	if check.run() != nil {
+		return false
+	}
 	if u.Author.key == nil {
 		return true
 	}

@@ -143,3 +143,18 @@ func TestOtherRunsSkipPreviews(t *testing.T) {
 		t.Errorf("the poll changed %+v, want only production", report.Changes)
 	}
 }
+
+func TestPreviewBotCannotMisleadOtherRuns(t *testing.T) {
+	f := newPreviewFleet(t)
+	f.push(f.bot, map[string]string{"deployments/shop/env/pr2/images.env": strings.Repeat("#", 2<<20)})
+	if _, err := f.set(2, "shop@prod/WEB=b"); err != nil {
+		t.Errorf("an oversized file of a preview stops production's pipeline: %v", err)
+	}
+
+	f = newPreviewFleet(t)
+	f.push(f.alice, map[string]string{"deployments/shop/env/pr3/jaco.yaml": "routes: []\n", "deployments/shop/env/pr3/images.env": "WEB=2\n"})
+	f.push(f.bot, map[string]string{"deployments/shop/env/pr3/jaco.yaml": "preview: true\n", "deployments/shop/env/pr3/images.env": "WEB=2\nJACO_PREVIEW=7-7\n"})
+	if expired := rig.Must[[]Preview](t)(f.at(12).ExpirePreviews(t.Context(), time.Hour)); len(expired) > 0 {
+		t.Errorf("the bot has believed an unapproved `preview: true`: %+v", expired)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -145,7 +146,7 @@ func (c promotionCheck) checkUnit(verdict *signing.Verdict) error {
 		if p.Command == "" {
 			return fmt.Errorf("%s is not approved: %s", c.target, p.Reason)
 		}
-		return fmt.Errorf("%s is not approved: %s; to approve it, run: %s", c.target, p.Reason, p.Command)
+		return fmt.Errorf("%s is not approved: %s; to approve it, run: %s", c.target, p.Reason, verified.ApproveCommand(c.target.String()))
 	}
 	return nil
 }

@@ -52,6 +52,7 @@ func TestExportKeepsEnvironmentsApart(t *testing.T) {
   web:
     image: web:1
     environment: {VIRTUAL_HOST: "${DOMAIN}"}
+    container_name: shop-web-1
     labels:
       traefik.http.routers.shop.rule: Host(` + "`${DOMAIN}`" + `)
       traefik.http.routers.shop.service: shop
@@ -77,6 +78,13 @@ networks: {default: {external: true, name: proxy}}
 	if slices.Contains(staging.Networks["default"].Aliases, "web.shop") || !slices.Contains(staging.ExternalLinks, "web.shop--staging:web.shop") ||
 		!slices.Contains(production.ExternalLinks, "web.shop:web") {
 		t.Errorf("the names are not kept apart: production has %+v, and staging %+v", production, staging)
+	}
+
+	if slices.Contains(staging.Networks["default"].Aliases, "shop-web-1") || !slices.Contains(staging.ExternalLinks, "web.shop--staging:shop-web-1") {
+		t.Errorf("staging shares the name of production's container: %+v", staging)
+	}
+	if _, result := f.export(); strings.Contains(result.Report, "ambiguous") {
+		t.Errorf("the links leave no name ambiguous, but the export prints:\n%s", result.Report)
 	}
 
 	f.deployWithStaging(map[string]string{"env/staging/.env": "DOMAIN=staging.example.com\n"})

@@ -27,7 +27,7 @@ type isolator struct {
 	deployment   *desired.Deployment
 	hasLabelFile bool
 	written      []string          // the host paths with data to which a service writes
-	volumes      map[string]string // the new volume for each host path
+	volumes      map[string]string // the new relative path for each host path or volume
 	differences  []string
 }
 
@@ -108,20 +108,23 @@ func (i *isolator) removeProxySettings(s *desired.Service) {
 }
 
 // replaceMounts mounts a volume in place of each host path that holds production's data. It also removes x-jaco-backup from mounts.
+// It writes relative paths, because only the volume for such a path is given to the service's user.
 func (i *isolator) replaceMounts(s *desired.Service) {
 	mounts := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, m := range s.Container.Mounts {
-		volume := m.Volume
+		var folder string
 		holdsData := slices.ContainsFunc(i.written, func(written string) bool { return desired.PathsOverlap(written, m.Source) })
 		switch declared := i.deployment.Volume(m.Volume); {
 		case m.Kind == desired.BindMount && holdsData && !isSystemPath(m.Source):
-			volume = i.volumeFor(m.Source)
-			i.notef("%s has the volume %s in place of %s", s.Name, volume, m.Source)
-		case m.Kind != desired.VolumeMount || declared == nil || !declared.Folder || declared.Backup == nil:
+			folder = i.folderFor(m.Source)
+			i.notef("%s has the volume %s in place of %s", s.Name, folderPrefix+folder, m.Source)
+		case m.Kind == desired.VolumeMount && declared != nil && declared.Folder && declared.Backup != nil:
+			folder = i.folderFor(strings.TrimPrefix(m.Volume, folderPrefix))
+		default:
 			continue
 		}
 		mount := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{
-			scalar("type"), scalar("volume"), scalar("source"), word(volume), scalar("target"), verbatim(m.Target),
+			scalar("type"), scalar("bind"), scalar("source"), word("./" + folder), scalar("target"), verbatim(m.Target),
 		}}
 		if m.ReadOnly {
 			i.set(mount, "read_only", scalar("true"))
@@ -136,14 +139,17 @@ func (i *isolator) replaceMounts(s *desired.Service) {
 
 var unusableInName = regexp.MustCompile(`[^a-zA-Z0-9]+`)
 
-// volumeFor returns the volume that replaces a host path. It is named after the last element of the path.
-func (i *isolator) volumeFor(hostPath string) string {
+// folderPrefix starts the name of the volume for a relative path that is not in the repository.
+const folderPrefix = "folder-"
+
+// folderFor returns the relative path that replaces a host path. It is named after the last element of the host path.
+func (i *isolator) folderFor(hostPath string) string {
 	if i.volumes[hostPath] == "" {
 		const maxStem = 40
-		stem := strings.Trim(unusableInName.ReplaceAllString(path.Base(hostPath), "-"), "-")
+		stem := strings.Trim(unusableInName.ReplaceAllString(strings.ToLower(path.Base(hostPath)), "-"), "-")
 		stem = strings.TrimSuffix("own-"+stem[:min(len(stem), maxStem)], "-")
 		name, taken := stem, slices.Collect(maps.Values(i.volumes))
-		for n := 2; i.deployment.Volume(name) != nil || slices.Contains(taken, name); n++ {
+		for n := 2; i.deployment.Volume(folderPrefix+name) != nil || slices.Contains(taken, name); n++ {
 			name = fmt.Sprint(stem, "-", n)
 		}
 		i.volumes[hostPath] = name
@@ -168,14 +174,16 @@ func (i *isolator) resetVolumes() {
 		if i.hasSeveralWriters(hostPath) {
 			i.set(settings, "x-jaco-shared", scalar("true"))
 		}
-		i.set(i.mapping(i.root, "volumes"), i.volumes[hostPath], settings)
+		i.set(i.mapping(i.root, "volumes"), folderPrefix+i.volumes[hostPath], settings)
 	}
 }
 
 // hasSeveralWriters reports whether the replicas of a service share a host path.
 func (i *isolator) hasSeveralWriters(hostPath string) bool {
 	return slices.ContainsFunc(i.deployment.Services, func(s desired.Service) bool {
-		return s.Replicas > 1 && slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Source == hostPath && !m.ReadOnly })
+		return s.Replicas > 1 && slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
+			return (m.Source == hostPath || m.Volume == folderPrefix+hostPath) && !m.ReadOnly
+		})
 	})
 }
 
@@ -189,6 +197,6 @@ func (i *isolator) resetNetworks() {
 			i.set(settings, "internal", scalar("true"))
 		}
 		i.set(i.mapping(i.root, "networks"), n.Name, settings)
-		i.notef("the network %s is not shared with other deployments", n.Name)
+		i.notef("the network %s is not shared with other deployments (docs/deploy/environments.md#replace-a-host-file-or-a-shared-network)", n.Name)
 	}
 }

@@ -24,13 +24,23 @@ func httpDomains(d *desired.Deployment) (domains []string) {
 	return slices.Compact(domains)
 }
 
+// parentOfAll returns the domain of which all others in the list are subdomains, or "".
+func parentOfAll(domains []string) string {
+	for _, parent := range domains {
+		if !slices.ContainsFunc(domains, func(other string) bool { return other != parent && !strings.HasSuffix(other, "."+parent) }) {
+			return parent
+		}
+	}
+	return ""
+}
+
 // parseDomains parses --domain, and checks that every environment gets different domains.
 func parseDomains(values []string, production *desired.Deployment, environments []string) (domainMap, error) {
 	old, m := httpDomains(production), domainMap{}
 	for _, value := range values {
 		from, to, namesOld := strings.Cut(strings.ToLower(value), "=")
-		if !namesOld && len(old) == 1 {
-			from, to = old[0], from
+		if !namesOld {
+			from, to = parentOfAll(old), from
 		}
 		switch {
 		case len(old) == 0:
@@ -39,6 +49,11 @@ func parseDomains(values []string, production *desired.Deployment, environments 
 			return nil, cli.Usagef("invalid --domain %q: write OLD=NEW, where OLD is %s", value, strings.Join(old, " or "))
 		case desired.ProxyRules().Domain(strings.ReplaceAll(to, environmentPlaceholder, environments[0])) == "":
 			return nil, cli.Usagef("invalid --domain %q: %q is not a domain", value, to)
+		}
+		for _, domain := range old { // www.OLD becomes www.NEW, unless it has its own flag
+			if subdomain, isBelow := strings.CutSuffix(domain, "."+from); isBelow && m[domain] == "" {
+				m[domain] = subdomain + "." + to
+			}
 		}
 		m[from] = to
 	}

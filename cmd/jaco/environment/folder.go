@@ -149,7 +149,7 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 	if f.files[overlayFile], err = overlay.Derive(productionOverlay); err != nil {
 		return nil, err
 	}
-	inherited, err := f.compileTrial(name, true)
+	inherited, err := f.compileTrial(name, fleet.Draft.CompileWithProxyLabels)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 	}
 	f.files[overrideFile] = isolation.Text
 	a := &addition{name: name, differences: isolation.Differences}
-	if a.deployment, err = f.compileTrial(name, false); err != nil {
+	if a.deployment, err = f.compileTrial(name, fleet.Draft.Compile); err != nil {
 		return nil, err
 	}
 	a.findNeeds(f)
@@ -215,10 +215,9 @@ func (f *folderEdit) ownFiles(environment string) (names []string) {
 }
 
 // compileTrial compiles a new environment with placeholders for its secrets.
-func (f *folderEdit) compileTrial(environment string, keepProxyLabels bool) (*desired.Deployment, error) {
+func (f *folderEdit) compileTrial(environment string, compile func(fleet.Draft) (*desired.Deployment, error)) (*desired.Deployment, error) {
 	name := signing.UnitName([]string{f.first, environment}, f.production.Name, environment)
-	options := desired.Options{Environment: environment, Ungated: true, KeepProxyLabels: keepProxyLabels}
-	d, err := desired.CompileWith(f.withPlaceholders(environment).FS(), name, f.production.Path(), options)
+	d, err := compile(fleet.NewDraft(f.withPlaceholders(environment).FS(), name, f.production.Name, environment))
 	if err == nil {
 		return d, nil
 	}

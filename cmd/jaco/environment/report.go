@@ -29,12 +29,6 @@ func (p *plan) print(out io.Writer) {
 	r.List("Its volumes start empty, and have no backups. It also differs from production in these ways:", p.differences(first))
 	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.folder.path(first.name, p.folder.override)),
 		inheritedRisks(first.deployment, p.production))
-	if p.preview {
-		r.List("A preview cannot have these privileges. Remove their settings in each "+p.folder.override+" before you commit:", first.ungranted)
-	} else {
-		r.List("These privileges can give access to production, so they are not granted. Remove their settings\n"+
-			"in "+p.folder.override+", or grant them with `jaco status plan --patch`:", first.ungranted)
-	}
 	r.List("Note:", p.notes(first))
 	r.List("These services restart, because they mount an edited file:", p.restarts)
 	if len(p.restarts) == 0 {
@@ -105,12 +99,26 @@ func (p *plan) printSteps(r *policyedit.Report) {
 			fmt.Fprintf(r.Out, "   For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
 		}
 	}
+	p.printPrivilegeStep(r)
 	folder := p.production.Path()
 	r.Step("Commit the deployment:", fmt.Sprintf("git add %s && git commit -S -m %q %[1]s && git push", folder, "Add "+strings.Join(references, ", ")))
 	r.Step("Approve it. If your rules need more approvals, the other signers run the same command:", "jaco audit review --sign")
 	if p.preview {
 		r.Step("Authorize the pipeline with its own key:",
 			"ssh-keygen -t ed25519 -N '' -f ~/preview-bot", "jaco bootstrap signer add preview-bot ~/preview-bot.pub --bot "+strings.Join(references, ","))
+	}
+}
+
+// printPrivilegeStep prints the step for the privileges that the edit has not granted, if there are any.
+func (p *plan) printPrivilegeStep(r *policyedit.Report) {
+	const guide = "(docs/deploy/environments.md#replace-a-host-file-or-a-shared-network)"
+	switch privileges := terminal.Sanitize(strings.Join(p.additions[0].ungranted, ", ")); {
+	case privileges == "":
+	case p.preview:
+		r.Step("A preview cannot have " + privileges + ".\n   Replace those settings in each " + p.folder.override + " " + guide + ".")
+	default:
+		r.Step("Grant "+privileges+". That can give access to production, so prefer to\n   replace those settings in "+p.folder.override+" "+guide+".",
+			`jaco status plan --patch | git apply && git commit -S -m "Grant privileges" trust.yaml && git push`)
 	}
 }
 

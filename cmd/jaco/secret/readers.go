@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -93,6 +95,13 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 		present = slices.Insert(slices.DeleteFunc(present, func(name string) bool { return name == environment }), 0, environment)
 	}
 	_, rest, _ := strings.Cut(l.at.Path, "deployments/"+l.at.Folder+"/")
+	var own []string // the files that replace this one
+	for _, environment := range present {
+		file := path.Join("deployments", l.at.Folder, desired.EnvironmentPath(environment, rest))
+		if _, err := os.Stat(filepath.Join(root, file)); err == nil && (len(named) == 0 || slices.Contains(named, environment)) {
+			own = append(own, file)
+		}
+	}
 	switch {
 	case l.at.Folder == "":
 		return nil, cli.Usagef("%s is not in the folder of a deployment, such as deployments/shop", l.at.Path)
@@ -105,6 +114,8 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 	case len(trust.Environments) == 0 && strings.HasPrefix(rest, "env/") && declaresEnvironments(root):
 		return nil, cli.WithHint(errors.New("the trust policy in force declares no environments, unlike the trust.yaml of your clone"),
 			"Push that policy first. If it waits for approval, `jaco audit review trust` shows it.")
+	case len(own) > 0 && (len(named) == 0 || len(own) == len(named)):
+		return nil, cli.WithHint(cli.Usagef("%s is replaced by a file in env/", l.at.Path), "Use "+strings.Join(own, " or ")+".")
 	case len(named) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(named))), nil
 	case hasEnvironments:

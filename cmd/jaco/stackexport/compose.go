@@ -177,7 +177,7 @@ func (f *composeFile) setNetworks(out mapping, s *service, slot int, isOneReplic
 	attachments := newMapping()
 	for _, at := range s.Container.Networks {
 		attachment := newMapping()
-		attachment.setTexts("aliases", sortedSet(slices.Concat(names, f.aliasesOn(s, at))))
+		attachment.setTexts("aliases", f.aliasesOn(s, at, names))
 		attachments.setMapping(at.Network, attachment)
 	}
 	out.setMapping("networks", attachments)

@@ -2,6 +2,7 @@ package stackexport
 
 import (
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -128,25 +129,56 @@ func renameTraefikObjects(labels map[string]string, defined map[objectName]bool,
 // environmentLinks returns the value of external_links for a service. A link takes precedence over the aliases of a network,
 // so it keeps a name in the service's environment if other environments are on the same network.
 func (f *composeFile) environmentLinks(s *service) (links []string) {
-	for _, p := range f.projects {
-		hasCounterpart := func(other *project) bool { return other != p && other.base.Path() == p.base.Path() }
-		if p.environment() != f.environment() || !slices.ContainsFunc(f.projects, hasCounterpart) {
+	if !joinsSharedNetwork(s) {
+		return nil
+	}
+	isTaken := map[string]bool{}
+	for _, p := range slices.Concat([]*project{f.project}, f.projects) { // the service's own project has the first claim to a name
+		if p.environment() != f.environment() {
 			continue
 		}
 		for _, target := range p.services {
-			var names []string
-			if p == f.project && joinsSharedNetwork(s) && sharesNetwork(s, target, true) {
-				names = append(names, target.Name)
+			if !sharesNetwork(s, target, p == f.project) {
+				continue
 			}
-			if p.environment() != "" && joinsSharedNetwork(s) && sharesNetwork(s, target, p == f.project) {
-				names = append(names, desired.FolderAliases(p.base.Folder, target.Name)...)
-			}
-			for _, name := range names {
-				links = append(links, target.Name+"."+p.name+":"+name)
+			ambiguous := namesOnSharedNetworks(f.projects, p, target)
+			for _, name := range p.namesOf(target) {
+				isLinked := ambiguous[name] && (p.environment() != "" || name == target.Name) // the first environment keeps its aliases
+				if isLinked && !isTaken[name] {
+					links = append(links, target.Name+"."+p.name+":"+name)
+				}
+				isTaken[name] = true
 			}
 		}
 	}
 	return links
+}
+
+// namesOf returns the names of a service that do not depend on its environment.
+func (p *project) namesOf(s *service) []string {
+	names := append([]string{s.Name, "tasks." + s.Name}, desired.FolderAliases(path.Base(p.base.Path()), s.Name)...)
+	for _, at := range s.Container.Networks {
+		names = append(names, at.Aliases...)
+	}
+	return sortedSet(names)
+}
+
+// namesOnSharedNetworks returns the names that the counterparts of a service in other environments have. It is empty unless one of these
+// services is on a shared network.
+func namesOnSharedNetworks(projects []*project, own *project, s *service) map[string]bool {
+	names := map[string]bool{}
+	for _, p := range projects {
+		for _, other := range p.services {
+			isCounterpart := p != own && p.base.Path() == own.base.Path() && other.Name == s.Name
+			if !isCounterpart || !joinsSharedNetwork(other) && !joinsSharedNetwork(s) {
+				continue
+			}
+			for _, name := range p.namesOf(other) {
+				names[name] = true
+			}
+		}
+	}
+	return names
 }
 
 func joinsSharedNetwork(s *service) bool {
@@ -162,13 +194,14 @@ func sharesNetwork(a, b *service, sameProject bool) bool {
 	})
 }
 
-// aliasesOn returns a service's aliases on a network. On a shared network it omits db.shop and shop_db for a further
-// environment, because production's clients would get that address too.
-func (f *composeFile) aliasesOn(s *service, at desired.Attachment) []string {
+// aliasesOn returns the given names, and a service's own aliases on a network. On a shared network, a further environment omits the
+// names that other environments have too, such as db.shop, because production's clients would get that address.
+func (f *composeFile) aliasesOn(s *service, at desired.Attachment, names []string) []string {
+	names = sortedSet(slices.Concat(names, at.Aliases))
 	isShared := slices.ContainsFunc(s.networks(), func(n desired.Network) bool { return n.Name == at.Network && n.Engine != "" })
 	if !isShared || f.environment() == "" {
-		return at.Aliases
+		return names
 	}
-	automatic := desired.FolderAliases(f.base.Folder, s.Name)
-	return slices.DeleteFunc(slices.Clone(at.Aliases), func(alias string) bool { return slices.Contains(automatic, alias) })
+	ambiguous := namesOnSharedNetworks(f.projects, f.project, s)
+	return slices.DeleteFunc(names, func(name string) bool { return ambiguous[name] })
 }

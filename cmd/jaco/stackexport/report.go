@@ -2,6 +2,7 @@ package stackexport
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -183,7 +184,9 @@ func describeNameConflicts(projects []*project) (notes []string) {
 	owners, members := map[string][]string{}, map[name][]string{}
 	for _, p := range projects {
 		for _, s := range p.services {
-			owners[s.Name] = append(owners[s.Name], p.name)
+			if folder := path.Base(p.base.Path()); !slices.Contains(owners[s.Name], folder) { // links keep a folder's environments apart
+				owners[s.Name] = append(owners[s.Name], folder)
+			}
 			for _, n := range s.networks() {
 				if n.Engine != "" {
 					members[name{n.Engine, s.Name}] = append(members[name{n.Engine, s.Name}], p.name)

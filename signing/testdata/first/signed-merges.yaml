@@ -14,5 +14,7 @@ rollback_approvals: 1
 combine_approvals: true
 # Containers need a privilege to reach the cloud's metadata service (docs/approve/privileges.md#cloud-metadata).
 cloud_metadata: restricted
+# In staging, a name such as db.shop means staging's database (docs/network/service-names.md#names-in-environments).
+service_names: environment
 # The signature on a merge commit approves all commits that it merges.
 history: first-parent

@@ -5,14 +5,18 @@ import (
 	"strings"
 )
 
-// checkEnvironmentAdd gives the shop a further environment with the printed commands. No existing service may restart.
+// checkEnvironmentAdd gives the shop a further environment with the printed commands. The environment needs a privilege.
+// No existing service may restart.
 func checkEnvironmentAdd(f *fleet) {
 	const added = "shop--qa"
-	f.approveWaiting()
+	f.requireCapability("SYS_TIME", shop)
+	f.applyPatch("jaco status plan --patch")
+	f.pushPolicy()
+	f.land()
 	before := f.containers()
 	r := f.run(f.alice, "jaco bootstrap environment add shop qa")
 	f.wantText(r, "Production does not restart.")
-	for _, line := range regexp.MustCompile(`(?m)^ {5}(git|jaco bootstrap secret) .*`).FindAllString(r.stdout, -1) {
+	for _, line := range regexp.MustCompile(`(?m)^ {5}(git|jaco bootstrap secret|jaco status plan) .*`).FindAllString(r.stdout, -1) {
 		if f.run(f.alice, "echo token of qa | "+line); strings.Contains(line, "trust.yaml") {
 			f.settlePolicy()
 		}

@@ -32,6 +32,7 @@ cloud_metadata: restricted
 merges_approve: false
 require_target: false
 images: any
+service_names: environment
 freshness: {max_age: 72h}
 cluster_keys: {ca: 1, secret: 1}
 cluster_sections:
