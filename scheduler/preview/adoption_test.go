@@ -48,7 +48,7 @@ func TestPlanWarnsOfNamesThatReachProduction(t *testing.T) {
 	policy := environmentTrust + "allow: [{deployment: '*', environments: [prod, staging], privileges: ['network:shared']}]\n"
 	base := fleet{
 		"trust.yaml": policy, "cluster.yaml": "networks: {shared: {}}\n",
-		"deployments/shop/compose.yaml": "services: {db: {image: db}}\n" + onShared,
+		"deployments/shop/compose.yaml":  "services: {db: {image: db}}\n" + onShared,
 		"deployments/shop/env/prod/.env": "A=1\n", "deployments/shop/env/staging/.env": "A=1\n",
 	}
 	worker := fleet{"deployments/worker/compose.yaml": one + onShared, "deployments/worker/env/staging/.env": "A=1\n"}

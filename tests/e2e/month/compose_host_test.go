@@ -50,4 +50,3 @@ func startComposeHost(t *testing.T) *month {
 	checkOrders(m)
 	return m
 }
-
