@@ -96,14 +96,14 @@ func (c *compilation) readPreview(over *overlay) {
 // isFreePreview reports whether the compilation is for a preview environment without a pull request.
 func (c *compilation) isFreePreview() bool { return c.preview != nil && c.preview.ID == "" }
 
-// brokenFreePreview returns the deployment of a free preview environment whose files are invalid. No file matters while nothing runs.
+// brokenFreePreview returns the deployment of a free preview environment whose files are invalid. It has no services.
 func (c *compilation) brokenFreePreview(problem error) *Deployment {
 	note := Note{File: path.Join(c.prefix, EnvironmentPath(c.environmentName, OverlayFile)), Warning: true}
 	note.Message = "no preview can be opened: " + strings.ReplaceAll(problem.Error(), "\n", "; ")
 	return &Deployment{Name: c.name, Folder: c.folder, Environment: c.environmentName, Preview: c.preview, Ignored: []Note{note}, Size: c.size}
 }
 
-// previewIsolator checks that a preview can reach nothing of another environment, and gives it disposable volumes.
+// previewIsolator checks that a preview has no access to another environment, and gives it disposable volumes.
 type previewIsolator struct {
 	*compilation
 	deployment *Deployment
@@ -116,9 +116,6 @@ func (p previewIsolator) isolate() {
 	d := p.deployment
 	if d.Preview = p.preview; d.Preview == nil {
 		return
-	}
-	if !p.inFurtherEnvironment() {
-		p.refuse("this is the cluster's first environment, which owns the existing data")
 	}
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
@@ -182,12 +179,15 @@ func firstURL(routes []Route) string {
 	return scheme + first.Domain + strings.TrimRight(first.Path, "/*")
 }
 
-// gatePreview refuses a preview on a cluster that is being upgraded, or with a privilege that no compose field needs.
+// gatePreview refuses a preview in the first environment, on a cluster that is being upgraded, or with a privilege that no compose field needs.
 func (d *Deployment) gatePreview(o Options, rep *report) {
 	if !d.IsPreview() {
 		return
 	}
 	rep = rep.forFile(path.Join(d.Path(), EnvironmentPath(d.Environment, OverlayFile)))
+	if d.Name == d.Folder {
+		rep.addf(0, "preview", "refused: this is the cluster's first environment, which owns the existing data")
+	}
 	if o.NoPreviews {
 		rep.addf(0, "preview", "%s", needsUpgrade)
 	}

@@ -85,7 +85,7 @@ func TestPreviewRefusals(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	if _, err := compileIn(previewFolder(), "shop", "pr1"); err == nil || !strings.Contains(err.Error(), "first environment") {
+	if _, err := CompileWith(previewFolder(), "shop", "deployments/shop", Options{Environment: "pr1"}); err == nil || !strings.Contains(err.Error(), "first environment") {
 		t.Errorf("as the first environment: %v", err)
 	}
 	d := mustCompileIn(t, previewFolder(append(with("services: {db: {env_file: db.sops.env}}"), "env/pr1/db.sops.env", secret)...), "shop--pr1", "pr1")

@@ -81,6 +81,7 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 	m.Kind, m.Volume = VolumeMount, folderVolume(name)
 	const replaced = "%s is not in the deployment's folder, so the volume %s is mounted instead"
 	switch declared, isDeclared := b.project.Volumes[m.Volume]; {
+	case isDeclared && b.inFurtherEnvironment(): // "jaco bootstrap environment add" writes such mounts
 	case declared.Name != "" || bool(declared.External) || len(declared.DriverOpts) > 0:
 		b.notef(place, replaced, quoted(v.Source), m.Volume)
 	case !isDeclared && (m.ReadOnly || fileName.MatchString(name) || !fs.ValidPath(name)):

@@ -148,6 +148,12 @@ func TestEnvironmentAdd(t *testing.T) {
 	if p := m.mustBeApproved("shop--pr2", true).Preview; p == nil || p.URL != "https://pr2.example.net" {
 		t.Errorf("the preview is %+v", p)
 	}
+	m.sh("git checkout -qb change && sed -i s/nginx/nginx:2/ deployments/shop/compose.yaml && git commit -qam Change")
+	for _, command := range []string{"bootstrap secret deployments/shop/env/prod/app.sops.env DB", "status plan --offline", "audit review --head change"} {
+		if out := m.run("x", command); strings.Contains(out, "is invalid") || strings.Contains(out, "first environment") {
+			t.Errorf("%s takes a preview for a first environment:\n%s", command, out)
+		}
+	}
 }
 
 // A user may push the deployment before the policy is in force. Production must not run without its routes then.

@@ -41,10 +41,15 @@ type exportedWeb struct {
 func (f *exportFixture) loadWeb(folder string) exportedWeb {
 	f.t.Helper()
 	dir, _ := f.export()
-	var model struct{ Services struct{ Web exportedWeb } }
+	var model struct{ Services map[string]exportedWeb }
 	out := f.run(rig.Tool(f.t, "docker-compose"), "--project-directory", filepath.Join(dir, folder), "config", "--format", "json")
 	check(f.t, json.Unmarshal([]byte(out), &model))
-	return model.Services.Web
+	name := strings.Replace(folder, "shop", "web", 1) // Compose would give staging's service web the alias web on the shared network
+	web, found := model.Services[name]
+	if !found {
+		f.t.Fatalf("%s has no service %s: %+v", folder, name, model)
+	}
+	return web
 }
 
 func TestExportKeepsEnvironmentsApart(t *testing.T) {

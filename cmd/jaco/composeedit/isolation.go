@@ -108,7 +108,7 @@ func (i *isolator) removeProxySettings(s *desired.Service) {
 }
 
 // replaceMounts mounts a volume in place of each host path that holds production's data. It also removes x-jaco-backup from mounts.
-// It writes relative paths, because only the volume for such a path is given to the service's user.
+// It writes relative paths, because only their volumes are given to the service's user.
 func (i *isolator) replaceMounts(s *desired.Service) {
 	mounts := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, m := range s.Container.Mounts {

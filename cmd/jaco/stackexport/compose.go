@@ -89,8 +89,11 @@ func (f *composeFile) addService(s *service) error {
 			slots = append(slots, len(slots)+1)
 		}
 	}
+	if name := f.composeName(s); name != s.Name {
+		f.addNote(fmt.Sprintf("the Compose service of %s is named %s, because it shares a network with other environments", s.Name, name))
+	}
 	for i, slot := range slots {
-		name := s.Name
+		name := f.composeName(s)
 		if i > 0 {
 			name += "." + strconv.Itoa(slot)
 		}
@@ -155,13 +158,14 @@ func (f *composeFile) formatDependencies(s *service) mapping {
 	all := newMapping()
 	for _, on := range s.DependsOn {
 		isStarted := func(other *service) bool { return other.Name == on.Service && !other.isManual() }
-		if !on.Required || !slices.ContainsFunc(f.services, isStarted) {
+		target := slices.IndexFunc(f.services, isStarted)
+		if !on.Required || target < 0 {
 			continue
 		}
 		dependency := newMapping()
 		dependency.setText("condition", string(on.Condition))
 		dependency.setFlag("restart", on.Restart)
-		all.setMapping(on.Service, dependency)
+		all.setMapping(f.composeName(f.services[target]), dependency)
 	}
 	return all
 }

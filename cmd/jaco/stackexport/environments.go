@@ -126,6 +126,16 @@ func renameTraefikObjects(labels map[string]string, defined map[objectName]bool,
 	return renamed
 }
 
+// composeName returns a service's key in the compose file. Compose makes that key an alias on every network, so a further
+// environment on a shared network must not use production's key.
+func (f *composeFile) composeName(s *service) string {
+	isAmbiguous := f.environment() != "" && joinsSharedNetwork(s) && namesOnSharedNetworks(f.projects, f.project, s)[s.Name]
+	if !isAmbiguous || s.isManual() {
+		return s.Name
+	}
+	return s.Name + "--" + f.environment()
+}
+
 // environmentLinks returns the value of external_links for a service. A link takes precedence over the aliases of a network,
 // so it keeps a name in the service's environment if other environments are on the same network.
 func (f *composeFile) environmentLinks(s *service) (links []string) {

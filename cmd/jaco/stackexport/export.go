@@ -74,16 +74,19 @@ var errNeverRan = errors.New("the deployment has never run")
 func Export(in Input) *Result {
 	var selected, projects []*project
 	var failures []leftOut
-	var neverRan []string
+	var skipped []string // a note for each deployment that needs no export
 	result := &Result{}
 	for i := range in.Status.Deployments {
 		d := &in.Status.Deployments[i]
-		if d.Preview != nil { // its data is disposable
+		if d.Preview != nil {
+			if d.Preview.PullRequest != "" {
+				skipped = append(skipped, d.Name+" is a preview, and is not exported; close it first, or its volumes stay on the nodes")
+			}
 			continue
 		}
 		switch p, err := selectDeployment(&in, d); {
 		case errors.Is(err, errNeverRan):
-			neverRan = append(neverRan, d.Name)
+			skipped = append(skipped, d.Name+" has never run, and is not exported")
 		case err != nil:
 			failures, result.LeftOut = append(failures, leftOut{d.Name, err}), append(result.LeftOut, d.Name)
 		default:
@@ -98,7 +101,7 @@ func Export(in Input) *Result {
 			projects, result.Files = append(projects, p), append(result.Files, p.files...)
 		}
 	}
-	result.Report = formatReport(projects, neverRan, failures, listUnusedData(in.Status, projects, result.LeftOut))
+	result.Report = formatReport(projects, skipped, failures, listUnusedData(in.Status, projects, result.LeftOut))
 	if len(projects) == 0 {
 		return result
 	}

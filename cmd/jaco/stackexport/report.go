@@ -36,7 +36,7 @@ example from before a restore. Check it before you delete it or its node:`
 // report builds the text of Result.Report.
 type report struct{ strings.Builder }
 
-func formatReport(projects []*project, neverRan []string, failures []leftOut, unusedData []string) string {
+func formatReport(projects []*project, skipped []string, failures []leftOut, unusedData []string) string {
 	var r report
 	var routes, notes, problems []string
 	for _, f := range failures {
@@ -57,9 +57,7 @@ func formatReport(projects []*project, neverRan []string, failures []leftOut, un
 			notes = append(notes, p.name+": "+note)
 		}
 	}
-	for _, name := range neverRan {
-		notes = append(notes, name+" has never run, and is not exported")
-	}
+	notes = append(notes, skipped...)
 	r.writeList("These routes need a proxy, with the same protection:", routes)
 	r.writeList("Differences from JACO:", append(notes, describeNameConflicts(projects)...))
 	if isComplete {
