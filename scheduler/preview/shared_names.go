@@ -66,7 +66,8 @@ func namesOfProduction(all map[string]*desired.Deployment, trust *signing.Trust)
 		counterpart, first := all[name], all[all[name].Folder]
 		for i := 0; environmentOf(counterpart) != "" && first != nil && i < len(first.Services); i++ {
 			for _, network := range sharedNetworks(first, &first.Services[i]) {
-				providers[place{network, counterpart.Environment}] = cmp.Or(providers[place{network, counterpart.Environment}], provider{first.Services[i].Name, first.Name})
+				at := place{network, counterpart.Environment}
+				providers[at] = cmp.Or(providers[at], provider{first.Services[i].Name, first.Name})
 			}
 		}
 	}

@@ -163,10 +163,11 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 		return nil, err
 	}
 	a.findNeeds(f)
+	tags, ownTags := desired.EnvironmentPath(f.first, desired.ImagesFile), desired.EnvironmentPath(name, desired.ImagesFile)
 	if overlay.Preview = isPreview; isPreview {
 		f.files[overlayFile], err = overlay.Derive(productionOverlay)
-	} else if tags, own := desired.EnvironmentPath(f.first, desired.ImagesFile), desired.EnvironmentPath(name, desired.ImagesFile); f.has(tags) && !f.has(own) {
-		f.files[own] = f.files[tags]
+	} else if f.has(tags) && !f.has(ownTags) {
+		f.files[ownTags] = f.files[tags]
 	}
 	return a, err
 }
