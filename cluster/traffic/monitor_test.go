@@ -166,3 +166,14 @@ func TestReleaseDuringAnOutageIsNoRegression(t *testing.T) {
 		t.Errorf("summary = %+v", got)
 	}
 }
+
+func TestOutageAfterAReleaseHidesNoLaterRegression(t *testing.T) {
+	s := newShop()
+	s.serve(time.Minute, steady(50, 3))
+	s.release(3)
+	s.serve(10*time.Second, steady(50, 50)) // too short to make this release a regression
+	s.serve(2*time.Minute, steady(50, 3))
+	s.release(2)
+	s.serve(time.Minute, steady(50, 10))
+	s.wantEvents(t, risenSinceSecond)
+}

@@ -41,6 +41,7 @@ type releaseWatch struct {
 	suspect     *Regression // the release that is being watched, or nil
 	confirmed   bool        // suspect is a regression
 	until       time.Time   // when an unconfirmed suspect is cleared
+	ordinary    Counts      // suspect.Since without outages, which must not enter the baseline
 	round       Counts
 	roundStart  time.Time
 	worseRounds int
@@ -66,6 +67,9 @@ func (w *releaseWatch) add(revision signing.Hash, c Counts, now time.Time) {
 	}
 	w.suspect.Since.Add(c)
 	w.round.Add(c)
+	if !c.isOutage() {
+		w.ordinary.Add(c)
+	}
 	elapsed, isWorse := now.Sub(w.roundStart), w.round.isWorseThan(w.baseline)
 	switch {
 	case w.confirmed && (elapsed < recoveryRound || w.round.Requests < recoveryRequests), elapsed < regressionRound:
@@ -73,7 +77,7 @@ func (w *releaseWatch) add(revision signing.Hash, c Counts, now time.Time) {
 	case w.confirmed && !isWorse:
 		w.forgetRelease()
 	case !w.confirmed && now.After(w.until):
-		w.addToBaseline(w.suspect.Since, now)
+		w.addToBaseline(w.ordinary, now)
 		w.forgetRelease()
 	case isWorse:
 		w.worseRounds++
@@ -94,7 +98,7 @@ func (w *releaseWatch) beginRelease(revision signing.Hash, now time.Time) {
 			next.Release, next.Previous = last.Release, last.Previous
 		}
 	default:
-		w.addToBaseline(last.Since, now)
+		w.addToBaseline(w.ordinary, now)
 	}
 	w.forgetRelease()
 	if w.revision = revision; w.baseline.Requests > 0 {
@@ -105,6 +109,7 @@ func (w *releaseWatch) beginRelease(revision signing.Hash, now time.Time) {
 
 func (w *releaseWatch) forgetRelease() {
 	w.suspect, w.confirmed, w.worseRounds, w.wasWorse = nil, false, 0, false
+	w.ordinary = Counts{}
 }
 
 // excuse moves on to a revision without watching it.
