@@ -177,3 +177,14 @@ func TestOutageAfterAReleaseHidesNoLaterRegression(t *testing.T) {
 	s.serve(time.Minute, steady(50, 10))
 	s.wantEvents(t, risenSinceSecond)
 }
+
+func TestRecoveredReleaseIsNotBlamed(t *testing.T) {
+	s := newShop()
+	s.serve(10*time.Minute, steady(40, 0))
+	s.release(3)
+	s.serve(15*time.Second, steady(40, 10)) // the first round
+	s.serve(5*time.Second, steady(40, 0))
+	s.release(2)
+	s.serve(time.Minute, steady(40, 10))
+	s.wantEvents(t, risenSinceSecond)
+}

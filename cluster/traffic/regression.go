@@ -94,7 +94,8 @@ func (w *releaseWatch) beginRelease(revision signing.Hash, now time.Time) {
 	switch last := w.suspect; {
 	case last == nil:
 	case w.confirmed || last.Since.isClearlyWorseThan(w.baseline):
-		if w.wasWorse || w.round.isWorseThan(w.baseline) {
+		isUndecided := w.round.Requests < recoveryRequests
+		if w.wasWorse && isUndecided || w.round.isWorseThan(w.baseline) {
 			next.Release, next.Previous = last.Release, last.Previous
 		}
 	default:

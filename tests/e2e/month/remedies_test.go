@@ -69,6 +69,11 @@ func (m *month) apply(r verified.Remedy) {
 		m.t.Fatalf("the remedy is no edit of an existing file: %s", r)
 	}
 	file := m.openYAML(r.File)
+	for _, path := range []string{"volumes", "volumes." + r.Volume} { // an override file may lack the volume
+		if _, _, i := file.find(path); i < 0 {
+			file.set(path, "{}")
+		}
+	}
 	for _, key := range r.Remove {
 		file.cut("volumes." + r.Volume + "." + key)
 	}

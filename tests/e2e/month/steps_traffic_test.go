@@ -17,7 +17,17 @@ func failOrders(m *month) {
 	chat := m.NewChat(m.root)
 	m.openYAML("cluster.yaml").set("notifications", "{channels: {chat: {type: slack, url: '"+chat.URL+"', insecure: true}}}")
 	m.pushAllApproved("Notify the team")
-	m.shop.waitForStatus("to count orders", func(d *status.Deployment) bool { return d.Requests != nil && d.Requests.Total >= 30 })
+	m.shop.deploy("old-checkout") // an earlier step's release may have had errors too
+	var counted int64
+	for range 3 * len(m.Running()) { // each node sends its own samples
+		m.shop.waitForStatus("to count further orders", func(d *status.Deployment) bool {
+			isNew := d.Requests != nil && d.Requests.Total >= 30 && d.Requests.Total != counted
+			if isNew {
+				counted = d.Requests.Total
+			}
+			return isNew
+		})
+	}
 
 	good := m.shop.expected
 	m.shop.configure("new-checkout", "orders")
