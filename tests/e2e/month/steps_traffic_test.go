@@ -2,6 +2,7 @@ package month
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -18,16 +19,7 @@ func failOrders(m *month) {
 	m.openYAML("cluster.yaml").set("notifications", "{channels: {chat: {type: slack, url: '"+chat.URL+"', insecure: true}}}")
 	m.pushAllApproved("Notify the team")
 	m.shop.deploy("old-checkout") // an earlier step's release may have had errors too
-	var counted int64
-	for range 3 * len(m.Running()) { // each node sends its own samples
-		m.shop.waitForStatus("to count further orders", func(d *status.Deployment) bool {
-			isNew := d.Requests != nil && d.Requests.Total >= 30 && d.Requests.Total != counted
-			if isNew {
-				counted = d.Requests.Total
-			}
-			return isNew
-		})
-	}
+	waitForSamples(m)
 
 	good := m.shop.expected
 	m.shop.configure("new-checkout", "orders")
@@ -55,6 +47,18 @@ func failOrders(m *month) {
 		m.t.Errorf("the team got %d notifications: %q", len(all), all)
 	}
 	m.shop.deploy("fixed-checkout")
+}
+
+// waitForSamples waits until the shop's request count has changed about three times for each node, because each node sends its own samples.
+func waitForSamples(m *month) {
+	var counted int64
+	changes := 0
+	m.Eventually(waitTimeout, "further samples of the shop's requests", func(st *status.Status) (bool, string) {
+		if requests := stage.Deployment(st, m.shop.name).Requests; requests != nil && requests.Total != counted {
+			counted, changes = requests.Total, changes+1
+		}
+		return changes >= 3*len(m.Running()) && counted >= 30, fmt.Sprintf("%d changes, %d requests", changes, counted)
+	}, m.Any())
 }
 
 // printedCommand returns the command that a text prints for a purpose.
