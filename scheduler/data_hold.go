@@ -126,8 +126,8 @@ func (h *dataHolds) update(in *Input, name string) {
 	why, awaits := h.reason(in, a, was)
 	// A hold that needs a commit outlasts its cause, because no plan has shown what would happen otherwise.
 	endsWithoutCommit := a.State(was) == verified.Held && was.FailedService == ""
-	// Without Awaits, the record of an earlier revision's hold would look like a failure.
-	isSuperseded := len(was.Awaits) > 0 && was.RolledBack != a.Revision && !was.OnRequest
+	// Without Awaits, the record of a hold that is no longer in force would look like a failure.
+	isObsolete := len(was.Awaits) > 0 && a.State(was) == verified.Current && !was.OnRequest
 	hold := h.byDeployment[name]
 	switch {
 	case why != "" && canRollBack(in, a, was) && mustRecord(hold, in.Format, endsWithoutCommit):
@@ -136,7 +136,7 @@ func (h *dataHolds) update(in *Input, name string) {
 		status.FailedService = hold.NeedsCommit()
 	case why == "" && a.State(was) == verified.Held && !endsWithoutCommit:
 		awaits = was.Awaits
-	case endsWithoutCommit && !a.Removed, isSuperseded: // a removed deployment never rolls forward
+	case endsWithoutCommit && !a.Removed, isObsolete: // a removed deployment never rolls forward
 		status = verified.Retried(status)
 	}
 	status.Awaits = awaits

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // wantRoute checks that only the given deployment serves routes.
@@ -59,5 +60,23 @@ func TestWaitNamesTheOtherClaimant(t *testing.T) {
 	f.submit("notes")
 	if reason := f.reason("notes"); !strings.Contains(reason, "shopdb@prod also waits for that data") {
 		t.Errorf("notes has the reason %q", reason)
+	}
+}
+
+// Once shopdb has taken over the volume, the old revision of shop may not run again. A leftover record of shop's hold
+// would look like a failed rollout.
+func TestEndedHoldLeavesNoRollback(t *testing.T) {
+	f := splitFleet(t)
+	f.submitTogether("shop", "shopdb")
+	if held, _ := f.state.Read().DeploymentStatus("shop"); held.RolledBack != f.head {
+		t.Fatalf("shop is not held: %+v", held)
+	}
+	f.deploy("shopdb", "x-jaco-from: shop/data")
+	f.submit()
+	f.tag("shopdb")
+	f.claim(f.head)
+	f.apply(scheduler.Compute(*f.input()).Plan)
+	if got, _ := f.state.Read().DeploymentStatus("shop"); !got.RolledBack.IsZero() || got.Failure != "" {
+		t.Errorf("shop is recorded as rolled back: %q", got.Failure)
 	}
 }
