@@ -64,7 +64,9 @@ func (s *Shell) Run(line string) string {
 	t.Helper()
 	out, code := s.Try(line)
 	if code != 0 {
-		t.Fatal(fmt.Sprintf("%s: exit code %d\n%s\n%s", line, code, out, s.cluster.Snapshot(25)))
+		// A run's summary has only the first line of this message, so that line repeats the command's error.
+		lines := strings.Split(strings.TrimSpace(out), "\n")
+		t.Fatal(fmt.Sprintf("%s: exit code %d: %s\n%s\n%s", line, code, lines[len(lines)-1], out, s.cluster.Snapshot(25)))
 	}
 	return out
 }
