@@ -219,6 +219,9 @@ func syncStatus(in Input) Sync {
 			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason, Code: CodeInvalid}
 		}
 		s.Tags = tagStatuses(in)
+		isStuck := in.Soft.Problem != "" || in.Soft.Fault != ""
+		last, _ := in.Snapshot.LastClaim()
+		s.Verifying = last.Number > v.Claim && !isStuck
 	}
 	s.Pending, s.Outdated = reviewStatuses(in.View, stored)
 	refused := refusedHead(in.Snapshot)

@@ -260,6 +260,28 @@ func TestStatusSync(t *testing.T) {
 	}
 }
 
+func TestStatusWhileVerifying(t *testing.T) {
+	r := clustertest.Initialized(t)
+	anchor := clustertest.Anchor().ID
+	r.Must(&cluster.AdvanceRevision{Claim: cluster.Claim{Number: 1, From: anchor, Commit: anchor, Digest: [32]byte{1}}})
+	for name, test := range map[string]struct {
+		claim uint64
+		soft  Soft
+		want  bool
+	}{
+		"verified":         {claim: 1},
+		"not verified yet": {want: true},
+		"foreign history":  {soft: Soft{Problem: "the history differs"}},
+		"full disk":        {soft: Soft{Fault: "no space left on device"}},
+	} {
+		view := viewOf(nil)
+		view.Claim = test.claim
+		if got := Build(Input{Snapshot: r.State.Read(), View: view, Soft: test.soft}).Sync.Verifying; got != test.want {
+			t.Errorf("%s: Verifying is %v, want %v", name, got, test.want)
+		}
+	}
+}
+
 // TestRefusalAdvice checks that a refusal's advice is shown as soon as the refusal is applied,
 // which is when "status --wait" returns, and until the branch moves on.
 func TestRefusalAdvice(t *testing.T) {

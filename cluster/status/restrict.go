@@ -42,7 +42,7 @@ func (r Reader) Status(all *Status) *Status {
 		},
 		Sync: Sync{
 			Repo: s.Repo, Branch: s.Branch, State: s.State, Head: s.Head, Accepted: s.Accepted, Claim: s.Claim, Anchor: s.Anchor, FetchedAt: s.FetchedAt,
-			Signers: []string{}, Refused: []Refusal{},
+			Verifying: s.Verifying, Signers: []string{}, Refused: []Refusal{},
 			Pending:  readable(r, s.Pending, func(p *Pending) (string, []*string) { return p.Deployment, []*string{&p.Reason} }),
 			Outdated: readable(r, s.Outdated, func(o *Outdated) (string, []*string) { return o.Deployment, []*string{&o.Reason} }),
 			Tags:     readable(r, s.Tags, func(t *Tag) (string, []*string) { return t.Deployment, []*string{&t.Reason} }),

@@ -74,6 +74,9 @@ type Sync struct {
 	Accepted string            `json:"accepted"` // the last accepted commit
 	Claim    uint64            `json:"claim"`
 	Anchor   string            `json:"anchor"` // the initial trust policy's commit, from the answering node's trust store
+	// Verifying is set while the answering node has not verified the log's newest claim. The status then compares
+	// the records with an outdated desired state, so a deployment may wrongly appear failed or converged.
+	Verifying bool `json:"verifying,omitempty"`
 	// FetchedAt is null until the leader has contacted the remote. It is not stored in the log.
 	FetchedAt *time.Time `json:"fetched_at"`
 	Signers   []string   `json:"signers"` // signers of the accepted commit

@@ -124,6 +124,10 @@ var states = map[string]func(*status.Status){
 		}}
 	},
 	"paused": pause,
+	"verifying": func(s *status.Status) {
+		pause(s)
+		s.Sync.Verifying = true
+	},
 	"awaiting": func(s *status.Status) {
 		shop(s).Sync, shop(s).Reason = status.AxisAwaitingApproval, "needs one more of bob"
 		s.Sync.Pending = []status.Pending{{

@@ -28,7 +28,7 @@ func followRequest(ctx context.Context, client *rpc.Client, tag string, timeout 
 	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
 		now, found := requestProgress(st, tag)
 		switch {
-		case !found:
+		case !found || st.Sync.Verifying:
 			return nil
 		case now.Approve != "":
 			fmt.Fprintln(out, terminal.Sanitize(now.Reason+", with: "+cmp.Or(now.Review, now.Approve)))

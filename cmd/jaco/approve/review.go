@@ -265,7 +265,8 @@ func awaitHead(ctx context.Context, client *rpc.Client) {
 	defer cancel()
 	if head, _, err := client.Refresh(ctx, ""); err == nil {
 		_ = client.WatchStatus(ctx, "", func(st *status.Status) error {
-			if st.Sync.Accepted == head || st.Sync.Head == head && st.Sync.Reason != "" {
+			hasHead := st.Sync.Accepted == head || st.Sync.Head == head && st.Sync.Reason != ""
+			if hasHead && !st.Sync.Verifying {
 				return cli.ErrStopWatch
 			}
 			return nil

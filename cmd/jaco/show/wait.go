@@ -87,6 +87,10 @@ func watchOutcome(
 		err = client.WatchStatus(ctx, t.Deployment, func(st *status.Status) error {
 			last = st
 			upgrading = upgrading || len(upgradingNodes(st)) > 0
+			if st.Sync.Verifying {
+				outcome = waitOutcome{message: "node " + st.Cluster.Node + " is verifying the newest change"}
+				return nil
+			}
 			next, accepted, err := own.check(ctx, st, t)
 			if err == nil && !accepted {
 				next, err = awaited.check(ctx, st, t)

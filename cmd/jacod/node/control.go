@@ -38,7 +38,8 @@ func (a controlService) StatusOf(deployments []string) *status.Status {
 // statusInput gathers this node's data and the selected parts of the leader's soft state.
 func (a controlService) statusInput(query liveness.StatusQuery) status.Input {
 	m := a.member
-	snapshot, view := m.state.Read(), m.verifier.View()
+	view := m.verifier.View() // read first, so that the state has the view's claims
+	snapshot := m.state.Read()
 	leader, _ := m.consensus.Leader()
 	if leader == "" {
 		snapshot = cluster.WithReports(snapshot, m.agent.LocalReports(), m.clock())
