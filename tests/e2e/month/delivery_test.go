@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
 // baseImage has the application's binary. Each build adds its own tag as a variable.
@@ -109,10 +111,21 @@ func (s *site) deploy(message string) {
 	s.waitForRollout()
 }
 
-// waitForRollout waits as a pipeline does. The committed release must be served as soon as the wait ends.
+// waitForRollout waits as a pipeline does. Each node must then serve the committed release as soon as it has verified it.
 func (s *site) waitForRollout() {
 	s.m.t.Helper()
 	s.m.alice.Run("jaco status " + s.qualifiedName() + " --wait")
+	s.m.waitUntilVerified()
 	s.expected = s.committed
 	s.checkServed()
+}
+
+// waitUntilVerified waits until every running node has verified what alice's node has verified. "jaco status --wait"
+// does not wait for a node without a replica, and such a node serves a new route only after that.
+func (m *month) waitUntilVerified() {
+	m.t.Helper()
+	claim := m.Member(0).Status().Sync.Claim
+	m.Eventually(waitTimeout, fmt.Sprint("claim ", claim), func(st *status.Status) (bool, string) {
+		return st.Sync.Claim >= claim, stage.Summary(st)
+	})
 }
