@@ -50,6 +50,8 @@ type savedBackup struct {
 	removed  bool
 	bad      bool      // it can be restored, but fails verification
 	failedAt time.Time // when it first failed verification
+	// interrupted is set if a fault came before a successful verification was stored.
+	interrupted bool
 }
 
 // backupUse records one operation on a backup.

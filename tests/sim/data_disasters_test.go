@@ -98,7 +98,7 @@ func (d *dataRun) loseDisk() {
 	m := d.live.machine
 	d.say("%s: loses its disk", m.name)
 	d.count(eventDiskLost)
-	d.excuseUnrecordedFailures()
+	d.excuseUnrecordedResults()
 	m.engine.power(false)
 	m.crash()
 	d.destroy(m)
@@ -198,7 +198,7 @@ func (d *dataRun) replaceAllNodes(survivor *machine) {
 // loseNodes is replaceAllNodes without the steps that follow `jaco bootstrap restore`. It reports whether that succeeded.
 func (d *dataRun) loseNodes(survivor *machine) bool {
 	d.say("all nodes are lost")
-	d.excuseUnrecordedFailures()
+	d.excuseUnrecordedResults()
 	old := d.machines
 	for _, m := range old {
 		m.engine.power(false)

@@ -362,7 +362,7 @@ func (d *dataRun) checkArchive() {
 		case backupRemoved:
 			d.say("archive: backup %s is removed", b.ID)
 			d.count(eventRetention)
-			if use.backup == d.newestVerified {
+			if isResultLost := b.interrupted && b.passedAt.IsZero(); use.backup == d.newestVerified && !isResultLost {
 				d.fail("verified backup deleted: backup %s of %s was the newest verified backup", b.ID, clockTime(b.At))
 			}
 		}
@@ -380,12 +380,14 @@ func (d *dataRun) askedByTime(volume string, taken time.Time) bool {
 	})
 }
 
-// excuseUnrecordedFailures forgets failed verifications that a fault keeps JACO from recording.
-func (d *dataRun) excuseUnrecordedFailures() {
+// excuseUnrecordedResults excuses the results of verifications that a fault keeps JACO from recording.
+func (d *dataRun) excuseUnrecordedResults() {
 	d.archive.mu.Lock()
 	defer d.archive.mu.Unlock()
 	for i := range d.archive.saved {
-		if b := &d.archive.saved[i]; time.Since(b.failedAt) <= recordTimeout && b.Verification != cluster.VerificationFailed {
+		b := &d.archive.saved[i]
+		b.interrupted = b.passedAt.IsZero()
+		if time.Since(b.failedAt) <= recordTimeout && b.Verification != cluster.VerificationFailed {
 			b.failedAt = time.Time{}
 		}
 	}

@@ -467,7 +467,7 @@ func (d *dataRun) lose(m *machine) {
 	if d.console == m {
 		d.console = d.machines[(slices.Index(d.machines, m)+1)%len(d.machines)]
 	}
-	d.excuseUnrecordedFailures()
+	d.excuseUnrecordedResults()
 	if d.dice.IntN(2) == 0 {
 		d.say("%s: loses power", m.name)
 		m.engine.power(false)
