@@ -126,7 +126,7 @@ func (h *dataHolds) update(in *Input, name string) {
 	why, awaits := h.reason(in, a, was)
 	// A hold that needs a commit outlasts its cause, because no plan has shown what would happen otherwise.
 	endsWithoutCommit := a.State(was) == verified.Held && was.FailedService == ""
-	// Without Awaits, the record of a hold that is no longer in force would look like a failure.
+	// Clear the whole record of an ended hold. If only Awaits were cleared, Accepted.State could return Failed.
 	isObsolete := len(was.Awaits) > 0 && a.State(was) == verified.Current && !was.OnRequest
 	hold := h.byDeployment[name]
 	switch {

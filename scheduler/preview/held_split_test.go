@@ -63,8 +63,8 @@ func TestWaitNamesTheOtherClaimant(t *testing.T) {
 	}
 }
 
-// Once shopdb has taken over the volume, the old revision of shop may not run again. A leftover record of shop's hold
-// would look like a failed rollout.
+// Once shopdb has taken over the volume, the old revision of shop may not run again. The scheduler must clear shop's hold,
+// because status would otherwise report a failed rollout.
 func TestEndedHoldLeavesNoRollback(t *testing.T) {
 	f := splitFleet(t)
 	f.submitTogether("shop", "shopdb")

@@ -50,7 +50,7 @@ type savedBackup struct {
 	removed  bool
 	bad      bool      // it can be restored, but fails verification
 	failedAt time.Time // when it first failed verification
-	// interrupted is set if a fault came before a successful verification was stored.
+	// interrupted is set if no successful verification was stored at the time of the last fault.
 	interrupted bool
 }
 

@@ -120,8 +120,8 @@ func (s *site) waitForRollout() {
 	s.checkServed()
 }
 
-// waitUntilVerified waits until every running node has verified what alice's node has verified. "jaco status --wait"
-// does not wait for a node without a replica, and such a node serves a new route only after that.
+// waitUntilVerified waits until every running node has verified the newest claim of alice's node. A node serves a new
+// route only after verifying it, and "jaco status --wait" skips the nodes that run no replica.
 func (m *month) waitUntilVerified() {
 	m.t.Helper()
 	claim := m.Member(0).Status().Sync.Claim
