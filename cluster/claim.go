@@ -99,6 +99,8 @@ func (a *AdvanceRevision) apply(t *applier) error {
 // format.
 func RulesOf(format uint32) signing.Rules {
 	switch {
+	case format >= FormatRelease7:
+		return signing.RulesRelease7
 	case format >= FormatRelease6:
 		return signing.RulesRelease6
 	case format >= FormatRelease5:

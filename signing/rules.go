@@ -24,6 +24,8 @@ const (
 	// RulesRelease6 keeps tags with a future date from displacing other tags. A revision that it accepts waits if a service
 	// would leave its data, or would become a second writer of a host path. It adds Trust.NamesInEnvironment and previews.
 	RulesRelease6
+	// RulesRelease7 is the version of release 0.7.
+	RulesRelease7
 )
 
 // ruleSet is the behavior that a version of the rules selects. Only this file compares versions. To
