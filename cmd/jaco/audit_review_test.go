@@ -1,9 +1,11 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +52,12 @@ func (p *pullRequest) commit(t *testing.T, key *rig.Key, files map[string]string
 // jaco runs a command line in the clone, and returns its output followed by its error.
 func (p *pullRequest) jaco(t *testing.T, input, line string) string {
 	t.Helper()
+	return p.jacoReading(t, strings.NewReader(input), strings.Fields(line))
+}
+
+// jacoReading is like jaco, for any standard input and for arguments that contain spaces.
+func (p *pullRequest) jacoReading(t *testing.T, input io.Reader, args []string) string {
+	t.Helper()
 	for _, variable := range p.git.Env() {
 		name, value, _ := strings.Cut(variable, "=")
 		t.Setenv(name, value)
@@ -57,11 +65,11 @@ func (p *pullRequest) jaco(t *testing.T, input, line string) string {
 	t.Chdir(p.Dir)
 	var out strings.Builder
 	root := newRoot()
-	if !strings.Contains(line, "--server") { // never the machine's own daemon
-		line = "--socket " + p.socket + " " + line
+	if !slices.Contains(args, "--server") { // never the machine's own daemon
+		args = append([]string{"--socket", p.socket}, args...)
 	}
-	root.SetArgs(strings.Fields(line))
-	root.SetIn(strings.NewReader(input))
+	root.SetArgs(args)
+	root.SetIn(input)
 	root.SetOut(&out)
 	root.SetErr(os.Stderr)
 	if err := root.ExecuteContext(t.Context()); err != nil {

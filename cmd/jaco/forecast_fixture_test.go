@@ -234,6 +234,8 @@ func (m *team) limitedReader(deployment string) string {
 // verifyingNode serves the result of the real verifier. It runs no containers.
 type verifyingNode struct {
 	*fakeMember
+	onRefresh func() // if set, it runs when a client asks for a poll
+
 	rotates  atomic.Bool // the cluster secret is being rotated
 	mu       sync.Mutex  // guards the fields below
 	at       signing.Position
@@ -243,6 +245,7 @@ type verifyingNode struct {
 	outdated []signing.Reapproval
 	actions  map[string][]status.Action // by deployment
 	rollback *status.Deployment         // if set, the status of shop
+	services []status.Service           // of every deployment
 }
 
 func (n *verifyingNode) Position() rpc.Position {
@@ -290,6 +293,9 @@ func (n *verifyingNode) Recipient(_ context.Context, query rpc.RecipientQuery) (
 func (n *verifyingNode) StatusOf([]string) *status.Status { return n.Status() }
 
 func (n *verifyingNode) Refresh(context.Context, string) (string, bool, error) {
+	if n.onRefresh != nil {
+		n.onRefresh()
+	}
 	return n.Status().Sync.Accepted, false, nil
 }
 
@@ -301,7 +307,7 @@ func (n *verifyingNode) Status() *status.Status {
 		Sync:    status.Sync{Branch: "main", Head: n.tip.String(), Accepted: n.at.Commit.String(), Signers: []string{"alice"}},
 	}
 	for name, u := range n.at.Units {
-		d := status.Deployment{Name: name, Environment: u.Environment, Actions: n.actions[name]}
+		d := status.Deployment{Name: name, Environment: u.Environment, Actions: n.actions[name], Services: n.services}
 		if name == "shop" && n.rollback != nil {
 			d = *n.rollback
 		}

@@ -143,27 +143,3 @@ func commandRequest(subject string, c signing.Command, revision string) prepared
 		timeout:  c.Timeout + requestTimeout,
 	}
 }
-
-// waitingCommands returns an approval for each one-off command that still needs an approval. An empty unit selects all deployments.
-// The description is built from the tag's own name and message, so that a dishonest node cannot get a signature for a
-// different command than the user sees.
-func waitingCommands(st *status.Status, unit string) (all []preparedRequest) {
-	for i := range st.Deployments {
-		for _, a := range st.Deployments[i].Actions {
-			parts := strings.SplitN(a.Tag, "/", 4)
-			isExec := len(parts) == 4 && parts[0] == string(signing.ActionExec)
-			if !isExec || a.Review == "" || unit != "" && unit != st.Deployments[i].Name {
-				continue
-			}
-			command, err := signing.NewCommand(a.Command, time.Duration(a.Timeout)*time.Second)
-			if err != nil {
-				continue // nodes reject this command
-			}
-			p := commandRequest(parts[1]+"/"+parts[2], command, a.Revision)
-			p.notes = append(p.notes, "The tag "+a.Tag+" requests it, and "+a.Reason+".")
-			p.tag.name = fmt.Sprint(a.Tag, signing.ApprovalSeparator, tagNumber())
-			all = append(all, p)
-		}
-	}
-	return all
-}

@@ -3,6 +3,7 @@ package approve
 import (
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -12,6 +13,7 @@ import (
 )
 
 // reviewRequest shows a request to the selected deployment and, with --sign, signs it and follows its result.
+// If the same command already waits for another signer, it approves that command instead of requesting a second run.
 func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r *clusterReviewer, q *request) error {
 	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit, Service: q.service})
 	if err != nil {
@@ -20,6 +22,9 @@ func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r
 	p, err := q.prepare(r.status, d)
 	if err != nil {
 		return err
+	}
+	if waiting := findWaitingCommand(r.status, r.unit, q); waiting != nil {
+		p = waiting.approval
 	}
 	pushed, err := s.presentRequest(ctx, client, &p)
 	if err == nil && s.sign && !pushed {
@@ -30,10 +35,7 @@ func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r
 
 // presentRequest prints a request. With --sign, it asks for confirmation, pushes the tag and follows the result.
 func (s *reviewSession) presentRequest(ctx context.Context, client *rpc.Client, p *preparedRequest) (pushed bool, err error) {
-	fmt.Fprintln(s.out, review.Printable(p.title))
-	for _, note := range p.notes {
-		fmt.Fprintln(s.out, "  "+review.Printable(note))
-	}
+	renderRequest(s.out, p)
 	if !s.sign {
 		_, err = fmt.Fprint(s.out, "\nTo sign it, add --sign.\n\n")
 		return false, err
@@ -50,6 +52,13 @@ func (s *reviewSession) presentRequest(ctx context.Context, client *rpc.Client, 
 	}
 	fmt.Fprintf(s.out, "Pushed the tag %s\n", review.Printable(p.tag.name))
 	return true, followRequest(ctx, client, p.tag.name, p.timeout, s.out)
+}
+
+func renderRequest(out io.Writer, p *preparedRequest) {
+	fmt.Fprintln(out, review.Printable(p.title))
+	for _, note := range p.notes {
+		fmt.Fprintln(out, "  "+review.Printable(note))
+	}
 }
 
 // checkRequestKey returns an error if the cluster would ignore a signed request, because trust.yaml does not list its key.

@@ -26,7 +26,7 @@ import (
 // reviewFlags holds the flags of "jaco audit review".
 type reviewFlags struct {
 	repo, head, base, to string
-	sign, rollback       bool
+	sign, yes, rollback  bool
 
 	restart, retry, backup, hasExec bool
 	exec                            string
@@ -51,6 +51,7 @@ new policy releases.
 
 With --sign, ask for confirmation, then sign a tag and push it with git. The tag
 approves only the change that was shown. A tag that cannot count is not signed.
+With --yes, sign without asking.
 
 With --head, review the merge of a pull request into the current branch instead.
 That needs no cluster, but uses the selected cluster's state if a node answers.
@@ -59,10 +60,11 @@ answer applies to all questions.
 
 With --rollback, --restart, --retry, --backup or --exec, request that action for
 the revision that runs, and wait for its result. Without these flags, the review
-includes the one-off commands that wait for another signer.
+includes the one-off commands that wait for another signer. To approve such a
+command with --yes or piped input, repeat it with --exec.
 
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
-request does not complete.`,
+request does not complete. It is 0 if there is nothing to approve.`,
 		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
 			"  jaco audit review shop@prod/web --exec 'bin/rails db:seed' --sign\n  jaco audit review --head origin/new-login --sign",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
@@ -78,15 +80,24 @@ request does not complete.`,
 				return err
 			}
 			defer func() { err = errors.Join(err, repo.Close()) }()
-			s := reviewSession{repo: repo, in: bufio.NewReader(cmd.InOrStdin()), out: cmd.OutOrStdout(), output: *output, sign: flags.sign}
+			s := reviewSession{
+				repo:       repo,
+				in:         bufio.NewReader(cmd.InOrStdin()),
+				out:        cmd.OutOrStdout(),
+				output:     *output,
+				sign:       flags.sign,
+				yes:        flags.yes,
+				unattended: flags.yes || !terminal.IsTerminal(cmd.InOrStdin()),
+			}
 			if flags.head == "" {
 				return cli.WithClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, &flags) })
 			}
-			s.repeatAnswer = !terminal.IsTerminal(cmd.InOrStdin())
+			s.repeatAnswer = s.unattended
 			return s.reviewPullRequest(cmd.Context(), global, name, &flags)
 		},
 	}
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
+	cmd.Flags().BoolVar(&flags.yes, "yes", false, "with --sign, do not ask for confirmation")
 	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
 	cmd.Flags().StringVar(&flags.to, "to", "", "with --rollback, return to the release at this `commit` instead")
 	cmd.Flags().BoolVar(&flags.restart, "restart", false, "review a restart of the service")
@@ -114,6 +125,8 @@ func (f *reviewFlags) check(name, service, output string) (err error) {
 		return cli.Usagef("--to requires --rollback")
 	case f.base != "" && f.head == "":
 		return cli.Usagef("--base requires --head")
+	case f.yes && !f.sign:
+		return cli.Usagef("--yes requires --sign")
 	case f.sign && (output == "json" || output == "yaml"):
 		return cli.Usagef("--sign cannot be combined with --output %s", output)
 	}
@@ -127,6 +140,10 @@ type reviewSession struct {
 	out    io.Writer
 	output string
 	sign   bool
+	yes    bool // every question is answered with yes
+	// unattended is set if the answers come from --yes or from a pipe, and so were given before the questions.
+	unattended bool
+
 	branch *branchForecaster
 	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
 	// requests has a line for each request tag that waits for approval.
@@ -223,26 +240,22 @@ func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r
 	if s.output == "json" || s.output == "yaml" {
 		commands = nil
 	}
-	if len(groups) > 0 || len(commands) == 0 {
-		pushed, err := s.present(ctx, groups)
-		if len(pushed) > 0 && err == nil {
-			_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
-		}
-		if len(pushed) > 0 || len(commands) == 0 || err != nil && !errors.Is(err, errNotSigned) {
-			return err
-		}
+	if len(groups) == 0 && len(commands) > 0 {
+		return s.reviewCommands(ctx, client, commands)
 	}
-	signed := false
-	for i := range commands {
-		pushed, err := s.presentRequest(ctx, client, &commands[i])
-		if signed = signed || pushed; err != nil {
-			return err
-		}
+	pushed, err := s.present(ctx, groups)
+	switch {
+	case len(pushed) > 0 && err == nil:
+		_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
+		return err
+	case len(pushed) > 0, len(commands) == 0, err != nil && !errors.Is(err, errNotSigned):
+		return err
 	}
-	if s.sign && !signed {
-		return errNotSigned
+	commandsErr := s.reviewCommands(ctx, client, commands)
+	if s.yes { // no command was signed, so the changes decide the exit code
+		return errors.Join(err, commandsErr)
 	}
-	return nil
+	return commandsErr
 }
 
 // waitingRequests describes the one-off commands and rollbacks that lack an approval. An empty unit selects all deployments.
@@ -383,6 +396,10 @@ func (s *reviewSession) confirm(g reviewGroup) bool {
 // ask prints a question, and reports whether the answer is yes.
 func (s *reviewSession) ask(question string) bool {
 	fmt.Fprintf(s.out, "%s [y/N] ", question)
+	if s.yes {
+		fmt.Fprintln(s.out, "yes")
+		return true
+	}
 	answer := s.readAnswer()
 	fmt.Fprintln(s.out)
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))

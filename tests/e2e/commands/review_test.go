@@ -139,13 +139,14 @@ func checkRestartReview(f *fleet) {
 	}
 }
 
-// checkExecReview runs a command that must reach the service. Each further approver signs it with a plain review.
+// checkExecReview runs a command that must reach the service. Each further approver repeats the command line.
 func checkExecReview(f *fleet) {
 	for _, unit := range f.deployments {
-		r := f.try(f.alice, "echo y | jaco audit review --exec='-probe http://web:8080/healthz' --sign "+f.name(unit)+"/web")
+		line := "jaco audit review --exec='-probe http://web:8080/healthz' --sign --yes " + f.name(unit) + "/web"
+		r := f.try(f.alice, line)
 		for _, p := range f.approvers[1:] {
 			f.wantText(r, "needs another signer")
-			r = f.try(p, "echo y | jaco audit review --sign "+f.name(unit))
+			r = f.try(p, line)
 		}
 		if actions := f.deployment(unit).Actions; r.code != 0 || len(actions) == 0 || actions[0].State != status.TagDone {
 			f.t.Errorf("%s has the requests %+v:\n%s", unit, actions, r)
