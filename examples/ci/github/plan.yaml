@@ -2,11 +2,13 @@
 # Shows what a pull request would change and who must still approve it, and fails if the cluster would refuse it.
 name: plan
 on: [pull_request, merge_group] # a merge queue waits for this check too
-permissions: {contents: read}
+permissions: {contents: read, packages: read}
 jobs:
   plan:
     runs-on: ubuntu-latest
-    container: ghcr.io/jaco-sh/jaco:vX.Y.Z
+    container:
+      image: ghcr.io/jaco-sh/jaco:vX.Y.Z
+      credentials: {username: "${{ github.actor }}", password: "${{ github.token }}"}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -23,6 +25,6 @@ jobs:
           git config --global --add safe.directory "$PWD"
           if [ -n "$JACO_TOKEN" ]; then
             jaco status plan
-          else # a pull request from a fork gets no secrets
+          else # forks and Dependabot get no secrets
             jaco status plan --offline --base "$BASE"
           fi

@@ -1,6 +1,6 @@
 # .gitlab-ci.yml in the application's repository.
-# Previews each merge request. Deploys each merge to staging, and promotes it to production.
-# Create all secrets as variables of type File, and protect only RELEASE_KEY.
+# Previews each merge request, and deploys each merge to staging. If release-bot may approve production, it goes on to production.
+# Create the tokens as masked variables, and the keys as variables of type File. Protect only RELEASE_KEY.
 workflow:
   rules:
     - if: $CI_MERGE_REQUEST_IID && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID # not for forks
@@ -8,6 +8,7 @@ workflow:
 stages: [build, deploy]
 variables:
   FLEET: https://gitlab.example.com/acme/fleet.git
+  DEPLOYMENT: shop
   JACO_SERVER: https://status.example.com
 
 build:
@@ -18,23 +19,26 @@ build:
     DOCKER_TLS_CERTDIR: /certs
   script:
     - printf '%s' "$CI_REGISTRY_PASSWORD" | docker login --username "$CI_REGISTRY_USER" --password-stdin "$CI_REGISTRY"
-    - docker build --tag "$CI_REGISTRY_IMAGE:sha-$CI_COMMIT_SHORT_SHA" .
-    - docker push "$CI_REGISTRY_IMAGE:sha-$CI_COMMIT_SHORT_SHA"
+    - |
+      # A rerun gets another tag, so it never takes the tag from an image that runs.
+      tag=sha-$CI_COMMIT_SHORT_SHA-$CI_JOB_ID
+      docker build --tag "$CI_REGISTRY_IMAGE:$tag" . # for ARM nodes, use an ARM runner
+      docker push "$CI_REGISTRY_IMAGE:$tag"
+      web=$(docker inspect --format '{{index .RepoDigests 0}}' "$CI_REGISTRY_IMAGE:$tag")
+      # For another image, copy the three commands above, and add its variable after a comma.
+      echo "TAGS=WEB_TAG=$tag@${web#*@}" > build.env
+  artifacts:
+    reports: {dotenv: build.env}
 
 .jaco:
   stage: deploy
   image: ghcr.io/jaco-sh/jaco:vX.Y.Z
   variables:
     GIT_STRATEGY: none
-  before_script:
-    - |
-      # jaco looks up the tag's digest with the job's registry login.
-      DOCKER_CONFIG=$(mktemp -d)
-      export DOCKER_CONFIG
-      printf '{"auths": {"%s": {"auth": "%s"}}}\n' "$CI_REGISTRY" \
-        "$(printf '%s:%s' "$CI_REGISTRY_USER" "$CI_REGISTRY_PASSWORD" | base64 -w 0)" > "$DOCKER_CONFIG/config.json"
+    JACO_GIT_TOKEN: $FLEET_TOKEN
+    JACO_TOKEN: $READ_TOKEN
+    ORDER: $CI_PIPELINE_CREATED_AT # stops a slow build from replacing a newer build
 
-# Previews are ordered by time, because GitLab runs the job close in an earlier pipeline.
 preview:
   extends: .jaco
   rules: [{if: $CI_MERGE_REQUEST_IID}]
@@ -44,13 +48,13 @@ preview:
     on_stop: close
   script:
     - |
-      order=$(date -d "$CI_PIPELINE_CREATED_AT" +%s)
-      jaco bootstrap images --repo "$FLEET" --token-file "$FLEET_TOKEN" --signing-key "$PREVIEW_KEY" \
-        --preview "$CI_MERGE_REQUEST_IID" --set "shop/WEB_TAG=sha-$CI_COMMIT_SHORT_SHA" --order "$order" -o json > result
-      echo "URL=$(jq -r .url result)" > preview.env
-      if [ "$(jq -r .state result)" = open ]; then # the merge request may have been closed during the build
-        deployment=$(jq -r .deployment result) rev=$(jq -r .revision result)
-        jaco --token-file "$READ_TOKEN" status "$deployment" --wait --revision "$rev" --timeout 10m
+      result=$(jaco bootstrap images --repo "$FLEET" --signing-key "$PREVIEW_KEY" \
+        --preview "$CI_MERGE_REQUEST_IID" --set "$DEPLOYMENT/$TAGS" --order "$ORDER" -o json)
+      echo "URL=$(jq -r .url <<< "$result")" > preview.env
+      if [ "$(jq -r .state <<< "$result")" = open ]; then # the merge request may have been closed during the build
+        preview=$(jq -r .deployment <<< "$result")
+        rev=$(jq -r .revision <<< "$result")
+        jaco status "$preview" --wait --revision "$rev" --timeout 10m
       fi
   artifacts:
     reports: {dotenv: preview.env}
@@ -58,14 +62,14 @@ preview:
 close:
   extends: .jaco
   rules: [{if: $CI_MERGE_REQUEST_IID, when: manual, allow_failure: true}]
+  dependencies: []
   environment:
     name: preview/$CI_MERGE_REQUEST_IID
     action: stop
   script:
     - |
-      order=$(date +%s)
-      jaco bootstrap images --repo "$FLEET" --token-file "$FLEET_TOKEN" --signing-key "$PREVIEW_KEY" \
-        --preview "$CI_MERGE_REQUEST_IID" --close shop --order "$order"
+      now=$(date +%s) # GitLab runs this job in an earlier pipeline
+      jaco bootstrap images --repo "$FLEET" --signing-key "$PREVIEW_KEY" --preview "$CI_MERGE_REQUEST_IID" --close "$DEPLOYMENT" --order "$now"
 
 release:
   extends: .jaco
@@ -73,8 +77,10 @@ release:
   environment: staging
   script:
     - |
-      rev=$(jaco bootstrap images --repo "$FLEET" --token-file "$FLEET_TOKEN" --signing-key "$RELEASE_KEY" \
-        --set "shop@staging/WEB_TAG=sha-$CI_COMMIT_SHORT_SHA" --order "$CI_PIPELINE_IID" --print-revision)
-      jaco --token-file "$READ_TOKEN" status shop@staging --wait --revision "$rev" --timeout 10m
-      jaco bootstrap images --repo "$FLEET" --token-file "$FLEET_TOKEN" --signing-key "$RELEASE_KEY" \
-        --promote shop/staging:prod --revision "$rev"
+      rev=$(jaco bootstrap images --repo "$FLEET" --signing-key "$RELEASE_KEY" --set "$DEPLOYMENT@staging/$TAGS" --order "$ORDER" --print-revision)
+      jaco status "$DEPLOYMENT@staging" --wait --revision "$rev" --timeout 10m
+      rev=$(jaco bootstrap images --repo "$FLEET" --signing-key "$RELEASE_KEY" \
+        --promote "$DEPLOYMENT/staging:prod" --revision "$rev" --if-allowed --print-revision)
+      if [ -n "$rev" ]; then
+        jaco status "$DEPLOYMENT@prod" --wait --revision "$rev" --timeout 10m
+      fi

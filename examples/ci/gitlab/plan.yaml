@@ -1,5 +1,6 @@
 # .gitlab-ci.yml in the fleet repository.
 # Shows what a merge request would change and who must still approve it, and fails if the cluster would refuse it.
+# Create STAGING_READ_TOKEN as a masked variable.
 plan:
   image: ghcr.io/jaco-sh/jaco:vX.Y.Z
   rules:
@@ -16,7 +17,8 @@ plan:
       git fetch -q origin "+refs/heads/$branch:refs/remotes/origin/$branch" "+refs/tags/approve/*:refs/tags/approve/*" &&
         git remote set-head origin "$branch" || echo "The approvals below may be out of date."
       if [ -n "$STAGING_READ_TOKEN" ]; then
-        jaco --server https://status.staging.example.com --token-file "$STAGING_READ_TOKEN" status plan
+        export JACO_SERVER=https://status.staging.example.com JACO_TOKEN=$STAGING_READ_TOKEN
+        jaco status plan
       else # a pipeline in a fork gets no variables
         jaco status plan --offline --base "$CI_MERGE_REQUEST_DIFF_BASE_SHA"
       fi
