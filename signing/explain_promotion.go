@@ -81,11 +81,15 @@ func (t *Trust) describePromotion(p *Pending, name string, state unitState, now 
 func (t *Trust) listPromoters(p *Pending, vouched map[string]vouch, now time.Time) {
 	have, eligible := make(map[string]bool), make(map[string]bool)
 	for path, v := range vouched {
-		p.Need = max(p.Need, t.needed(path))
-		for _, name := range signerNames(t.validApprovals(path, v.signers)) {
+		signers := signerNames(t.validApprovals(path, v.signers))
+		p.Need = max(p.Need, t.neededWith(path, signers))
+		for _, name := range signers {
 			have[name] = true
 		}
 		for _, name := range t.approvers(path, now) {
+			eligible[name] = true
+		}
+		for _, name := range t.usableGrantedBots(path, now) {
 			eligible[name] = true
 		}
 	}

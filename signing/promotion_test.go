@@ -44,6 +44,7 @@ type promotionRepo struct {
 	staging testNode
 	tip     Hash
 	at      Position
+	rules   Rules
 }
 
 func (r *promotionRepo) policy(version int, ca, soak string) string {
@@ -62,7 +63,7 @@ rules:
 
 // newPromotionRepo returns a repository in which version 1 of shop was promoted.
 func newPromotionRepo(t *testing.T) *promotionRepo {
-	r := &promotionRepo{testRepo: newTestRepo(t), staging: newTestNode(t, stagingID, "staging")}
+	r := &promotionRepo{testRepo: newTestRepo(t), staging: newTestNode(t, stagingID, "staging"), rules: RulesSections}
 	r.tip = r.commit("", "Anchor", edits{"trust.yaml": r.policy(1, r.staging.caHash(), "30m")})
 	r.at = Position{Commit: r.tip, Anchor: true, Environments: []string{"prod"}}
 	r.push("carol", edits{shopCompose: "shop 1", shopProdImages: pinnedWeb("1"), shopStagingImages: pinnedWeb("1")})
@@ -107,7 +108,7 @@ func (r *promotionRepo) promote(by, paragraph string) Hash {
 func (r *promotionRepo) sync(tags ...Hash) *Verdict {
 	r.tb.Helper()
 	verify := func(from Position, tags []Hash) (*Verdict, string) {
-		v, err := Verify(r, from, r.tip, Options{Now: testNow, Tags: tags, Images: listedImages, Rules: RulesSections, Sections: noSections})
+		v, err := Verify(r, from, r.tip, Options{Now: testNow, Tags: tags, Images: listedImages, Rules: r.rules, Sections: noSections})
 		if err != nil || v.Refusal != nil {
 			r.tb.Fatalf("verify: %v, %+v", err, v)
 		}

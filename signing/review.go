@@ -208,7 +208,11 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		if v := vouched[path]; v.Content == now.id && v.Mode == now.mode {
 			have = trust.validApprovals(path, v.Signers)
 		}
-		r.require(trust, byRule, path, have)
+		if signers := signerNames(have); trust.neededWith(path, signers) < trust.needed(path) {
+			u.Needs = append(u.Needs, Requirement{Need: 1, Eligible: trust.usableGrantedBots(path, r.now), Have: signers, Paths: []string{path}})
+		} else {
+			r.require(trust, byRule, path, have)
+		}
 		u.Paths = append(u.Paths, path)
 		return nil
 	}

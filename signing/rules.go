@@ -24,7 +24,7 @@ const (
 	// RulesRelease6 keeps tags with a future date from displacing other tags. A revision that it accepts waits if a service
 	// would leave its data, or would become a second writer of a host path. It adds Trust.NamesInEnvironment and previews.
 	RulesRelease6
-	// RulesRelease7 is the version of release 0.7.
+	// RulesRelease7 adds Signer.Images.
 	RulesRelease7
 )
 
@@ -118,6 +118,8 @@ type procedure interface {
 // Accepting such a policy during an upgrade would make the nodes disagree.
 func (r Rules) checkPolicy(t *Trust) error {
 	switch {
+	case t.release7Field != "" && r < RulesRelease7:
+		return errNewField(t.release7Field)
 	case t.release6Field != "" && r < RulesRelease6:
 		return errNewField(t.release6Field)
 	case t.release5Field != "" && r < RulesRelease5:

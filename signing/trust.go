@@ -28,7 +28,7 @@ type Class string
 const (
 	// Person is the default class. A rule without a list of signers allows every person.
 	Person Class = "person"
-	// Bot can approve only paths whose rule lists it by name.
+	// Bot can approve only paths whose rule lists it by name, and the files of Signer.Images.
 	Bot Class = "bot"
 	// Forge can sign only clean merges, unless Signer.Proposes is set. Its signature is not an
 	// approval.
@@ -47,6 +47,8 @@ type Signer struct {
 	ValidUntil time.Time
 	// Proposes is set for a forge with "commits: propose"; see Proposal.
 	Proposes bool
+	// Images lists the deployments, such as "shop@staging", whose images.env a bot may approve alone.
+	Images []string
 }
 
 // validAt reports whether the signer may sign at that time.
@@ -124,14 +126,16 @@ type Trust struct {
 	pinned        []string // the cluster's environments; see For
 	reserved      reservations
 	rules         []rule
-	sections      map[string]*rule   // cluster_sections, by SectionPath; nil if the field is absent
-	grants        map[string][]grant // by folder
-	owners        map[string]int     // fingerprint to index in Signers
-	revoked       map[string]int     // fingerprint of a signer's key to index in Revoked
-	selfRevoked   map[string]bool    // fingerprints of keys that are revoked by their own key blocks
-	suspended     map[string]bool    // fingerprints; see WaitingPolicy.Suspended
+	sections      map[string]*rule    // cluster_sections, by SectionPath; nil if the field is absent
+	grants        map[string][]grant  // by folder
+	imageBots     map[string][]string // the bots with a grant, by the path of an images.env
+	owners        map[string]int      // fingerprint to index in Signers
+	revoked       map[string]int      // fingerprint of a signer's key to index in Revoked
+	selfRevoked   map[string]bool     // fingerprints of keys that are revoked by their own key blocks
+	suspended     map[string]bool     // fingerprints; see WaitingPolicy.Suspended
 	keyring       *Keyring
 	nearLimits    limit.Warnings
+	release7Field string // a field of the file that needs RulesRelease7, or ""
 	release6Field string // a field of the file that needs RulesRelease6, or ""
 	release5Field string // a field of the file that needs RulesRelease5, or ""
 	newField      string // a field of the file that needs RulesChanges, or ""
@@ -311,7 +315,7 @@ func (t *Trust) HasDeploymentRule() bool {
 	})
 }
 
-// mayApprove reports whether a signer's approval of the path counts.
+// mayApprove reports whether the path's rule allows the signer. It ignores image grants; see countsFor.
 func (t *Trust) mayApprove(path, signer string) bool {
 	r := t.rule(path)
 	switch {
@@ -325,7 +329,7 @@ func (t *Trust) mayApprove(path, signer string) bool {
 	return s != nil && s.Class == Person
 }
 
-// needed returns the number of approvals that the path needs.
+// needed returns the number of approvals that the path's rule needs.
 func (t *Trust) needed(path string) int {
 	if r := t.rule(path); r != nil {
 		return r.approvals
@@ -333,7 +337,7 @@ func (t *Trust) needed(path string) int {
 	return t.RootThreshold
 }
 
-// approvers returns the signers who can approve the path now, sorted.
+// approvers returns the signers who can approve the path now under its rule, sorted.
 func (t *Trust) approvers(path string, now time.Time) []string {
 	var names []string
 	for i := range t.Signers {

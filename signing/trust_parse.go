@@ -53,6 +53,7 @@ func parseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, er
 		trust: &Trust{
 			RootThreshold: 1,
 			grants:        make(map[string][]grant),
+			imageBots:     make(map[string][]string),
 			owners:        make(map[string]int),
 			revoked:       make(map[string]int),
 			selfRevoked:   make(map[string]bool),
@@ -180,6 +181,9 @@ func (r *trustReader) signer(name, n *yaml.Node) error {
 			return trustError(commits.Line, "%s: only a signer with `class: forge` can have the field \"commits\"", what)
 		}
 		s.Proposes = value == "propose"
+	}
+	if err := r.imageGrants(&s, f["images"]); err != nil {
+		return err
 	}
 	if until := f["valid_until"]; until != nil {
 		when, isDate, err := instant(until, what+": valid_until")

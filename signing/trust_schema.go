@@ -54,7 +54,8 @@ var rootSchema = yamlschema.Mapping(yamlschema.Fields{
 var signerSchema = yamlschema.Mapping(yamlschema.Fields{
 	"keys": textsSchema.About("Public keys, or paths of key files such as keys/alice.pub."),
 	"class": yamlschema.Words(Person, Bot, Forge).
-		About("The kind of signer. The default is person. A bot approves only under rules that name it, and a forge is a git host."),
+		About("The kind of signer. The default is person. A bot approves only its images and under rules that name it, and a forge is a git host."),
+	"images":      textsSchema.About("For a bot. The deployments, such as shop@staging, whose images.env it may approve alone, in addition to the rules."),
 	"valid_until": textSchema.About("The last day (2027-12-31) or the exact time until which the signer's signatures are valid."),
 	"commits": yamlschema.Words("refuse", "propose").
 		About("For a forge. With propose, its squash merges and other commits enter the history and approve nothing. The default is refuse."),
