@@ -1,6 +1,7 @@
 package forge
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -36,13 +37,11 @@ notifications:
 `
 )
 
-var never time.Time
-
 // fleet is a cluster of one node that follows a repository on Gitea. It has the deployments shop and blog.
 type fleet struct {
 	*stage.Cluster
 	t     *testing.T
-	gitea *gitea
+	gitea *stage.Gitea
 	node  stage.Member
 	tags  map[string]int // the newest image tag of each deployment
 }
@@ -57,21 +56,20 @@ func newFleet(t *testing.T) *fleet {
 		Nodes: 1, Transport: stage.HTTP, NoInit: true, Registry: true,
 		Settings: map[string]any{"secret_files": map[string]string{"statuses": writer}},
 	})
-	f := &fleet{Cluster: c, t: t, gitea: startGitea(t, c, program), node: c.Member(0), tags: map[string]int{}}
-	c.Check(os.WriteFile(reader, []byte(f.gitea.newToken("read:repository")), 0o600))
-	c.Check(os.WriteFile(writer, []byte(f.gitea.newToken("write:repository")), 0o600))
-	f.gitea.call(http.MethodPost, "/user/repos", object{"name": "fleet", "private": true, "default_branch": "main"})
-	f.gitea.call(http.MethodPost, repository+"/hooks", object{
+	f := &fleet{Cluster: c, t: t, gitea: c.StartGitea(program), node: c.Member(0), tags: map[string]int{}}
+	c.Check(os.WriteFile(reader, []byte(f.gitea.NewToken("alice", "read:repository")), 0o600))
+	c.Check(os.WriteFile(writer, []byte(f.gitea.NewToken("alice", "write:repository")), 0o600))
+	f.gitea.Call(http.MethodPost, stage.GiteaFleet+"/hooks", stage.Object{
 		"type": "gitea", "active": true, "events": []string{"push", "create"},
-		"config": object{"url": "http://" + f.node.WebhookAddress() + "/webhook", "content_type": "json", "secret": stage.WebhookSecret},
+		"config": stage.Object{"url": "http://" + f.node.WebhookAddress() + "/webhook", "content_type": "json", "secret": stage.WebhookSecret},
 	})
-	f.git("remote", "set-url", "origin", fmt.Sprintf("http://%s:%s@%s/alice/fleet.git", user, f.gitea.token, f.gitea.host))
+	f.git("remote", "set-url", "origin", f.gitea.PushURL("alice", f.gitea.Token))
 	f.Commit(map[string]string{
-		"trust.yaml": fmt.Sprintf(trustFile, 2, ""), "keys/forge.asc": string(f.gitea.call(http.MethodGet, "/signing-key.gpg", nil)),
+		"trust.yaml": fmt.Sprintf(trustFile, 2, ""), "keys/forge.asc": f.gitea.SigningKey(),
 	})
 	f.git("push", "-u", "origin", "main")
-	f.node.Jaco("bootstrap", "init", "--cluster", "stage", "--repo", "http://"+f.gitea.host+"/alice/fleet.git", "--anchor", "tip", "--token-file", reader)
-	f.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(clusterFile, f.gitea.host), stage.Path("shop"): f.next("shop"), stage.Path("blog"): f.next("blog")})
+	f.node.Jaco("bootstrap", "init", "--cluster", "stage", "--repo", f.gitea.FleetURL(), "--anchor", "tip", "--token-file", reader)
+	f.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(clusterFile, f.gitea.Host), stage.Path("shop"): f.next("shop"), stage.Path("blog"): f.next("blog")})
 	f.Push()
 	f.awaitNewest("shop")
 	return f
@@ -100,6 +98,23 @@ func (f *fleet) awaitNewest(deployment string) {
 	})
 }
 
+// awaitStatus waits until the newest status that JACO has set for shop on a commit has the given state.
+func (f *fleet) awaitStatus(commit, state string) {
+	f.t.Helper()
+	rig.Eventually(f.t, settleTime, "the commit status "+state, func(context.Context) (bool, string) {
+		data := f.gitea.Call(http.MethodGet, stage.GiteaFleet+"/commits/"+commit+"/status", nil)
+		combined := stage.Decode[struct {
+			Statuses []struct{ Context, Status string }
+		}](f.t, data)
+		for _, s := range combined.Statuses {
+			if s.Context == "jaco/stage/shop" {
+				return s.Status == state, string(data)
+			}
+		}
+		return false, string(data)
+	})
+}
+
 // propose pushes a branch with one commit, and opens a pull request. If behind is set, main then gains a commit.
 func (f *fleet) propose(branch string, key *rig.Key, files map[string]string, behind bool) (pullRequest string) {
 	f.git("switch", "-c", branch)
@@ -110,7 +125,7 @@ func (f *fleet) propose(branch string, key *rig.Key, files map[string]string, be
 		f.Commit(map[string]string{"README.md": branch})
 		f.Push()
 	}
-	return f.gitea.openPullRequest(branch)
+	return f.gitea.OpenPullRequest(branch)
 }
 
 // checkNotStalled deploys a signed change of blog on top of the branch.
@@ -137,7 +152,7 @@ func (f *fleet) run(name string, test func()) {
 	parent := f.t
 	passed := parent.Run(name, func(t *testing.T) {
 		f.In(t)
-		f.t, f.gitea.t, f.node = t, t, f.Member(0)
+		f.t, f.node = t, f.Member(0)
 		test()
 	})
 	if f.t = parent; !passed {
@@ -168,31 +183,31 @@ func TestGitea(t *testing.T) {
 			}
 			request := f.propose(branch, author, map[string]string{stage.Path("shop"): f.next("shop")}, test.style != "fast-forward-only")
 			if test.update {
-				f.gitea.call(http.MethodPost, request+"/update", nil)
+				f.gitea.Call(http.MethodPost, request+"/update", nil)
 			}
 			if test.early {
 				f.node.Obey(f.Repo, "git fetch origin && jaco audit review --head origin/"+branch+" --sign")
 			}
-			f.gitea.call(http.MethodPost, request+"/merge", object{"Do": test.style, "delete_branch_after_merge": true})
+			f.gitea.Merge(request, test.style)
 			if f.checkNotStalled(f.Alice); test.wait {
 				f.approve()
 			}
 			f.awaitNewest("shop")
-			f.gitea.awaitStatus(f.git("rev-parse", "HEAD^"), "success") // on Gitea's commit, not on the later commit of blog
+			f.awaitStatus(f.git("rev-parse", "HEAD^"), "success") // on Gitea's commit, not on the later commit of blog
 		})
 	}
 	f.run("edit in the browser", func() {
-		edited := decode[struct{ Commit struct{ SHA string } }](f.t, f.gitea.call(http.MethodPut, repository+"/contents/"+stage.Path("shop"), object{
+		edited := stage.Decode[struct{ Commit struct{ SHA string } }](f.t, f.gitea.Call(http.MethodPut, stage.GiteaFleet+"/contents/"+stage.Path("shop"), stage.Object{
 			"sha": f.git("rev-parse", "HEAD:"+stage.Path("shop")), "content": base64.StdEncoding.EncodeToString([]byte(f.next("shop"))),
 		}))
 		f.node.Eventually(settleTime, "Gitea's signed commit to be accepted", func(st *status.Status) (bool, string) {
 			return st.Sync.Accepted == edited.Commit.SHA, stage.Summary(st)
 		})
-		f.gitea.awaitStatus(edited.Commit.SHA, "pending")
+		f.awaitStatus(edited.Commit.SHA, "pending")
 		f.checkNotStalled(f.Alice)
 		f.approve()
 		f.awaitNewest("shop")
-		f.gitea.awaitStatus(edited.Commit.SHA, "success")
+		f.awaitStatus(edited.Commit.SHA, "success")
 	})
 	signers := ""
 	for i, style := range []string{"squash", "merge", "rebase"} {
@@ -200,7 +215,7 @@ func TestGitea(t *testing.T) {
 			key, version := f.NewKey("by-"+style), 3+i
 			signers += fmt.Sprintf("  %s: {keys: [%q]}\n", key.Name, strings.TrimSpace(key.Public))
 			request := f.propose(key.Name, key, map[string]string{"trust.yaml": fmt.Sprintf(trustFile, version, signers)}, true)
-			f.gitea.call(http.MethodPost, request+"/merge", object{"Do": style})
+			f.gitea.Call(http.MethodPost, request+"/merge", stage.Object{"Do": style})
 			f.checkNotStalled(f.Alice)
 			f.approve()
 			f.node.Eventually(settleTime, "the new policy", func(st *status.Status) (bool, string) {

@@ -2,7 +2,6 @@ package forge
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -58,7 +57,7 @@ func TestOverlappingPullRequests(t *testing.T) {
 	for _, style := range buttons {
 		f.run(style, func() {
 			build()
-			f.gitea.call(http.MethodPost, requests[style]+"/merge", object{"Do": style, "delete_branch_after_merge": true})
+			f.gitea.Merge(requests[style], style)
 			f.awaitBranch()
 		})
 	}

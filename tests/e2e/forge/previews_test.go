@@ -16,7 +16,7 @@ import (
 // TestPreviews takes thirty pull requests through three environments, while a change of production waits and a node is down for a while.
 func TestPreviews(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Registry: true, TrustFile: previewsPolicy})
-	s := newShop(t, c, c.RepositoryURL(), string(c.Credential()))
+	s := newShop(t, c)
 	volumes, production := s.volumes(), s.Started("shop")
 	waiting := s.CommitAs(nil, map[string]string{"deployments/shop/env/prod/notes.md": "This change waits.\n"})
 	s.Push()

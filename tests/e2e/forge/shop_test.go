@@ -45,10 +45,10 @@ type shop struct {
 }
 
 // newShop deploys the shop, and follows the section "Set up the fleet".
-func newShop(t *testing.T, c *stage.Cluster, fleetURL, token string) *shop {
+func newShop(t *testing.T, c *stage.Cluster) *shop {
 	rig.Tool(t, "jq")
-	s := &shop{Cluster: c, t: t, alice: c.NewShell(t, c.Member(0), c.Alice, c.Repo), fleet: fleetURL}
-	s.alice.Write(map[string]string{"token": token})
+	s := &shop{Cluster: c, t: t, alice: c.NewShell(t, c.Member(0), c.Alice, c.Repo), fleet: c.RepositoryURL()}
+	s.alice.Write(map[string]string{"token": string(c.Credential())})
 	rig.Must[string](t)(c.Member(0).Node.Engine.Build(t.Context(), stage.BusyBoxImage(t)))
 	s.build()
 	s.Commit(map[string]string{
@@ -79,8 +79,9 @@ func (s *shop) build(variables ...string) string {
 
 // script returns the commands of a section of the guide, for a pull request and the newest build.
 func (s *shop) script(section string, pullRequest int) string {
-	variables := fmt.Sprintf("set -e; FLEET=%s PR=%d TAG=%d RUN=%[3]d", s.fleet, pullRequest, s.builds)
-	return strings.Join(append([]string{variables}, stage.SectionCommands(s.t, guide, section)...), "\n")
+	const credentials = `export JACO_SIGNING_KEY="$(cat ~/preview-bot)" JACO_GIT_TOKEN="$(cat ~/token)"`
+	variables := fmt.Sprintf("set -e; FLEET=%s PR=%d TAG=%d ORDER=%[3]d", s.fleet, pullRequest, s.builds)
+	return strings.Join(append([]string{variables, credentials}, stage.SectionCommands(s.t, guide, section)...), "\n")
 }
 
 // preview deploys the newest build as the preview of a pull request, and returns its address.

@@ -86,15 +86,19 @@ func GuideCommands(t rig.TB, page string) []string {
 	return commandsIn(readPage(t, filepath.Join("docs", page)))
 }
 
-// SectionCommands returns the shell commands below a second-level heading. The path starts at the repository's root.
+// SectionCommands returns the shell commands below a second-level or third-level heading. The path starts at the repository's root.
 func SectionCommands(t rig.TB, path, heading string) []string {
 	t.Helper()
-	_, section, found := strings.Cut(readPage(t, path), "\n## "+heading+"\n")
-	if !found {
-		t.Fatal(path + " has no section " + heading)
+	page := readPage(t, path)
+	for _, level := range []string{"\n## ", "\n### "} {
+		if _, section, found := strings.Cut(page, level+heading+"\n"); found {
+			section, _, _ = strings.Cut(section, "\n## ")
+			section, _, _ = strings.Cut(section, level)
+			return commandsIn(section)
+		}
 	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	return commandsIn(section)
+	t.Fatal(path + " has no section " + heading)
+	return nil
 }
 
 func readPage(t rig.TB, path string) string {
