@@ -55,6 +55,7 @@ func reviewedStatus(view *verified.View, p signing.Pending) Pending {
 	if !p.Invalid && len(p.Paths)+len(p.Unsigned) > 0 && len(p.Eligible) > 0 {
 		status.Review = verified.ApproveCommand(view.DisplayName(p.Unit))
 	}
+	status.Withdrawal = NewWithdrawal(view.DisplayName(p.Unit), view.BlockingPromotions[p.Unit])
 	return status
 }
 

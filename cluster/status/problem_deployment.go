@@ -69,10 +69,11 @@ func (s *Sync) PendingOf(deployment string) *Pending {
 }
 
 func (p *Pending) steps() []Step {
-	if p.NextStep() == "" {
-		return nil
+	var steps []Step
+	if p.NextStep() != "" {
+		steps = append(steps, Step{Text: "To approve it", Command: p.NextStep()})
 	}
-	return []Step{{Text: "To approve it", Command: p.NextStep()}}
+	return append(steps, p.Withdrawal.Steps()...)
 }
 
 // healthProblem describes a rollback, a hold or failing replicas. It returns nil if the deployment is healthy, or makes

@@ -133,6 +133,8 @@ type Pending struct {
 	Invalid bool `json:"invalid,omitempty"`
 	// Patchable is set if the policy's version was not increased, which "jaco status trust --patch" fixes.
 	Patchable bool `json:"patchable,omitempty"`
+	// Withdrawal is set if unapproved image tags hold back other changes.
+	Withdrawal *Withdrawal `json:"withdrawal,omitempty"`
 }
 
 // Refusal describes a branch head that was refused.

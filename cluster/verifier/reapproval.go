@@ -110,6 +110,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		}
 		view.DeclaredEnvironments, view.Expiries, view.RootExpiresAt = trust.Environments, trust.Expiries(), trust.RootExpiresAt()
 		viewHolders(view, record, trust)
+		view.BlockingPromotions = blockingPromotions(record, trust)
 		list, err = trust.Reapprovals(v.config.Objects, outdatedPart(view, record.Position), options)
 	}
 	if err != nil {

@@ -201,3 +201,14 @@ func (v *Verifier) content(key contentKey, fresh, known map[contentKey]*compiled
 	known[key] = result
 	return result, nil
 }
+
+// blockingPromotions returns the value of View.BlockingPromotions.
+func blockingPromotions(record *Record, trust *signing.Trust) map[string][]signing.Change {
+	all := map[string][]signing.Change{}
+	for _, p := range record.Pending {
+		if promotions := trust.BlockingPromotions(record.Position, p.Unit); len(promotions) > 0 {
+			all[p.Unit] = promotions
+		}
+	}
+	return all
+}

@@ -166,11 +166,13 @@ func (m *team) sync() {
 	}
 	maps.Copy(objects, v.Computed)
 	src := objects.Over(noObjects{})
-	outdated := rig.Must[[]signing.Reapproval](m.t)(rig.Must[*signing.Trust](m.t)(v.Position.Trust(src)).Reapprovals(src, v.Position, options))
+	trust := rig.Must[*signing.Trust](m.t)(v.Position.Trust(src))
+	outdated := rig.Must[[]signing.Reapproval](m.t)(trust.Reapprovals(src, v.Position, options))
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	maps.Copy(n.computed, v.Computed)
 	n.outdated = outdated
+	n.trust = trust
 	n.at, n.tip, n.pending = v.Position, tip, v.Pending
 	if v.Unsigned != nil {
 		n.pending = append(n.pending, v.Unsigned.Pending...)
@@ -239,6 +241,7 @@ type verifyingNode struct {
 	rotates  atomic.Bool // the cluster secret is being rotated
 	mu       sync.Mutex  // guards the fields below
 	at       signing.Position
+	trust    *signing.Trust
 	computed signing.Objects
 	tip      signing.Hash
 	pending  []signing.Pending
@@ -326,6 +329,7 @@ func (n *verifyingNode) Status() *status.Status {
 		if !p.Invalid {
 			entry.Review = verified.ApproveCommand(p.Unit)
 		}
+		entry.Withdrawal = status.NewWithdrawal(st.Cluster.DisplayName(p.Unit), n.trust.BlockingPromotions(n.at, p.Unit))
 		st.Sync.Pending = append(st.Sync.Pending, entry)
 	}
 	return st

@@ -27,6 +27,7 @@ import (
 type reviewFlags struct {
 	repo, head, base, to string
 	sign, yes, rollback  bool
+	withdraw             bool
 
 	restart, retry, backup, hasExec bool
 	exec                            string
@@ -62,6 +63,9 @@ With --rollback, --restart, --retry, --backup or --exec, request that action for
 the revision that runs, and wait for its result. Without these flags, the review
 includes the one-off commands that wait for another signer. To approve such a
 command with --yes or piped input, repeat it with --exec.
+
+With --withdraw, push a commit that removes the unapproved image tags which hold
+back the deployment's other changes.
 
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
 request does not complete. It is 0 if there is nothing to approve.`,
@@ -105,6 +109,7 @@ request does not complete. It is 0 if there is nothing to approve.`,
 	cmd.Flags().BoolVar(&flags.backup, "backup", false, "review a backup of the deployment's data")
 	cmd.Flags().StringVar(&flags.exec, "exec", "", "review running this `command` once, in a new container of the service")
 	cmd.Flags().DurationVar(&flags.timeout, "timeout", 0, "with --exec, the command's time limit (default 1h)")
+	cmd.Flags().BoolVar(&flags.withdraw, "withdraw", false, "review the removal of unapproved image tags that hold back other changes")
 	cmd.Flags().StringVar(&flags.head, "head", "", "review the pull request that ends at this `commit`")
 	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
 	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
@@ -123,6 +128,10 @@ func (f *reviewFlags) check(name, service, output string) (err error) {
 		return cli.Usagef("--rollback requires a deployment, and cannot be combined with --head")
 	case f.to != "" && !f.rollback:
 		return cli.Usagef("--to requires --rollback")
+	case f.withdraw && name == "":
+		return cli.Usagef("--withdraw requires a deployment")
+	case f.withdraw && (f.request != nil || f.rollback || f.head != "" || output == "json" || output == "yaml"):
+		return cli.Usagef("--withdraw cannot be combined with another action, --head or --output")
 	case f.base != "" && f.head == "":
 		return cli.Usagef("--base requires --head")
 	case f.yes && !f.sign:
@@ -207,6 +216,8 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	switch {
 	case flags.request != nil:
 		return s.reviewRequest(ctx, client, r, flags.request)
+	case flags.withdraw:
+		return s.reviewWithdrawal(ctx, client, r)
 	case flags.rollback:
 		return s.reviewRollback(ctx, client, r, flags.to)
 	}
@@ -246,8 +257,8 @@ func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r
 	pushed, err := s.present(ctx, groups)
 	switch {
 	case len(pushed) > 0 && err == nil:
-		_, err = fmt.Fprintf(s.out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
-		return err
+		reportApprovals(ctx, client, r, pushed, s.out)
+		return nil
 	case len(pushed) > 0, len(commands) == 0, err != nil && !errors.Is(err, errNotSigned):
 		return err
 	}

@@ -152,6 +152,9 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 		if p.Review != "" && wide {
 			renderCommand(out, p.Command)
 		}
+		for _, step := range p.Withdrawal.Steps() {
+			newProblemWriter(out, wide).step(step)
+		}
 		renderIgnoredTags(out, s.IgnoredTagsOf(p.Deployment), wide)
 	}
 	for _, o := range s.Outdated {

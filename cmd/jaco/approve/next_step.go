@@ -1,0 +1,64 @@
+package approve
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+)
+
+// reportApprovals prints what to do after approval tags were pushed. It checks the branch again, because a node runs only
+// the newest content, and a change that arrived during the review therefore holds back the reviewed change.
+func reportApprovals(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag, out io.Writer) {
+	awaitHead(ctx, client)
+	st, err := client.Status(ctx)
+	if err != nil {
+		fmt.Fprintf(out, "Cannot check whether a newer change has arrived: %s\n", review.Printable(err.Error()))
+		printFollowCommand(out, r)
+		return
+	}
+	superseded := 0
+	for _, tag := range pushed {
+		newer := supersedingChange(r.status, st, tag)
+		if newer == nil {
+			continue
+		}
+		superseded++
+		fmt.Fprintf(out, "Your approval of %s starts nothing, because commit %.12s arrived during the review, and waits too.\n",
+			tag.scope, review.Printable(newer.Revision))
+		fmt.Fprintf(out, "To review it, run: %s\n", verified.ApproveCommand(tag.scope))
+	}
+	if superseded < len(pushed) {
+		printFollowCommand(out, r)
+	}
+}
+
+// supersedingChange returns the waiting change that has replaced the change which a tag approves, or nil. The two
+// statuses are from before and after the review.
+func supersedingChange(before, after *status.Status, tag reviewTag) *status.Pending {
+	unit, _ := cli.DeploymentIn(before.Cluster.Environments, tag.scope) // the scope was derived from a unit of this cluster
+	at := slices.IndexFunc(before.Sync.Pending, func(p status.Pending) bool {
+		return p.Deployment == unit && p.Revision == tag.commit.String()
+	})
+	newer := after.Sync.PendingOf(unit)
+	if at < 0 || newer == nil {
+		return nil
+	}
+	reviewed := &before.Sync.Pending[at]
+	wasApproved := newer.Base != reviewed.Base
+	if wasApproved || newer.Revision == reviewed.Revision {
+		return nil
+	}
+	return newer
+}
+
+func printFollowCommand(out io.Writer, r *clusterReviewer) {
+	fmt.Fprintf(out, "To follow the result, run: %s --wait\n", strings.TrimSpace("jaco status "+r.deploymentName()))
+}
