@@ -29,7 +29,7 @@ var ErrRefused = errors.New("push refused")
 func (m *Mirror) Push(ctx context.Context, from, to signing.Hash, objects []signing.Object) error {
 	m.fetching.Lock()
 	defer m.fetching.Unlock()
-	err := m.push(ctx, from, to, objects)
+	err := m.push(ctx, "refs/heads/"+m.config.Repository.Branch, from, to, objects)
 	if errors.Is(err, ErrRefused) {
 		// Servers report a concurrent push in many different ways, so check the head.
 		if head, listErr := m.listHead(ctx); listErr == nil && head != from {
@@ -42,7 +42,22 @@ func (m *Mirror) Push(ctx context.Context, from, to signing.Hash, objects []sign
 	return nil
 }
 
-func (m *Mirror) push(ctx context.Context, from, to signing.Hash, objects []signing.Object) error {
+// PushTag creates a tag for an object that the server has. It is for bots; nodes never call it.
+func (m *Mirror) PushTag(ctx context.Context, name string, tag signing.Object) error {
+	m.fetching.Lock()
+	defer m.fetching.Unlock()
+	id, err := signing.HashObject(tag)
+	if err == nil {
+		err = m.push(ctx, tagRefs+name, signing.Hash{}, id, []signing.Object{tag})
+	}
+	if err != nil {
+		return fmt.Errorf("push the tag %s to %s: %w", name, m.config.Repository.URL, err)
+	}
+	return nil
+}
+
+// push updates the branch, or creates another ref if "from" is zero.
+func (m *Mirror) push(ctx context.Context, ref string, from, to signing.Hash, objects []signing.Object) error {
 	var remote dialer = localDialer{m.config.Repository.URL}
 	if m.remote != nil {
 		remote = m.remote
@@ -60,10 +75,10 @@ func (m *Mirror) push(ctx context.Context, from, to signing.Hash, objects []sign
 	if err != nil {
 		return err
 	}
-	if head != from {
+	if !from.IsZero() && head != from {
 		return ErrMoved
 	}
-	request, err := pushRequest(refs.capabilities, "refs/heads/"+m.config.Repository.Branch, from, to, objects)
+	request, err := pushRequest(refs.capabilities, ref, from, to, objects)
 	if err != nil {
 		return err
 	}

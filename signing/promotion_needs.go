@@ -133,6 +133,9 @@ func (t *Trust) addRequirement(list []VerifiedIn, path string) []VerifiedIn {
 	return list
 }
 
+// NeedsReceipt reports whether the rule for a path has verified_in. The policy must be scoped to an environment; see In.
+func (t *Trust) NeedsReceipt(path string) bool { return len(t.addRequirement(nil, path)) > 0 }
+
 // hasVerifiedIn reports whether a rule that applies in the policy's environment has verified_in.
 func (t *Trust) hasVerifiedIn() bool {
 	return slices.ContainsFunc(t.rules, func(r rule) bool {

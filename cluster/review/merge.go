@@ -41,6 +41,8 @@ type PullRequest struct {
 	Conflicts bool
 	// Direct is set if the author will push the commits without a forge.
 	Direct bool
+	// CommitKey is set if a signer will push Tree as one commit on top of the branch. It is the fingerprint of their key.
+	CommitKey string
 	// Stack is set if the pull request builds on another pull request.
 	Stack *Stack
 }
@@ -81,6 +83,10 @@ type merge struct {
 func (p *PullRequest) merges(src signing.Source, trust *signing.Trust, now time.Time) (merges []merge) {
 	add := func(style MergeStyle, key string) {
 		merges = append(merges, merge{style, &signing.PlannedMerge{Head: p.Head, Tree: p.Tree, Squash: style == Squash, Key: key}})
+	}
+	if p.CommitKey != "" {
+		add(Squash, p.CommitKey)
+		return merges
 	}
 	var proposer, forge string
 	for _, s := range trust.Signers {

@@ -5,23 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/mail"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/pin"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/gitsync/images"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -37,11 +29,12 @@ type imagesFlags struct {
 
 	environment   string
 	set           []string
-	order         uint64
+	order         string
 	promote       []string
 	revision      string
 	printRevision bool
 	downgrade     bool
+	ifAllowed     bool
 
 	preview previewFlags
 	output  string
@@ -60,16 +53,19 @@ func newImages(global *cli.Flags) *cobra.Command {
 		Short: "Pin images, or update, set or promote their tags in signed commits",
 		Long: `Check the registries for newer images of the services that have x-jaco-update.
 For each deployment with updates, change its images.env and push one commit,
-signed with --signing-key.
+signed with --signing-key or the key in $JACO_SIGNING_KEY. The git token comes
+from --token-file or $JACO_GIT_TOKEN.
 
-The command runs once, and needs neither a cluster nor root. It uses the
+The command runs once, and needs neither a cluster nor root. With $JACO_SERVER
+and $JACO_TOKEN, it asks the cluster what is approved and running. It uses the
 registry credentials of "docker login". If an image cannot be checked, the
 others are still updated, and the exit code is 1.
 
 With --set, write the tags of one build to services that have
 x-jaco-update: {tag: set}. With --promote, copy the tags of one environment to
 another. Both make one commit. A variable that has a newer build is skipped,
-and the exit code is still 0.
+and the exit code is still 0. To promote with your own key, use
+"jaco audit review --promote-from".
 
 With --preview, --set opens or updates a pull request's preview in a free preview
 environment, and --close ends it. Every run also closes the previews that have
@@ -99,7 +95,7 @@ the image that its tag points to now, and no cluster is needed.`,
 			if err != nil {
 				return err
 			}
-			report, err := flags.run(cmd.Context(), flags.preview.afterExpiry(action, cmd.ErrOrStderr()))
+			report, err := flags.run(cmd.Context(), global, flags.preview.afterExpiry(action, cmd.ErrOrStderr()), cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
@@ -109,11 +105,13 @@ the image that its tag points to now, and no cluster is needed.`,
 			if !flags.printRevision {
 				return flags.print(cmd.OutOrStdout(), report)
 			}
-			fmt.Fprintln(cmd.OutOrStdout(), report.Revision)
+			if !report.Revision.IsZero() {
+				fmt.Fprintln(cmd.OutOrStdout(), report.Revision)
+			}
 			return flags.print(cmd.ErrOrStderr(), report)
 		},
 	}
-	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository (HTTPS, SSH or absolute path); with --pin, your clone")
+	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository (HTTPS, SSH or path); with --pin, your clone")
 	cmd.Flags().StringVar(&flags.pin, "pin", "", "add digests in your clone, for `DEPLOYMENT[/SERVICE]`")
 	cmd.Flags().BoolVar(&flags.newest, "newest", false, "with --pin, use the images that the tags point to now")
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` that the cluster follows")
@@ -121,11 +119,12 @@ the image that its tag points to now, and no cluster is needed.`,
 	cmd.Flags().StringVar(&flags.author, "author", "jaco images <jaco@localhost>", "commit `author`")
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "list the changes without committing")
 	cmd.Flags().StringVar(&flags.environment, "environment", "", "check for newer images only in the environment with this `name`")
-	cmd.Flags().StringArrayVar(&flags.set, "set", nil, "set a tag, as `DEPLOYMENT[@ENV]/VARIABLE=TAG` (repeatable)")
-	cmd.Flags().Uint64Var(&flags.order, "order", 0, "with --set, a `number` that increases with each build")
+	cmd.Flags().StringArrayVar(&flags.set, "set", nil, "set a tag, as `DEPLOYMENT[@ENV]/VARIABLE=TAG`; more variables may follow after commas (repeatable)")
+	cmd.Flags().StringVar(&flags.order, "order", "", "with --set or --close, the `time` of the pipeline's event, or a number that increases with each build")
 	cmd.Flags().StringArrayVar(&flags.promote, "promote", nil, "copy tags between environments, as `DEPLOYMENT/FROM:TO` (repeatable)")
 	cmd.Flags().StringVar(&flags.revision, "revision", "", "with --promote, copy the tags of this `commit` instead of the branch head")
 	cmd.Flags().BoolVar(&flags.downgrade, "allow-downgrade", false, "with --promote, also copy tags with a lower version")
+	cmd.Flags().BoolVar(&flags.ifAllowed, "if-allowed", false, "with --promote, push nothing and print no revision unless the bot's signature is enough")
 	cmd.Flags().BoolVar(&flags.printRevision, "print-revision", false, "with --set or --promote, print only the commit's hash to stdout")
 	cmd.Flags().StringVarP(&flags.output, "output", "o", "table", "with --preview, the output `format`: table, json or yaml")
 	flags.preview.addTo(cmd)
@@ -135,7 +134,7 @@ the image that its tag points to now, and no cluster is needed.`,
 
 // runPin implements --pin.
 func (f *imagesFlags) runPin(cmd *cobra.Command, global *cli.Flags) error {
-	for _, name := range []string{"set", "promote", "order", "revision", "environment", "allow-downgrade", "print-revision", "signing-key", "preview", "close"} {
+	for _, name := range []string{"set", "promote", "order", "revision", "environment", "allow-downgrade", "if-allowed", "print-revision", "signing-key", "preview", "close"} {
 		if cmd.Flags().Changed(name) {
 			return cli.Usagef("--pin cannot be combined with --%s", name)
 		}
@@ -161,8 +160,8 @@ func (f *imagesFlags) check() error {
 		return cli.Usagef("--newest requires --pin")
 	case f.repo == "":
 		return cli.Usagef("--repo is required")
-	case f.signingKey == "" && !f.dryRun:
-		return cli.Usagef("--signing-key is required, unless --dry-run is set")
+	case f.signingKey == "" && os.Getenv(envSigningKey) == "" && !f.dryRun:
+		return cli.Usagef("--signing-key is required, unless %s has the key or --dry-run is set", envSigningKey)
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return errTwoCredentials
 	case len(f.set) > 0 && len(f.promote) > 0:
@@ -171,6 +170,8 @@ func (f *imagesFlags) check() error {
 		return cli.Usagef("--revision requires --promote")
 	case f.downgrade && len(f.promote) == 0:
 		return cli.Usagef("--allow-downgrade requires --promote")
+	case f.ifAllowed && len(f.promote) == 0:
+		return cli.Usagef("--if-allowed requires --promote")
 	case f.printRevision && f.polls():
 		return cli.Usagef("--print-revision requires --set or --promote")
 	case f.printRevision && f.dryRun:
@@ -188,39 +189,44 @@ func (f *imagesFlags) polls() bool { return len(f.set)+len(f.promote) == 0 && !f
 
 // action parses the flags that select the work.
 func (f *imagesFlags) action(hasOrder bool) (imagesAction, error) {
+	order, err := images.ParseBuildOrder(f.order)
 	switch {
+	case hasOrder && err != nil:
+		return nil, cli.Usagef("invalid --order %q: %v", f.order, err)
 	case hasOrder && len(f.set) == 0 && f.preview.close == "":
 		return nil, cli.Usagef("--order requires --set or --close")
 	case f.preview.close != "" && !hasOrder:
 		return nil, cli.Usagef("--close requires --order")
 	case f.preview.close != "":
-		return f.preview.closeAction(f.order), nil
+		return f.preview.closeAction(order), nil
 	case len(f.set) > 0 && !hasOrder:
-		return nil, cli.WithHint(cli.Usagef("--set requires --order"), "Pass a number that increases with each build, such as $GITHUB_RUN_NUMBER or $CI_PIPELINE_IID.")
+		return nil, cli.WithHint(cli.Usagef("--set requires --order"), "Pass the time of the pipeline's event, such as $CI_PIPELINE_CREATED_AT, or a number that increases with each build.")
 	case len(f.set) > 0:
-		return f.setAction()
+		return f.setAction(order)
 	case len(f.promote) > 0:
 		return f.promoteAction()
 	}
 	return func(ctx context.Context, u *images.Updater) (*images.Report, error) { return u.Run(ctx) }, nil
 }
 
-func (f *imagesFlags) setAction() (imagesAction, error) {
+func (f *imagesFlags) setAction(order uint64) (imagesAction, error) {
 	var all []images.Assignment
 	for _, text := range f.set {
-		a, err := images.ParseAssignment(text)
+		some, err := images.ParseAssignments(text)
 		if err != nil {
 			return nil, cli.Usagef("invalid --set %q: %v", text, err)
 		}
-		if slices.ContainsFunc(all, func(b images.Assignment) bool { return a.Target == b.Target && a.Variable == b.Variable }) {
-			return nil, cli.Usagef("--set names %s/%s twice", a.Target, a.Variable)
+		for _, a := range some {
+			if slices.ContainsFunc(all, func(b images.Assignment) bool { return a.Target == b.Target && a.Variable == b.Variable }) {
+				return nil, cli.Usagef("--set names %s/%s twice", a.Target, a.Variable)
+			}
+			all = append(all, a)
 		}
-		all = append(all, a)
 	}
 	if f.preview.isSet {
-		return f.preview.setAction(all, f.order)
+		return f.preview.setAction(all, order)
 	}
-	return func(ctx context.Context, u *images.Updater) (*images.Report, error) { return u.Set(ctx, all, f.order) }, nil
+	return func(ctx context.Context, u *images.Updater) (*images.Report, error) { return u.Set(ctx, all, order) }, nil
 }
 
 func (f *imagesFlags) promoteAction() (imagesAction, error) {
@@ -245,120 +251,4 @@ func (f *imagesFlags) promoteAction() (imagesAction, error) {
 	return func(ctx context.Context, u *images.Updater) (*images.Report, error) {
 		return u.Promote(ctx, all, revision)
 	}, nil
-}
-
-// botLimitFactor raises the limits of a fetch. Unlike a node, the bot reads the history back to a
-// file's last change, however old, and each of its own commits adds five to seven objects.
-const botLimitFactor = 20
-
-// run performs the action on a temporary mirror of the repository.
-func (f *imagesFlags) run(ctx context.Context, action imagesAction) (report *images.Report, err error) {
-	updater := images.Updater{Branch: f.branch, Now: time.Now, DryRun: f.dryRun, Environment: f.environment, AllowDowngrade: f.downgrade}
-	updater.Backoff.Min, updater.Backoff.Max = 200*time.Millisecond, 3*time.Second
-	author, err := mail.ParseAddress(f.author)
-	if err != nil || strings.ContainsAny(author.Name+author.Address, "<>\r\n\x00") || author.Name == "" {
-		return nil, cli.Usagef("invalid --author %q: must be \"NAME <EMAIL>\"", f.author)
-	}
-	updater.Author.Name, updater.Author.Email = author.Name, author.Address
-	if f.signingKey != "" {
-		key, err := os.ReadFile(f.signingKey)
-		if err == nil {
-			err = updater.Author.SetKey(key)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("--signing-key: %w", err)
-		}
-	}
-	config := gitsync.DefaultConfig()
-	config.Partial = true
-	config.Limits.Objects *= botLimitFactor
-	config.Limits.Commits *= botLimitFactor
-	config.Repository.URL, config.Repository.Branch = f.repo, f.branch
-	credentials := &config.Repository.Credentials
-	if credentials.SSHKey, credentials.Token, credentials.KnownHosts, err = f.access.read(); err != nil {
-		return nil, err
-	}
-	directory, err := os.MkdirTemp("", "jaco-images-")
-	if err != nil {
-		return nil, fmt.Errorf("create a temporary directory: %w", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	config.Directory = filepath.Join(directory, "mirror")
-	repository, err := gitsync.OpenMirror(config)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, repository.Close()) }()
-	updater.Repository = repository.History(ctx)
-	if updater.Registry, err = images.NewRegistry(); err != nil {
-		return nil, err
-	}
-	return action(ctx, &updater)
-}
-
-// print prints the report. It returns an error that lists the images that could not be checked.
-func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
-	if len(report.Changes) > 0 {
-		t := terminal.NewTable(out, "DEPLOYMENT", "IMAGE", "FROM", "TO")
-		for _, c := range report.Changes {
-			t.Add(terminal.Cell{Text: c.Deployment}, terminal.Cell{Text: c.Image}, terminal.Cell{Text: shortTag(c.From)}, terminal.Cell{Text: shortTag(c.To)})
-		}
-		if err := t.Flush(); err != nil {
-			return err
-		}
-	}
-	for _, s := range report.Superseded {
-		if s.LowerVersion != "" {
-			fmt.Fprintf(out, "Superseded: %s/%s keeps %s, which is newer than %s. To go back, add --allow-downgrade.\n", s.Deployment, s.Variable, s.Tag, s.LowerVersion)
-			continue
-		}
-		fmt.Fprintf(out, "Superseded: %s/%s keeps %s from build %d, which is newer than build %d.\n", s.Deployment, s.Variable, s.Tag, s.NewerOrder, s.Order)
-	}
-	switch {
-	case len(report.Changes) == 0 && f.polls():
-		fmt.Fprintln(out, "No newer images found.")
-	case f.dryRun:
-		fmt.Fprintln(out, "Dry run: nothing was pushed.")
-	case len(report.Commits) == 0 && report.Preview == nil:
-		fmt.Fprintf(out, "Nothing to push: the tags were last changed in %s.\n", report.Revision.Short())
-	}
-	if n := report.Untracked; n > 0 {
-		fmt.Fprintf(out, "Skipped %d %s without x-jaco-update.\n", n, cluster.OneOrMany(n, "image", "images"))
-	}
-	for _, commit := range report.Commits {
-		fmt.Fprintf(out, "Pushed %s to %s\n", commit.Short(), f.branch)
-	}
-	if report.Preview != nil {
-		fmt.Fprintln(out, f.preview.describe(report.Preview))
-	}
-	for _, waiting := range report.Waiting {
-		fmt.Fprintf(out, "%s\n  Run `jaco status sync` to see the approval command.\n", waiting)
-	}
-	if report.Doubt != "" {
-		fmt.Fprintln(out, "Warning:", report.Doubt)
-	}
-	if len(report.Problems) == 0 {
-		return nil
-	}
-	var text strings.Builder
-	for _, p := range report.Problems {
-		fmt.Fprintf(&text, "\n  %s", p.Deployment)
-		if p.Image != "" {
-			fmt.Fprintf(&text, ": %s", p.Image)
-		}
-		fmt.Fprintf(&text, ": %s", strings.ReplaceAll(p.Err.Error(), "\n", "\n    "))
-	}
-	return fmt.Errorf("could not check for newer images:%s", text.String())
-}
-
-// shortTag abbreviates the digest in an image tag. It returns "-" for an empty value.
-func shortTag(value string) string {
-	tag, digest, found := strings.Cut(value, "@sha256:")
-	switch {
-	case value == "":
-		return "-"
-	case !found:
-		return value
-	}
-	return tag + "@" + digest[:min(len(digest), 12)]
 }

@@ -79,7 +79,7 @@ func (f *previewFlags) afterExpiry(action imagesAction, out io.Writer) imagesAct
 }
 
 // describe returns a line about the result of --preview.
-func (f *previewFlags) describe(p *images.Preview) string {
+func (f *previewFlags) describe(p *images.Preview, waits bool) string {
 	switch isClosing := f.close != ""; {
 	case p.State == images.PreviewOpen && isClosing:
 		return fmt.Sprintf("Superseded: preview %d stays in %s, because a later build has updated it.", p.PullRequest, p.Target)
@@ -89,6 +89,8 @@ func (f *previewFlags) describe(p *images.Preview) string {
 		return fmt.Sprintf("Superseded: preview %d was closed after this build started. To open it again, start a new build.", p.PullRequest)
 	case p.Target.Environment == "":
 		return fmt.Sprintf("Preview %d is closed.", p.PullRequest)
+	case waits:
+		return fmt.Sprintf("Preview %d keeps running in %s until the waiting change is approved.", p.PullRequest, p.Target)
 	}
 	return fmt.Sprintf("Preview %d is closed, and %s is free.", p.PullRequest, p.Target)
 }

@@ -50,17 +50,17 @@ func TestExamplePipelines(t *testing.T) {
 	check(t, os.WriteFile(reader, []byte(token.Text()), 0o600))
 	t.Setenv("JACO_SERVER", "https://127.0.0.1:1")
 	t.Setenv("JACO_TOKEN", token.Text())
+	t.Setenv(envSigningKey, "a key")
 	variables := []string{
-		"dir=" + dir, "FLEET=" + dir, "FLEET_TOKEN=" + reader, "CI_KEY=" + reader, "rev=" + commitA, "REVISION=" + commitA,
-		"STAGING=https://127.0.0.1:1", "PROD=https://127.0.0.1:1", "STAGING_READ_TOKEN=" + reader, "PROD_READ_TOKEN=" + reader,
-		"GITHUB_SHA=" + commitB, "GITHUB_RUN_NUMBER=1", "DIGEST=sha256:" + strings.Repeat("0", 64), "CI_COMMIT_SHORT_SHA=b2b2b2b2", "CI_PIPELINE_IID=1",
-		"PR=7", "CI_MERGE_REQUEST_IID=7", "order=1", "deployment=shop@pr1", "PREVIEW_KEY=" + reader, "RELEASE_KEY=" + reader, "READ_TOKEN=" + reader,
+		"FLEET=" + dir, "CI_KEY=" + reader, "PREVIEW_KEY=" + reader, "RELEASE_KEY=" + reader,
+		"rev=" + commitA, "REVISION=" + commitA, "PR=7", "CI_MERGE_REQUEST_IID=7",
+		"DEPLOYMENT=shop", "TAGS=WEB_TAG=1,API_TAG=2", "ORDER=2027-01-02T15:04:05Z", "now=1798902245", "preview=shop@pr1", "SOAK=30m",
 		"BASE=" + commitA, "CI_MERGE_REQUEST_DIFF_BASE_SHA=" + commitA,
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel() // no command gets as far as a connection
 	for file, want := range map[string]int{
-		"github/plan.yaml": 2, "github/deploy.yaml": 6, "github/pipeline.yaml": 6, "gitlab/plan.yaml": 2, "gitlab/deploy.yaml": 6, "gitlab/pipeline.yaml": 6,
+		"github/plan.yaml": 2, "github/deploy.yaml": 5, "github/pipeline.yaml": 7, "gitlab/plan.yaml": 2, "gitlab/deploy.yaml": 5, "gitlab/pipeline.yaml": 7,
 	} {
 		data, err := os.ReadFile(filepath.Join(pipelines, file))
 		check(t, err)

@@ -248,7 +248,10 @@ type verifyingNode struct {
 	outdated []signing.Reapproval
 	actions  map[string][]status.Action // by deployment
 	rollback *status.Deployment         // if set, the status of shop
-	services []status.Service           // of every deployment
+
+	runsApproved bool              // each deployment reports that it runs its approved revision
+	held         map[string]string // the revisions to which deployments were rolled back
+	services     []status.Service  // of every deployment
 }
 
 func (n *verifyingNode) Position() rpc.Position {
@@ -311,6 +314,12 @@ func (n *verifyingNode) Status() *status.Status {
 	}
 	for name, u := range n.at.Units {
 		d := status.Deployment{Name: name, Environment: u.Environment, Actions: n.actions[name], Services: n.services}
+		if n.runsApproved {
+			d.Revision, d.Sync, d.Health = u.Revision.String(), status.AxisSynced, status.HealthHealthy
+		}
+		if revision, isHeld := n.held[name]; isHeld {
+			d.Revision, d.Sync = revision, status.AxisHeld
+		}
 		if name == "shop" && n.rollback != nil {
 			d = *n.rollback
 		}

@@ -113,8 +113,16 @@ func TestPromoteNeedsApprovedSource(t *testing.T) {
 		"orphan merge": func(f *fleet, bob *rig.Key) { f.pushOrphanMerge(bob, unapproved) },
 		"image name":   func(f *fleet, bob *rig.Key) { f.setUnderNameOfBob(bob, "shop@staging/WEB=b", stagingImages) },
 		"bot on top": func(f *fleet, bob *rig.Key) {
-			f.push(bob, unapproved)
+			f.push(f.alice, map[string]string{shopCompose: twoServices})
+			f.push(bob, map[string]string{stagingImages: "WEB=a\nAPI=chosen-by-bob\n"})
 			f.mustSet(2, "shop@staging/WEB=b")
+		},
+		"polling bot on top": func(f *fleet, bob *rig.Key) {
+			f.push(f.alice, map[string]string{shopCompose: service("web:${WEB}", "digest")})
+			f.push(bob, unapproved)
+			u := f.updater(tagged{})
+			u.Environment = "staging"
+			rig.Must[*Report](f.t)(u.Run(f.t.Context()))
 		},
 		"unapproved policy": func(f *fleet, bob *rig.Key) {
 			own := strings.NewReplacer("version: 2", "version: 3", "[alice", "[bob, alice").Replace(f.run("show", "HEAD:trust.yaml"))
@@ -132,11 +140,8 @@ func TestPromoteNeedsApprovedSource(t *testing.T) {
 			f.push(f.alice, map[string]string{shopCompose: service("web:${WEB}", "set"), stagingImages: "WEB=a\n", prodImages: "WEB=old\n"})
 			push(f, bob)
 			_, err := f.promote()
-			if err == nil || !strings.Contains(err.Error(), "is not approved") {
+			if err == nil || !strings.Contains(err.Error(), "does not show an approval") {
 				t.Fatalf("error %v, want a refusal", err)
-			}
-			if want := "to approve it, run: jaco audit review shop@staging --sign"; !strings.HasSuffix(err.Error(), want) {
-				t.Errorf("error %v, want a command that shows the change: %s", err, want)
 			}
 			f.runAsAlice("git tag -s -m Approve approve/shop@staging/1 HEAD && git push origin approve/shop@staging/1")
 			if report := rig.Must[*Report](t)(f.promote()); len(report.Commits) != 1 {
@@ -169,7 +174,7 @@ func TestPromoteAfterUnsignedChange(t *testing.T) {
 		f.push(f.alice, map[string]string{shopCompose: twoServices, stagingImages: "WEB=a\n", prodImages: "WEB=old\n"})
 		rig.Must[string](t)(f.clone.CommitFiles(t.Context(), map[string]string{stagingImages: "WEB=b\n"}, rig.CommitOptions{Message: "Unsigned"}))
 		f.must(f.clone.Push(t.Context()))
-		f.wantRefused("is not approved", f.promote)
+		f.wantRefused("does not show an approval", f.promote)
 	}
 }
 
@@ -186,7 +191,7 @@ func TestPromoteInLongHistory(t *testing.T) {
 		rig.Must[*signing.Commit](t)(builder.commit(&u.Author, map[string]string{"notes": fmt.Sprint(i)}, "Note\n", time.Now()))
 	}
 	f.must(u.Repository.Push(t.Context(), head, builder.head, builder.objects))
-	f.wantRefused("is not approved", f.promote)
+	f.wantRefused("does not show an approval", f.promote)
 	f.approve("approve/shop@staging/1", unapproved)
 	rig.Must[*Report](t)(f.promote())
 	f.wantFile(prodImages, "WEB=b")
@@ -213,7 +218,7 @@ func promoteAfterSignerExpired(t *testing.T, trust string) {
 	f.wantFile(prodImages, "# order WEB 1", "WEB="+pinned("web", "b"))
 
 	f.push(bob, map[string]string{stagingImages: "WEB=chosen-by-bob\n"})
-	f.wantRefused("is not approved", func() (*Report, error) {
+	f.wantRefused("does not show an approval", func() (*Report, error) {
 		return u.Promote(t.Context(), []Promotion{{"shop", "staging", "prod"}}, signing.Hash{})
 	})
 }

@@ -36,6 +36,27 @@ func (a *Author) SetKey(private []byte) error {
 	return nil
 }
 
+// identity returns the author's line of a commit or a tag, without its keyword.
+func (a *Author) identity(now time.Time) string {
+	return fmt.Sprintf("%s <%s> %d +0000", a.Name, a.Email, now.Unix())
+}
+
+// sign returns the lines of the armored signature of a git object.
+func (a *Author) sign(payload string) ([]string, error) {
+	signature, err := sshsig.Sign(strings.NewReader(payload), a.key, sshsig.HashSHA512, "git")
+	if err != nil {
+		return nil, fmt.Errorf("sign: %w", err)
+	}
+	return armor(signature), nil
+}
+
+// signTag returns a signed tag for a commit. The message must end with a newline.
+func (a *Author) signTag(name string, commit signing.Hash, message string, now time.Time) (signing.Object, error) {
+	payload := fmt.Sprintf("object %s\ntype commit\ntag %s\ntagger %s\n\n%s", commit, name, a.identity(now), message)
+	signature, err := a.sign(payload)
+	return signing.Object{Type: signing.TagObject, Data: []byte(payload + strings.Join(signature, "\n") + "\n")}, err
+}
+
 // commitBuilder creates commits in memory on top of a branch head. It is a signing.Source for both
 // the new and the existing objects.
 type commitBuilder struct {
@@ -86,13 +107,12 @@ func (c *commitBuilder) commit(a *Author, files map[string]string, message strin
 			return nil, fmt.Errorf("write %s: %w", path, err)
 		}
 	}
-	who := fmt.Sprintf("%s <%s> %d +0000", a.Name, a.Email, now.Unix())
-	headers := fmt.Sprintf("tree %s\nparent %s\nauthor %s\ncommitter %s\n", tree, c.head, who, who)
-	signature, err := sshsig.Sign(strings.NewReader(headers+"\n"+message), a.key, sshsig.HashSHA512, "git")
+	headers := fmt.Sprintf("tree %s\nparent %s\nauthor %s\ncommitter %[3]s\n", tree, c.head, a.identity(now))
+	signature, err := a.sign(headers + "\n" + message)
 	if err != nil {
-		return nil, fmt.Errorf("sign: %w", err)
+		return nil, err
 	}
-	headers += "gpgsig " + strings.Join(armor(signature), "\n ") + "\n"
+	headers += "gpgsig " + strings.Join(signature, "\n ") + "\n"
 	if c.head, err = c.add(signing.CommitObject, []byte(headers+"\n"+message)); err != nil {
 		return nil, err
 	}

@@ -2,11 +2,9 @@ package images
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // edit collects the changes to one target's file.
@@ -16,6 +14,7 @@ type edit struct {
 	base     string            // the content to which the tags are added; it differs from before only for a preview
 	recorded map[string]uint64 // the order numbers in base, by variable
 	subject  string            // replaces the default subject of the commit, unless it is ""
+	isPolled bool              // the new tags depend on the old tags, which may be unapproved
 
 	tags       map[string]string // new values, by variable
 	orders     map[string]uint64 // new order numbers, by variable
@@ -86,13 +85,10 @@ func (u *Updater) signer(head *snapshot) (string, error) {
 }
 
 // commit adds one commit with the edits to the builder and to the report.
-func (u *Updater) commit(builder *commitBuilder, head *snapshot, edits []*edit, verb, signer string, report *Report) error {
+func (u *Updater) commit(builder *commitBuilder, edits []*edit, verb string, report *Report) error {
 	files := map[string]string{}
 	for _, e := range edits {
 		files[e.target.file()] = e.text()
-		if missing, others := u.missingApprovals(head, e.target, signer); missing > 0 {
-			report.Waiting = append(report.Waiting, fmt.Sprintf("%s waits for approval by %d of: %s", e.target, missing, strings.Join(others, ", ")))
-		}
 	}
 	commit, err := builder.commit(&u.Author, files, commitMessage(edits, verb, u.Branch), u.Now())
 	if err != nil {
@@ -100,13 +96,6 @@ func (u *Updater) commit(builder *commitBuilder, head *snapshot, edits []*edit, 
 	}
 	report.Commits, report.Revision = append(report.Commits, commit.ID), commit.ID
 	return nil
-}
-
-// missingApprovals returns how many approvals a change of a target's file needs besides the signer's, and who may give them.
-func (u *Updater) missingApprovals(head *snapshot, t Target, signer string) (missing int, others []string) {
-	needs := head.trust.In(t.Environment).AlsoApproves(t.file(), t.file(), signing.Unit{}, u.Now())
-	others = slices.DeleteFunc(slices.Clone(needs.Eligible), func(name string) bool { return name == signer })
-	return needs.Need - (len(needs.Eligible) - len(others)), others
 }
 
 // commitMessage returns the message for a commit. It includes the Deploy-Target trailer that

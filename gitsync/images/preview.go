@@ -211,17 +211,20 @@ func (u *Updater) ExpirePreviews(ctx context.Context, ttl time.Duration) (expire
 	return expired, err
 }
 
-// mayExpire reports whether the bot may close a preview unasked. The environment must be approved, or anyone could mark staging as a
+// mayExpire reports whether the bot may close a preview unasked. The preview must be approved, or anyone could mark staging as a
 // preview. The bot's signature must be enough, or its commit would block the environment. A dry run without a key assumes that it is.
 func (u *Updater) mayExpire(head *snapshot, t Target) bool {
-	check := promotionCheck{repository: u.Repository, options: u.branchAt(head.commit.ID).Options(), source: head.commit, target: t}
-	if check.run() != nil {
-		return false
+	if u.Author.key != nil {
+		if signer, err := u.signer(head); err != nil || !u.mayDeploy(head, t, signer) {
+			return false
+		}
 	}
-	if u.Author.key == nil {
-		return true
+	err := u.checkApproved(head, t)
+	if c := head.cluster; err == nil && c.unit(t) != "" && c.Status.Sync.PendingOf(c.unit(t)) != nil {
+		err = fmt.Errorf("a change waits: %s", waitReason(c, t))
 	}
-	signer, err := u.signer(head)
-	missing, _ := u.missingApprovals(head, t, signer)
-	return err == nil && missing <= 0
+	if err != nil {
+		u.warnf("the expired preview in %s stays open: %v", t, err)
+	}
+	return err == nil
 }

@@ -153,7 +153,7 @@ func TestPreviewBotCannotMisleadOtherRuns(t *testing.T) {
 
 	f = newPreviewFleet(t)
 	f.push(f.alice, map[string]string{"deployments/shop/env/pr3/jaco.yaml": "routes: []\n", "deployments/shop/env/pr3/images.env": "WEB=2\n"})
-	f.push(f.bot, map[string]string{"deployments/shop/env/pr3/jaco.yaml": "preview: true\n", "deployments/shop/env/pr3/images.env": "WEB=2\nJACO_PREVIEW=7-7\n"})
+	f.push(f.withBob(""), map[string]string{"deployments/shop/env/pr3/jaco.yaml": "preview: true\n", "deployments/shop/env/pr3/images.env": "WEB=2\nJACO_PREVIEW=7-7\n"})
 	if expired := rig.Must[[]Preview](t)(f.at(12).ExpirePreviews(t.Context(), time.Hour)); len(expired) > 0 {
 		t.Errorf("the bot has believed an unapproved `preview: true`: %+v", expired)
 	}

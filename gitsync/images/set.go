@@ -19,16 +19,22 @@ type Assignment struct {
 	Tag      string // TAG or TAG@DIGEST
 }
 
-// ParseAssignment parses DEPLOYMENT[@ENVIRONMENT]/VARIABLE=TAG.
-func ParseAssignment(text string) (Assignment, error) {
-	name, tag, assigned := strings.Cut(text, "=")
-	target, variable, _ := strings.Cut(name, "/")
-	a := Assignment{Variable: variable, Tag: tag}
-	a.Target.Folder, a.Target.Environment = signing.SplitQualifiedName(target)
-	if !assigned || a.Target.Folder == "" || strings.HasSuffix(target, "@") || variable == "" {
-		return a, errors.New("want DEPLOYMENT/VARIABLE=TAG or DEPLOYMENT@ENVIRONMENT/VARIABLE=TAG")
+// ParseAssignments parses DEPLOYMENT[@ENVIRONMENT]/VARIABLE=TAG. More variables may follow after commas.
+func ParseAssignments(text string) (all []Assignment, err error) {
+	var target Target
+	name, list, _ := strings.Cut(text, "/")
+	target.Folder, target.Environment = signing.SplitQualifiedName(name)
+	for item := range strings.SplitSeq(list, ",") {
+		variable, tag, assigned := strings.Cut(item, "=")
+		if !assigned || target.Folder == "" || strings.HasSuffix(name, "@") || variable == "" {
+			return nil, errors.New("want DEPLOYMENT/VARIABLE=TAG or DEPLOYMENT@ENVIRONMENT/VARIABLE=TAG")
+		}
+		if err := desired.CheckImageTag(variable, tag); err != nil {
+			return nil, err
+		}
+		all = append(all, Assignment{Target: target, Variable: variable, Tag: tag})
 	}
-	return a, desired.CheckImageTag(variable, tag)
+	return all, nil
 }
 
 // Superseded describes a variable that keeps its tag, because that tag is from a newer build.
@@ -82,7 +88,9 @@ func (u *Updater) assign(ctx context.Context, head *snapshot, e *edit, a Assignm
 		}
 		value += "@" + digests[reference]
 	}
-	if recorded, found := e.recorded[a.Variable]; found && recorded == order && tagOf(image.Value) != tagOf(value) {
+	// A rerun has the time of its first run. A repeated build number is more likely a mistake.
+	recorded, found := e.recorded[a.Variable]
+	if isRepeatedNumber := found && recorded == order && !IsTime(order); isRepeatedNumber && tagOf(image.Value) != tagOf(value) {
 		return fmt.Errorf("set %s/%s: %s has tag %s for order %d; use a higher --order to replace it with %s",
 			a.Target, a.Variable, a.Target.file(), tagOf(image.Value), order, tagOf(value))
 	}
@@ -113,111 +121,6 @@ func imageToSet(head *snapshot, a Assignment) (desired.ImageUpdate, error) {
 	return all[set], nil
 }
 
-// Promotion copies a deployment's tags from one environment to another.
-type Promotion struct {
-	Folder, From, To string
-}
-
-// ParsePromotion parses DEPLOYMENT/FROM:TO.
-func ParsePromotion(text string) (Promotion, error) {
-	var p Promotion
-	var environments string
-	p.Folder, environments, _ = strings.Cut(text, "/")
-	p.From, p.To, _ = strings.Cut(environments, ":")
-	if p.Folder == "" || p.From == p.To || signing.CheckEnvironmentName(p.From) != nil || signing.CheckEnvironmentName(p.To) != nil {
-		return p, errors.New("want DEPLOYMENT/FROM:TO with two different environments, such as shop/staging:prod")
-	}
-	return p, nil
-}
-
-// Promote copies tags, with their digests and order numbers, in one commit, and pushes it. It
-// copies the tags as they were at the given revision, or at the branch head if revision is zero.
-func (u *Updater) Promote(ctx context.Context, promotions []Promotion, revision signing.Hash) (*Report, error) {
-	return u.retry(ctx, func(head *snapshot) (*Report, error) {
-		source := head
-		if !revision.IsZero() {
-			found, err := u.Repository.Contains(head.commit.ID, revision.String())
-			if err == nil && !found {
-				err = fmt.Errorf("branch %s does not contain commit %s", u.Branch, revision.Short())
-			}
-			if err == nil {
-				source, err = readSnapshot(u.Repository, revision, head.trust)
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
-		edits := editSet{}
-		for _, p := range promotions {
-			if err := u.copyTags(source, head, p, edits); err != nil {
-				return nil, fmt.Errorf("promote %s from %s to %s: %w", p.Folder, p.From, p.To, err)
-			}
-		}
-		return u.pushOneCommit(ctx, head, edits, "promote")
-	})
-}
-
-// copyTags adds the changes of one promotion to edits.
-func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) error {
-	from, to := Target{p.Folder, p.From}, Target{p.Folder, p.To}
-	if err := errors.Join(source.checkTarget(from), head.checkTarget(to)); err != nil {
-		return err
-	}
-	if source.isPreview(from) || head.isPreview(to) {
-		return errors.New("a preview environment cannot take part in a promotion, because its images are not reviewed")
-	}
-	check := promotionCheck{repository: u.Repository, options: u.branchAt(source.commit.ID).Options(), source: source.commit, target: from}
-	if err := check.run(); err != nil {
-		return err
-	}
-	text, err := source.text(from)
-	if err != nil {
-		return err
-	}
-	offered, err := source.variables(from)
-	if err != nil {
-		return err
-	}
-	wanted, err := head.variables(to)
-	if err != nil {
-		return err
-	}
-	e, err := edits.of(head, to)
-	if err != nil {
-		return err
-	}
-	tags, orders, copied := desired.ImageTags(text), readOrders(text), map[string]bool{}
-	for _, image := range wanted {
-		tag, found := tags[image.Variable]
-		i := slices.IndexFunc(offered, func(o desired.ImageUpdate) bool { return o.Variable == image.Variable })
-		if !found || i < 0 {
-			continue
-		}
-		if strings.Contains(tag, "@") && offered[i].Image != image.Image {
-			return fmt.Errorf("%s is the tag of %s in %s, but of %s in %s, and a digest belongs to one image; use --set instead",
-				image.Variable, offered[i].Image, p.From, image.Image, p.To)
-		}
-		if copied[image.Variable] {
-			continue
-		}
-		copied[image.Variable] = true
-		switch order, ordered := orders[image.Variable]; {
-		case ordered && order < e.recorded[image.Variable]: // AllowDowngrade does not bring back an older build
-			e.setBuild(image, tag, order)
-		case !u.AllowDowngrade && isDowngrade(tagOf(image.Value), tagOf(tag), ordered):
-			e.superseded = append(e.superseded, Superseded{Deployment: to.String(), Variable: image.Variable, Tag: tagOf(image.Value), LowerVersion: tagOf(tag)})
-		case ordered:
-			e.setBuild(image, tag, order)
-		default:
-			e.setTag(image, tag)
-		}
-	}
-	if len(copied) == 0 {
-		return fmt.Errorf("%s has no tag that a service with x-jaco-update uses in both environments", from.file())
-	}
-	return nil
-}
-
 // editSet holds the edits of one commit.
 type editSet map[Target]*edit
 
@@ -241,17 +144,18 @@ func (u *Updater) pushOneCommit(ctx context.Context, head *snapshot, set editSet
 	if u.DryRun {
 		return report, nil
 	}
-	signer, err := u.signer(head)
-	if err != nil {
+	var err error
+	if report.signer, err = u.signer(head); err != nil {
 		return nil, err
 	}
+	report.edits = edits
 	changed := slices.DeleteFunc(slices.Clone(edits), func(e *edit) bool { return e.text() == e.before })
 	if len(changed) == 0 {
 		report.Revision, err = newestChange(head, edits)
 		return report, err
 	}
 	builder := newCommitBuilder(u.Repository, head.commit.ID)
-	if err := u.commit(builder, head, changed, verb, signer, report); err != nil {
+	if err := u.commit(builder, changed, verb, report); err != nil {
 		return nil, err
 	}
 	return report, u.Repository.Push(ctx, head.commit.ID, builder.head, builder.objects)

@@ -38,7 +38,7 @@ func assignments(t *testing.T, texts ...string) []Assignment {
 	t.Helper()
 	var all []Assignment
 	for _, text := range texts {
-		all = append(all, rig.Must[Assignment](t)(ParseAssignment(text)))
+		all = append(all, rig.Must[[]Assignment](t)(ParseAssignments(text))...)
 	}
 	return all
 }
@@ -149,8 +149,8 @@ func TestSetRefusals(t *testing.T) {
 		f.wantRefused(want, func() (*Report, error) { return f.set(1, "shop/API=a", text) })
 	}
 	for _, text := range []string{"shop/WEB", "WEB=a", "/WEB=a", "shop@/WEB=a", "shop/WEB=", "shop/WEB=evil/web:1", "shop/WEB=a\nAPI=b", "shop/WEB=a\n", "shop/x/WEB=a", "shop/WEB=a@sha256:1"} {
-		if a, err := ParseAssignment(text); err == nil {
-			t.Errorf("ParseAssignment(%q) = %+v, want an error", text, a)
+		if a, err := ParseAssignments(text); err == nil {
+			t.Errorf("ParseAssignments(%q) = %+v, want an error", text, a)
 		}
 	}
 }
@@ -229,7 +229,7 @@ environments: [staging, prod]
 	older := f.mustSet(1, "shop@staging/WEB=a")
 	tested := f.mustSet(2, "shop@staging/WEB=bb")
 	f.mustSet(3, "shop@staging/WEB=ccc")
-	if report := rig.Must[*Report](t)(promote(tested.Revision)()); len(tested.Waiting) > 0 || fmt.Sprint(report.Waiting) != "[shop@prod waits for approval by 1 of: alice]" {
+	if report := rig.Must[*Report](t)(promote(tested.Revision)()); len(tested.Waiting) > 0 || !strings.HasPrefix(fmt.Sprint(report.Waiting), "[shop@prod waits for approval by 1 of: alice;") {
 		t.Errorf("staging waits for %q, and prod for %q", tested.Waiting, report.Waiting)
 	}
 	f.wantFile(prod, "# order WEB 2", "WEB="+pinned("web", "bb"))
@@ -248,9 +248,9 @@ environments: [staging, prod]
 	f.wantFile(prod, "# order WEB 2", "WEB="+pinned("web", "bb"), "DB="+pinned("db", "1.1"))
 
 	proposed := f.push(bob, map[string]string{staging: "WEB=proposed\n"})
-	f.wantRefused("is not approved", promote(signing.Hash{}))
+	f.wantRefused("does not show an approval", promote(signing.Hash{}))
 	f.approve("approve/shop@prod/1", proposed)
-	f.wantRefused("is not approved", promote(signing.Hash{}))
+	f.wantRefused("does not show an approval", promote(signing.Hash{}))
 	f.approve("approve/shop@staging/1", proposed)
 	rig.Must[*Report](t)(promote(signing.Hash{})())
 	f.wantFile(prod, "# order WEB 2", "WEB=proposed", "DB="+pinned("db", "1.1"))
@@ -313,7 +313,7 @@ environments: [staging, prod]
 	}
 	f.push(hub, map[string]string{staging: "WEB=proposed\nAPI=a\n"})
 	edited := f.push(f.alice, map[string]string{staging: "WEB=proposed\nAPI=b\n"})
-	f.wantRefused("is not approved", promote)
+	f.wantRefused("does not show an approval", promote)
 	f.approve("approve/shop@staging/1", edited)
 	f.mustSet(1, "shop@staging/API=c")
 	rig.Must[*Report](t)(promote())

@@ -39,6 +39,22 @@ type snapshot struct {
 	// then holds the reason. A dry run works without a trust policy.
 	trust    *signing.Trust
 	trustErr error
+	// isPolicyUnverified is set if trust is the branch's trust.yaml, which may lack approvals.
+	isPolicyUnverified bool
+	// cluster is nil if no cluster that follows the branch has answered.
+	cluster *ClusterState
+}
+
+// at returns the content of another commit, under the same policy.
+func (s *snapshot) at(id signing.Hash) (*snapshot, error) {
+	other, err := readSnapshot(s.src, id, s.trust)
+	if err != nil {
+		return nil, err
+	}
+	other.trustErr = s.trustErr
+	other.isPolicyUnverified = s.isPolicyUnverified
+	other.cluster = s.cluster
+	return other, nil
 }
 
 func readSnapshot(src signing.Source, id signing.Hash, trust *signing.Trust) (*snapshot, error) {

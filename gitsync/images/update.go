@@ -5,7 +5,8 @@
 // The bot follows these rules:
 //   - It runs outside the cluster. Nodes do not have its key or write access to the repository, and
 //     they verify its commits like any others.
-//   - It writes only desired.ImagesFile in the folders of deployments.
+//   - It writes only desired.ImagesFile in the folders of deployments, and approves only its own changes.
+//   - It asks the cluster which revisions are approved and running. Without a token, it relies on signatures.
 //   - It lowers a version only on request, and never replaces a build with an older build.
 //   - It promotes only tags that are approved in the source environment, and never those of a preview.
 //   - It updates a variable only if every image that uses the variable takes the same new value.
@@ -48,6 +49,7 @@ type Repository interface {
 	Tags() []signing.Hash
 	Contains(head signing.Hash, prefix string) (bool, error)
 	Push(ctx context.Context, from, to signing.Hash, objects []signing.Object) error
+	PushTag(ctx context.Context, name string, tag signing.Object) error
 }
 
 var _ Repository = (*gitsync.History)(nil)
@@ -67,6 +69,15 @@ type Updater struct {
 	Environment string
 	// Backoff gives the longest delay before each further attempt. The actual delay is random.
 	Backoff wait.Backoff
+	// IfAllowed makes Promote skip each environment for which the bot's signature is not enough.
+	IfAllowed bool
+	// AskCluster makes a cluster fetch the branch, and returns its state. It is nil if the bot has no read token.
+	AskCluster func(context.Context) (*ClusterState, error)
+	// Warn receives problems that do not stop the run. It may be nil.
+	Warn func(message string)
+
+	cluster  *ClusterState // the last answer, or nil
+	hasAsked bool
 }
 
 // Change describes an image update.
@@ -96,15 +107,21 @@ type Report struct {
 	// Revision is the last pushed commit. If Set or Promote had nothing to push, it is the commit
 	// that last changed their files.
 	Revision signing.Hash
-	// Waiting has one line for each deployment whose commit needs more approvals. The line names
-	// the eligible signers.
+	// Waiting has one line for each deployment whose commit waits, with the next step.
 	Waiting []string
+	// Tags lists the approval tags that the bot has pushed.
+	Tags []string
+	// NotAllowed lists the promotions that were skipped because of Updater.IfAllowed.
+	NotAllowed []Promotion
 	// Untracked is the number of images that Run has not checked, because their services do not set x-jaco-update.
 	Untracked int
 	// Preview is set by SetPreview and ClosePreview.
 	Preview *Preview
 	// Doubt is set if the run relied on a trust policy that may not be in force.
 	Doubt string
+
+	edits  []*edit // the files that the run has written, or has found up to date
+	signer string  // the bot's name in the trust policy
 }
 
 // Run checks for newer images once, and pushes the updates. Failures for individual images and
@@ -116,6 +133,9 @@ func (u *Updater) Run(ctx context.Context) (*Report, error) {
 // retry fetches the branch and calls attempt with its head, until the attempt's push succeeds.
 // Repeating a push whose response was lost is safe, because the next attempt finds nothing to do.
 func (u *Updater) retry(ctx context.Context, attempt func(head *snapshot) (*Report, error)) (*Report, error) {
+	if !u.hasAsked {
+		u.askCluster(ctx)
+	}
 	failures := 0
 	for n := 1; ; n++ {
 		report, err := u.fetchAndAttempt(ctx, attempt)
@@ -149,17 +169,21 @@ func mayBeTemporary(err error) bool {
 // fetchAndAttempt calls attempt under the policy in force. If that refuses the work, and the branch has a newer policy whose
 // approvals the bot cannot find, it tries that policy too.
 func (u *Updater) fetchAndAttempt(ctx context.Context, attempt func(head *snapshot) (*Report, error)) (*Report, error) {
-	id, err := u.Repository.Fetch(ctx)
+	head, policy, err := u.fetch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	policy, trustErr := u.branchAt(id).Policy()
-	head, err := readSnapshot(u.Repository, id, policy.Trust)
-	if err != nil {
-		return nil, err
+	run := func() (*Report, error) {
+		report, err := attempt(head)
+		if err == nil {
+			u.reportOutcome(ctx, head, report)
+		}
+		return report, err
 	}
-	head.trustErr = trustErr
-	report, err := attempt(head)
+	report, err := run()
+	if err == nil && len(report.NotAllowed) > 0 {
+		report.Doubt = policy.Doubt()
+	}
 	isRetried := func(err error) bool { return errors.Is(err, gitsync.ErrMoved) || mayBeTemporary(err) }
 	if err == nil || isRetried(err) || policy.Unverified == nil {
 		return report, err
@@ -168,8 +192,8 @@ func (u *Updater) fetchAndAttempt(ctx context.Context, attempt func(head *snapsh
 	if slices.ContainsFunc(policy.Environments, func(name string) bool { return !policy.Unverified.Declares(name) }) {
 		return nil, err
 	}
-	head.trust = policy.Unverified
-	report, errUnverified := attempt(head)
+	head.trust, head.isPolicyUnverified = policy.Unverified, true
+	report, errUnverified := run()
 	switch {
 	case errUnverified == nil:
 		report.Doubt = policy.Doubt()
@@ -178,6 +202,27 @@ func (u *Updater) fetchAndAttempt(ctx context.Context, attempt func(head *snapsh
 		return nil, errUnverified
 	}
 	return nil, err
+}
+
+// fetch returns the head of the branch, under the policy in force.
+func (u *Updater) fetch(ctx context.Context) (*snapshot, fleetstate.Policy, error) {
+	id, err := u.Repository.Fetch(ctx)
+	if err != nil {
+		return nil, fleetstate.Policy{}, err
+	}
+	branch, cluster := u.branchAt(id), u.clusterAt(id)
+	if cluster != nil {
+		branch.Node = cluster.Node
+	}
+	policy, trustErr := branch.Policy()
+	head, err := readSnapshot(u.Repository, id, policy.Trust)
+	if err != nil {
+		return nil, policy, err
+	}
+	head.trustErr = trustErr
+	head.isPolicyUnverified = policy.Unknown != nil
+	head.cluster = cluster
+	return head, policy, nil
 }
 
 // branchAt returns the branch as it was at a commit, with the tags of the last fetch.
@@ -202,13 +247,13 @@ func (u *Updater) poll(ctx context.Context, head *snapshot) (*Report, error) {
 	builder := newCommitBuilder(u.Repository, head.commit.ID)
 	for _, e := range edits {
 		if !u.DryRun {
-			signer, err := u.signer(head)
-			if err != nil {
+			if report.signer, err = u.signer(head); err != nil {
 				return nil, err
 			}
-			if err := u.commit(builder, head, []*edit{e}, "update", signer, report); err != nil {
+			if err := u.commit(builder, []*edit{e}, "update", report); err != nil {
 				return nil, err
 			}
+			report.edits = append(report.edits, e)
 		}
 		report.Changes = append(report.Changes, e.changes...)
 	}
@@ -320,6 +365,7 @@ func (u *Updater) findUpdates(ctx context.Context, head *snapshot, tracked []tra
 				if err != nil {
 					return nil, err
 				}
+				e.isPolled = true
 				edits = append(edits, e)
 			}
 			edits[len(edits)-1].setTag(w.ImageUpdate, values[i])

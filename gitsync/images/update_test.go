@@ -247,7 +247,7 @@ func TestUpdateThatWaits(t *testing.T) {
 		fmt.Sprintf(fleetTrust, f.alice.Public, f.bot.Public))})
 	f.push(f.alice, map[string]string{"deployments/shop/compose.yaml": service("web:$TAG", "semver:*")})
 	report := rig.Must[*Report](t)(f.updater(tagged{"web": "1.0.0"}).Run(t.Context()))
-	if want := []string{"shop waits for approval by 1 of: alice"}; !cmp.Equal(report.Waiting, want) {
+	if want := []string{"shop waits for approval by 1 of: alice; for the next step, run: jaco status shop"}; !cmp.Equal(report.Waiting, want) {
 		t.Errorf("waiting %q, want %q", report.Waiting, want)
 	}
 	if v := f.verdict(); len(v.Pending) != 1 {

@@ -17,7 +17,7 @@ import (
 // reportApprovals prints what to do after approval tags were pushed. It checks the branch again, because a node runs only
 // the newest content, and a change that arrived during the review therefore holds back the reviewed change.
 func reportApprovals(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag, out io.Writer) {
-	awaitHead(ctx, client)
+	cli.AwaitHead(ctx, client)
 	st, err := client.Status(ctx)
 	if err != nil {
 		fmt.Fprintf(out, "Cannot check whether a newer change has arrived: %s\n", review.Printable(err.Error()))

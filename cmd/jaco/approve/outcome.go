@@ -133,8 +133,7 @@ func checkSigned(out io.Writer, b *branchForecaster, tags []reviewTag, ids []sig
 }
 
 func unacceptedSignature(tag reviewTag, err error) error {
-	return cli.WithHint(fmt.Errorf("the tag %s was not pushed, because trust.yaml does not accept its signature: %w", tag.name, err),
-		"Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key.")
+	return cli.WithHint(fmt.Errorf("the tag %s was not pushed, because trust.yaml does not accept its signature: %w", tag.name, err), unknownKeyHint)
 }
 
 // keyOfTag returns the fingerprint of the key that has signed a tag.

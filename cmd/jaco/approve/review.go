@@ -20,6 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/gitsync/images"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -33,6 +34,9 @@ type reviewFlags struct {
 	exec                            string
 	timeout                         time.Duration
 	request                         *request // set by check
+
+	promoteFrom, revision string
+	promotion             *images.Promotion // set by check
 }
 
 // Command returns the command "audit review". The parameter output points to the value of --output.
@@ -59,6 +63,10 @@ That needs no cluster, but uses the selected cluster's state if a node answers.
 Each environment has its own question. If piped input has only one answer, that
 answer applies to all questions.
 
+With --promote-from, release the images that another environment runs, in a
+signed commit. If the release needs more approvals, push only a tag; the last
+approver's command pushes the commit.
+
 With --rollback, --restart, --retry, --backup or --exec, request that action for
 the revision that runs, and wait for its result. Without these flags, the review
 includes the one-off commands that wait for another signer. To approve such a
@@ -70,6 +78,7 @@ back the deployment's other changes.
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
 request does not complete. It is 0 if there is nothing to approve.`,
 		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
+			"  jaco audit review shop@prod --promote-from staging --sign\n" +
 			"  jaco audit review shop@prod/web --exec 'bin/rails db:seed' --sign\n  jaco audit review --head origin/new-login --sign",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
@@ -112,6 +121,8 @@ request does not complete. It is 0 if there is nothing to approve.`,
 	cmd.Flags().BoolVar(&flags.withdraw, "withdraw", false, "review the removal of unapproved image tags that hold back other changes")
 	cmd.Flags().StringVar(&flags.head, "head", "", "review the pull request that ends at this `commit`")
 	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
+	cmd.Flags().StringVar(&flags.promoteFrom, "promote-from", "", "review a release of the images that this `environment` runs")
+	cmd.Flags().StringVar(&flags.revision, "revision", "", "with --promote-from, release the images of this `commit` instead")
 	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
 	return cmd
 }
@@ -139,7 +150,7 @@ func (f *reviewFlags) check(name, service, output string) (err error) {
 	case f.sign && (output == "json" || output == "yaml"):
 		return cli.Usagef("--sign cannot be combined with --output %s", output)
 	}
-	return nil
+	return f.checkPromotion(name, output)
 }
 
 // reviewSession shows reviews to a person, and pushes the tags that they confirm.
@@ -197,8 +208,15 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 
 // reviewCluster reviews the waiting changes and commands of a cluster, or a request. An empty name selects all changes.
 func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, flags *reviewFlags) error {
+	if flags.promotion != nil {
+		r, err := newReleaser(ctx, client, s.repo, *flags.promotion, flags.revision, s.out)
+		if err != nil {
+			return err
+		}
+		return s.reviewRelease(ctx, r)
+	}
 	if !flags.rollback {
-		awaitHead(ctx, client)
+		cli.AwaitHead(ctx, client)
 	}
 	st, err := client.Status(ctx)
 	if err != nil {
@@ -280,22 +298,6 @@ func waitingRequests(st *status.Status, unit string) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// awaitHead makes the cluster poll the repository, and waits briefly until it has verified the branch head. If that
-// fails, the review covers what the cluster already knows.
-func awaitHead(ctx context.Context, client *rpc.Client) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	if head, _, err := client.Refresh(ctx, ""); err == nil {
-		_ = client.WatchStatus(ctx, "", func(st *status.Status) error {
-			hasHead := st.Sync.Accepted == head || st.Sync.Head == head && st.Sync.Reason != ""
-			if hasHead && !st.Sync.Verifying {
-				return cli.ErrStopWatch
-			}
-			return nil
-		})
-	}
 }
 
 // errNotSigned means that the reviewer has declined, or that no tag could count.

@@ -40,6 +40,7 @@ type reviewTag struct {
 	staysRolledBack bool // a requested rollback holds the approved change back
 	section         int  // the index of the tag's first review in its group
 	outcome         tagOutcome
+	change          [2]signing.Content // the old and the new content that an approval tag names
 }
 
 // planned returns the tag as the key with the given fingerprint would sign it.
@@ -47,11 +48,20 @@ func (t reviewTag) planned(key string) signing.PlannedTag {
 	return signing.PlannedTag{Name: t.name, Message: t.message, Commit: t.commit, Key: key}
 }
 
-// approvalTag returns the tag that approves a comparison. The name ends with a random number, because several
-// signers may approve at the same time.
+// approvalTag returns the tag that approves a comparison.
 func approvalTag(c *signing.Comparison, scope, infix string) reviewTag {
-	name := fmt.Sprintf("approve/%s/%s-%s%d", scope, c.Head.Short(), infix, tagNumber())
-	return reviewTag{name: name, message: c.TagMessage("Approve " + scope), commit: c.Head, scope: scope}
+	return reviewTag{
+		name:    approvalTagName(scope, c.Head, infix),
+		message: c.TagMessage("Approve " + scope),
+		commit:  c.Head,
+		scope:   scope,
+		change:  [2]signing.Content{c.From, c.To},
+	}
+}
+
+// approvalTagName returns a name that ends with a random number, because several signers may approve at the same time.
+func approvalTagName(scope string, commit signing.Hash, infix string) string {
+	return fmt.Sprintf("approve/%s/%s-%s%d", scope, commit.Short(), infix, tagNumber())
 }
 
 func tagNumber() int { return 100_000 + rand.IntN(900_000) } //nolint:gosec // it only avoids collisions

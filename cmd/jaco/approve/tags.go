@@ -13,6 +13,12 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+// Hints for a signature that git cannot make, and for a signature that does not count.
+const (
+	signingHint    = "Set gpg.format to ssh and user.signingkey to your key, with `git config`."
+	unknownKeyHint = "Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key."
+)
+
 // pushTags signs the tags and pushes all of them or none. It calls check with the ids of the signed tags before the push.
 // After a failure it deletes the tags, so that no later `git push --tags` publishes them.
 func pushTags(ctx context.Context, repo *cli.Clone, tags []reviewTag, check func(ids []signing.Hash) error) (ids []signing.Hash, err error) {
@@ -24,7 +30,7 @@ func pushTags(ctx context.Context, repo *cli.Clone, tags []reviewTag, check func
 	}()
 	for _, tag := range tags {
 		if err := repo.Git(ctx, "tag", "--sign", "--message", tag.message, tag.name, tag.commit.String()); err != nil {
-			return nil, cli.WithHint(err, cmp.Or(blockingTagHint(ctx, repo, tags), "Set gpg.format to ssh and user.signingkey to your key, with `git config`."))
+			return nil, cli.WithHint(err, cmp.Or(blockingTagHint(ctx, repo, tags), signingHint))
 		}
 		refs = append(refs, "refs/tags/"+tag.name)
 		id, err := localgit.ReadID(ctx, repo.Dir, "rev-parse", "--verify", "refs/tags/"+tag.name)

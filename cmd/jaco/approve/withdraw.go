@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -51,13 +52,13 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 	if fmt.Fprintln(s.out); !s.ask("Commit this, and push it to " + review.Printable(r.branch.Name) + "?") {
 		return errNotSigned
 	}
-	change := cli.FileChange{Path: w.file, Data: w.after, IsNew: w.before == nil, Remove: w.after == nil}
-	commit, err := pushCommit(ctx, r.repo, r.branch.Name, r.branch.Tip, change, "Withdraw the promotion of "+name)
+	change := localgit.FileCommit{Parent: r.branch.Tip, Path: w.file, Data: w.after, Message: "Withdraw the promotion of " + name}
+	commit, err := pushCommit(ctx, r.repo, r.branch.Name, change)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(s.out, "Pushed the commit %s\n", commit.Short())
-	awaitHead(ctx, client)
+	cli.AwaitHead(ctx, client)
 	if st, err := client.Status(ctx); err == nil && st.Sync.PendingOf(r.unit) != nil {
 		fmt.Fprintf(s.out, "To approve the remaining change, run: %s\n", verified.ApproveCommand(name))
 		return nil

@@ -107,6 +107,20 @@ func (g *Flags) tokenFor(e Endpoint) (rpc.Token, error) {
 	return ParseToken(token, envToken, cluster.TokenRead)
 }
 
+// SelectsCluster reports whether the user has a token for a server, or this machine has a daemon's socket. It is for commands
+// that also work without a cluster.
+func (g *Flags) SelectsCluster() bool {
+	selected, err := g.SelectEndpoint()
+	switch {
+	case err != nil:
+		return true // connecting reports the error
+	case selected.Server == "":
+		_, err := os.Stat(g.Socket)
+		return err == nil
+	}
+	return selected.context != "" || g.tokenFile != "" || os.Getenv(envToken) != ""
+}
+
 // ParseToken parses a token of the given kind. Errors start with origin, and never contain the token.
 func ParseToken(text, origin string, kind cluster.TokenKind) (rpc.Token, error) {
 	token, err := rpc.ParseToken(text)

@@ -75,16 +75,16 @@ secrets:
 			c.In(t)
 			c.Commit(map[string]string{"deployments/shop/images.env": "WEB_TAG=1\n"})
 			c.Push()
-			token := filepath.Join(t.TempDir(), "token")
-			c.Check(os.WriteFile(token, c.Credential(), 0o600))
-			project := strings.TrimSuffix(c.RepositoryURL(), ".git")
 			cmd := c.Rig.LAN.NetNS.Command(t.Context(), "sh", "-e", "-c", script)
 			cmd.Dir = t.TempDir()
-			cmd.Env = []string{"PATH=" + os.Getenv(rig.BinEnv) + ":" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "CI_PROJECT_URL=" + project, "GITHUB_SERVER_URL=" + strings.TrimSuffix(project, "/fleet"), "GITHUB_REPOSITORY=fleet"}
+			cmd.Env = []string{
+				"PATH=" + os.Getenv(rig.BinEnv) + ":" + os.Getenv("PATH"), "HOME=" + cmd.Dir,
+				"FLEET=" + c.RepositoryURL(), "JACO_GIT_TOKEN=" + string(c.Credential()),
+			}
 			if name == "github" { // GitHub passes secrets as values, not as files
-				cmd.Env = append(cmd.Env, "TOKEN="+string(c.Credential()), "BOT_KEY="+string(rig.Must[[]byte](t)(os.ReadFile(bot.Private))))
+				cmd.Env = append(cmd.Env, "JACO_SIGNING_KEY="+string(rig.Must[[]byte](t)(os.ReadFile(bot.Private))))
 			} else {
-				cmd.Env = append(cmd.Env, "BOT_TOKEN="+token, "BOT_KEY="+bot.Private)
+				cmd.Env = append(cmd.Env, "BOT_KEY="+bot.Private)
 			}
 			out, err := cmd.CombinedOutput()
 			t.Logf("\n%s", out)

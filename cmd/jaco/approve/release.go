@@ -1,0 +1,222 @@
+package approve
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/gitsync/images"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// releaser implements --promote-from: a person gives one environment the image tags that another environment runs.
+//
+// A commit that waits on the branch would hold back the environment's other changes. A release that lacks approvals is therefore
+// pushed only as a tag, and the last approver pushes the commit. The tags count for that commit, because they name the same change.
+type releaser struct {
+	repo      *cli.Clone
+	cluster   *images.ClusterState
+	promotion images.Promotion
+	source    signing.Hash // the commit with the tags
+	running   signing.Hash // the commit that the source environment runs
+	out       io.Writer
+}
+
+// releaseDraft is a release on top of one head of the branch.
+type releaseDraft struct {
+	commit localgit.FileCommit
+	branch *branchForecaster
+	group  reviewGroup // has one tag
+}
+
+// checkPromotion checks --promote-from for a deployment such as shop@prod, and sets f.promotion.
+func (f *reviewFlags) checkPromotion(name, output string) error {
+	hasOtherAction := f.request != nil || f.rollback || f.withdraw || f.head != ""
+	switch {
+	case f.promoteFrom == "" && f.revision != "":
+		return cli.Usagef("--revision requires --promote-from")
+	case f.promoteFrom == "":
+		return nil
+	case hasOtherAction || output == "json" || output == "yaml":
+		return cli.Usagef("--promote-from cannot be combined with another action, --head or --output")
+	}
+	folder, to := signing.SplitQualifiedName(name)
+	p, err := images.ParsePromotion(folder + "/" + f.promoteFrom + ":" + to)
+	if err != nil {
+		return cli.Usagef("--promote-from requires a deployment in another environment, as in: jaco audit review shop@prod --promote-from staging")
+	}
+	f.promotion = &p
+	return nil
+}
+
+// newReleaser asks the cluster which commit the source environment runs. Unless it is "", the revision selects another commit.
+func newReleaser(ctx context.Context, client *rpc.Client, repo *cli.Clone, p images.Promotion, revision string, out io.Writer) (*releaser, error) {
+	cli.AwaitHead(ctx, client)
+	cluster, err := images.ReadCluster(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	r := &releaser{repo: repo, cluster: cluster, promotion: p, out: out}
+	d := cluster.Deployment(p.Source())
+	switch {
+	case d == nil:
+		return nil, cli.WithHint(fmt.Errorf("the cluster does not report %s", p.Source()),
+			"Check the name with `jaco status`. If "+p.From+" has its own cluster, select that cluster with --context.")
+	case d.Revision == "":
+		return nil, fmt.Errorf("%s has not run yet; to wait for it, run: jaco status %[1]s --wait", p.Source())
+	}
+	if r.running, err = repo.FetchCommit(ctx, d.Revision); err != nil {
+		return nil, err
+	}
+	if revision == "" {
+		r.source = r.running
+		return r, nil
+	}
+	if r.source, err = localgit.ResolveCommit(ctx, repo.Dir, revision); err != nil {
+		return nil, fmt.Errorf("--revision: the clone has no commit %s; run `git fetch`", revision)
+	}
+	return r, nil
+}
+
+// name returns the deployment that gets the tags.
+func (r *releaser) name() string { return r.promotion.Target().String() }
+
+// draft fetches the branch, and returns the release on top of its head. The result is nil if the branch has the tags already.
+func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
+	node := r.cluster.Node
+	r.repo.FetchApprovals(ctx, node.Branch)
+	base, err := r.repo.Branch(ctx, "refs/remotes/origin/"+node.Branch)
+	if err != nil {
+		return nil, err
+	}
+	if !r.repo.Contains(ctx, base.Commit, r.source) {
+		return nil, fmt.Errorf("the branch %s does not contain commit %s", base.Revision, r.source.Short())
+	}
+	trust, err := node.Trust(r.repo)
+	if err != nil {
+		return nil, fmt.Errorf("read the trust policy in force: %w", err)
+	}
+	release, err := images.PlanRelease(r.repo, trust, node.Branch, r.promotion, r.source, base.Commit)
+	if err != nil || release == nil {
+		return nil, err
+	}
+	d := &releaseDraft{commit: localgit.FileCommit{Parent: base.Commit, Path: release.Path, Data: []byte(release.Text), Message: release.Message}}
+	head, err := d.commit.Draft(ctx, r.repo.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if d.branch, err = newPullRequestForecaster(ctx, r.repo, base, head, node); err != nil {
+		return nil, err
+	}
+	reviewer := pullRequestReviewer{branch: d.branch, fork: base.Commit, cluster: &clusterReviewer{repo: r.repo, status: r.cluster.Status, trust: trust}}
+	groups, err := reviewer.reviews(ctx, r.name())
+	if err != nil {
+		return nil, err
+	}
+	if len(groups) != 1 || len(groups[0].tags) != 1 {
+		return nil, fmt.Errorf("the new tags do not change %s; check its folder with `jaco status plan`", r.name())
+	}
+	d.group = groups[0]
+	r.describe(d, trust, release)
+	return d, nil
+}
+
+// describe turns the review of a pull request into the review of a release.
+func (r *releaser) describe(d *releaseDraft, trust *signing.Trust, release *images.Release) {
+	source := r.promotion.Source()
+	first := &d.group.sections[0]
+	first.title = fmt.Sprintf("Release of %s, with the images of %s at %s", r.name(), source, r.source.Short())
+	for _, section := range d.group.sections {
+		section.Commits = nil // the unsigned draft is never pushed
+	}
+	current, _ := images.PlanRelease(r.repo, trust, d.branch.Name, r.promotion, r.running, d.commit.Parent) // an error counts as a difference
+	switch running := r.cluster.Deployment(source); {
+	case current == nil || current.Text != release.Text:
+		first.Dangers = append(first.Dangers, fmt.Sprintf("%s runs other images now", source))
+	case running.Health != status.HealthHealthy || running.Sync != status.AxisSynced:
+		first.Dangers = append(first.Dangers, fmt.Sprintf("%s is %s and %s; see `jaco status %[1]s`", source, running.Sync, running.Health))
+	}
+	d.group.question = "Release this to %s?"
+}
+
+// predict returns the result of the release, if the key with the given fingerprint signs its commit.
+func (d *releaseDraft) predict(key string) review.Outcome {
+	d.branch.pullRequest.CommitKey = key
+	clear(d.branch.forecasts)
+	tag := d.group.tags[0]
+	return d.branch.outcomes(tag.scope, func(f unitForecast) review.Outcome { return f.Outcome(f.unit, tag.scope) })[0]
+}
+
+// staysOffBranch reports whether the release lacks approvals, and would be the first change that waits.
+func (d *releaseDraft) staysOffBranch(o review.Outcome) bool {
+	lacksApprovals := o.State == review.Waits && len(o.Have) < o.Need
+	return lacksApprovals && !d.branch.hasWaitingChange(d.group.tags[0].scope)
+}
+
+// reviewRelease shows a release and, with --sign, signs and pushes it.
+func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
+	d, err := r.draft(ctx)
+	if err != nil {
+		return err
+	}
+	if d == nil {
+		r.printNothingToRelease()
+		return nil
+	}
+	for _, section := range d.group.sections {
+		renderReview(s.out, section)
+	}
+	key := s.repo.ConfiguredKey(ctx)
+	if key != "" {
+		if err := r.showOutcome(d, key); err != nil {
+			return err
+		}
+	}
+	if !s.sign {
+		_, err := fmt.Fprintln(s.out, "To release it, add --sign.")
+		return err
+	}
+	if !s.confirm(d.group) {
+		return errNotSigned
+	}
+	return r.push(ctx, d, key)
+}
+
+func (r *releaser) printNothingToRelease() {
+	fmt.Fprintf(r.out, "Nothing to release: the branch already has the images of %s for %s.\n", r.promotion.Source(), r.name())
+	switch d := r.cluster.Deployment(r.promotion.Target()); {
+	case d == nil:
+	case r.cluster.Status.Sync.PendingOf(d.Name) != nil:
+		fmt.Fprintf(r.out, "A change of %s waits. To review it, run: %s\n", r.name(), verified.ApproveCommand(r.name()))
+	case d.Sync != status.AxisSynced:
+		fmt.Fprintf(r.out, "%s is %s. For the next step, run: jaco status %[1]s\n", r.name(), review.Printable(string(d.Sync)))
+	}
+}
+
+// showOutcome prints the effect of a key's signature. It returns an error if the signature cannot help.
+func (r *releaser) showOutcome(d *releaseDraft, key string) error {
+	signer, err := d.branch.trust.KeySigner(key, time.Now())
+	if err != nil {
+		return cli.WithHint(fmt.Errorf("trust.yaml does not accept your key: %w", err), unknownKeyHint)
+	}
+	o := d.predict(key)
+	fmt.Fprintln(r.out, "With your approval:")
+	RenderOutcome(r.out, o, "")
+	fmt.Fprintln(r.out)
+	needs := d.branch.trust.In(r.promotion.To).AlsoApproves(d.commit.Path, d.commit.Path, signing.Unit{}, time.Now())
+	switch {
+	case o.State == review.Refused:
+		return fmt.Errorf("nothing was pushed, because the cluster would refuse the release of %s", r.name())
+	case !slices.Contains(needs.Eligible, signer.Signer):
+		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(), signing.AwaitedSigners(1, needs.Eligible))
+	}
+	return nil
+}
