@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -184,15 +185,18 @@ func (p *puller) fetch(ctx context.Context, key Key) (engine.Image, error) {
 }
 
 // loginHint returns the remedy for a pull without credentials that the registry has refused, or "". The engine passes the
-// registry's response on only as text.
+// registry's response on only as text. Many registries also refuse the pull of an image that does not exist.
 func loginHint(err error) string {
-	for _, refusal := range []string{"no basic auth credentials", "unauthorized", "authentication required"} {
-		if strings.Contains(strings.ToLower(err.Error()), refusal) {
-			return "the registry needs a login; add it to `registries` in cluster.yaml"
-		}
+	if registryRefusal.MatchString(err.Error()) {
+		return "if the image is private, add a login to `registries` in cluster.yaml"
 	}
 	return ""
 }
+
+// registryRefusal matches the error codes UNAUTHORIZED and DENIED of the registry API, the HTTP statuses 401 and 403, and the
+// engine's own texts for them. It does not match "permission denied", which comes from the node.
+var registryRefusal = regexp.MustCompile(`(?i)unauthorized|forbidden|authentication required|authorization failed|` +
+	`no basic auth credentials|access denied|(^|: )denied\b`)
 
 // fetchPinned looks up or pulls the image that an earlier revision ran. It falls back to the tag
 // only if that image is gone and did not come from a registry.

@@ -42,3 +42,37 @@ func TestPrunedLocalBuildFallsBackToItsTag(t *testing.T) {
 		}
 	}
 }
+
+// refusingEngine fails every pull with the same error.
+type refusingEngine struct {
+	prunedEngine
+	err error
+}
+
+func (e refusingEngine) Pull(context.Context, string, *engine.Account) error { return e.err }
+
+func TestRefusedPullWithoutCredentialsNamesRegistries(t *testing.T) {
+	for message, isRefusal := range map[string]bool{
+		"pull access denied for acme/shop, repository does not exist or may require 'docker login'": true,
+		`Head "https://registry.test/v2/shop/manifests/1": denied: access forbidden`:                true,
+		`Head "https://registry.test/v2/shop/manifests/1": denied`:                                  true,
+		`Head "https://registry.test/v2/shop/manifests/1": no basic auth credentials`:               true,
+		"unauthorized: authentication required":                                                     true,
+		"failed to fetch anonymous token: unexpected status: 403 Forbidden":                         true,
+		"manifest unknown": false,
+		"open /var/lib/docker/tmp/1: permission denied": false,
+		"dial tcp: connection refused":                  false,
+	} {
+		for _, account := range []*engine.Account{nil, {Username: "deploy"}} {
+			p := newPuller(Deps{
+				Engine:  refusingEngine{err: errors.New(message)},
+				Account: func(context.Context, string) (*engine.Account, error) { return account, nil },
+				Hint:    func(string) string { return "" },
+			}, testConfig)
+			_, err := p.fetch(t.Context(), Key{reference: "registry.test/shop:1"})
+			if hasHint := strings.Contains(fmt.Sprint(err), "`registries`"); hasHint != (isRefusal && account == nil) {
+				t.Errorf("with the account %v: %v", account, err)
+			}
+		}
+	}
+}
