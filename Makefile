@@ -40,8 +40,8 @@ release: vulncheck ## Check for vulnerabilities, build the packages and sign the
 	build/sign.sh $(KEY)
 
 .PHONY: image
-image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushes it for amd64 and arm64)
-	docker buildx build $(if $(PUSH),--platform linux/amd64 --platform linux/arm64 --push,--load) -f build/image/Dockerfile -t $(IMAGE):$$(build/version.sh) dist
+image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushes it; PLATFORMS=linux/amd64,linux/arm64)
+	docker buildx build $(if $(PLATFORMS),--platform $(PLATFORMS)) $(if $(PUSH),--push,--load) -f build/image/Dockerfile -t $(IMAGE):$$(build/version.sh) dist
 
 .PHONY: quick
 quick: ## Run the unit tests of the changed packages, then of their dependants; needs no root (BASE=commit)

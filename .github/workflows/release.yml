@@ -59,7 +59,7 @@ jobs:
           sudo apt-get install -y qemu-user-static # runs apt in the arm64 image
           docker buildx create --use
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          make image PUSH=1 IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
+          make image PUSH=1 PLATFORMS=linux/amd64,linux/arm64 IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
       - env:
           GH_TOKEN: ${{ github.token }}
         run: |
