@@ -14,7 +14,10 @@ import (
 // forgeSigner is the signer name of the forge's merge key in the initial trust.yaml.
 const forgeSigner = "forge"
 
-// TrustFiles returns the files of a repository's first commit, by path: the keys, and a trust
+// gitignore lists the files that file managers and editors leave behind. In keys/ or deployments/, such a file would need an approval.
+const gitignore = ".DS_Store\nThumbs.db\ndesktop.ini\n.*.swp\n"
+
+// TrustFiles returns the files of a repository's first commit, by path: the keys, a .gitignore, and a trust
 // policy for the requested merge workflow.
 func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	if err := checkMerges(request); err != nil {
@@ -62,6 +65,7 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}
 	files["trust.yaml"] = []byte(b.String())
+	files[".gitignore"] = []byte(gitignore)
 	return files, nil
 }
 

@@ -3,6 +3,7 @@ package scaffold
 import (
 	"bytes"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -83,5 +84,19 @@ func TestFirstPolicies(t *testing.T) {
 		if _, err := TrustFiles(&test.request); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, want %q", name, err, test.want)
 		}
+	}
+}
+
+func TestGitignoreKeepsFleetFiles(t *testing.T) {
+	git := rig.StartGit(t)
+	dir := t.TempDir()
+	files := rig.Must[map[string][]byte](t)(TrustFiles(&rpc.InitRequest{Signers: []rpc.Signer{{Name: "alice"}}}))
+	check(t, os.WriteFile(filepath.Join(dir, ".gitignore"), files[".gitignore"], 0o600))
+	command := exec.CommandContext(t.Context(), "sh", "-c", "git init -q && git check-ignore keys/.DS_Store keys/alice.pub "+
+		"deployments/shop/.env deployments/shop/images.env deployments/shop/env/prod/.env")
+	command.Dir = dir
+	command.Env = git.Env()
+	if ignored := string(rig.Must[[]byte](t)(command.Output())); ignored != "keys/.DS_Store\n" {
+		t.Errorf("git ignores %q", ignored)
 	}
 }
