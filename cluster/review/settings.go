@@ -59,6 +59,7 @@ func (r *Review) addPolicyChanges(c *signing.Comparison) error {
 			}
 		}
 	}
+	r.Dangers = append(r.Dangers, NewImageGrants(before, after)...)
 	if len(c.Files) > 0 && c.Files[0].Path == "trust.yaml" {
 		if _, err := r.addSettings(c.Source, c.Files[0]); err != nil {
 			return err

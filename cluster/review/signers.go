@@ -38,6 +38,21 @@ func (r *Review) addSignersSummary(before, after *signing.Trust) {
 	}
 }
 
+// NewImageGrants describes the image grants that a new policy adds, with one sentence for each bot.
+func NewImageGrants(before, after *signing.Trust) (sentences []string) {
+	earlier := map[string][]string{}
+	for _, s := range before.Signers {
+		earlier[s.Name] = s.Images
+	}
+	for _, s := range after.Signers {
+		added := slices.DeleteFunc(slices.Clone(s.Images), func(name string) bool { return slices.Contains(earlier[s.Name], name) })
+		if len(added) > 0 {
+			sentences = append(sentences, "this lets the bot "+s.Name+" set the image tags of "+strings.Join(added, ", ")+" without an approval")
+		}
+	}
+	return sentences
+}
+
 // signerOfField returns NAME for the setting signers.NAME.FIELD or signers.NAME.keys.N, and otherwise "". A name can contain dots.
 func signerOfField(field string) string {
 	rest, found := strings.CutPrefix(field, "signers.")

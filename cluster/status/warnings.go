@@ -30,6 +30,9 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	if in.View != nil && verified.RemovesAll(&in.View.Cluster, in.Snapshot.Nodes()) {
 		out.add(CodeIgnoredSetting, "no node is removed, because "+verified.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
 	}
+	if in.View != nil {
+		out.add(CodeRiskyField, BotRuleWarnings(in.View.StaleBotRules)...)
+	}
 	out.add(CodeIgnoredSetting, metricsWarnings(in.View)...)
 	out.add(CodeIgnoredSetting, webhookWarnings(in)...)
 	out.add(CodeIgnoredSetting, giveUpWarnings(in)...)

@@ -43,6 +43,8 @@ type View struct {
 	TrustUnreadable bool
 	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
 	ImageTagRules []signing.ImageTagRule
+	// StaleBotRules lists the bot rules of trust.yaml whose list of people is out of date.
+	StaleBotRules []signing.StaleBotRule
 	// TrustNearLimits lists the limits that trust.yaml has almost reached.
 	TrustNearLimits limit.Warnings
 	// Expiries and RootExpiresAt are from the current signing.Trust.

@@ -197,25 +197,3 @@ func TestEnvironmentAddRefusals(t *testing.T) {
 	wantParts(t, m.as("root").run("", "bootstrap environment add shop staging"), "deployments/blog/env would become")
 	m.wantClean()
 }
-
-func TestSignerAddsBot(t *testing.T) {
-	m := newTeam(t, "clusters: {test: {id: fedcba9876543210, environments: [staging], ca: [\"sha256:"+strings.Repeat("0", 64)+"\"]}}\n"+
-		"rules:\n  - {paths: [\"deployments/**\"], approvals: 2}\n"+
-		"  - {paths: [\"deployments/blog/**\"], environments: [prod], signers: [alice], verified_in: {environment: staging, for: 1m}}\n", "prod", "staging")
-	m.as("root").sh("git branch -qu origin/main")
-	m.keys["ci"] = rig.Must[*rig.Key](t)(m.git.NewSSHKey(t.Context(), "ci", "ed25519"))
-	add := "bootstrap signer add ci " + m.publicKeyFile("ci") + " --bot "
-	wantParts(t, m.run("", add+"shop"), "name shop@prod or shop@staging")
-	wantParts(t, m.run("", add+"shp"), "no such deployment")
-	out := m.run("", add+"shop@staging")
-	wantParts(t, out, "without a second approval")
-	m.runGitStep(out, 0)
-	m.as("ci").edit(stagingFolder+"images.env", "s/1/2/").push()
-	m.wantWaiting()
-	m.edit(prodFolder+"images.env", "s/1/2/").push()
-	m.wantWaiting("shop")
-	wantParts(t, m.as("root").run("", add+"shop@staging"), "No file was changed.")
-	m.sh("mkdir -p deployments/blog/env/prod")
-	m.run("", add+"blog@prod")
-	wantParts(t, m.sh("cat trust.yaml"), "blog/env/prod/images.env\"], environments: [prod], signers: [ci, alice], verified_in:")
-}

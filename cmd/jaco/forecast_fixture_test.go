@@ -205,9 +205,15 @@ func (m *team) serve() *rpc.Server {
 	m.t.Helper()
 	server := rpc.NewServer(m.node, m.node)
 	server.Attach(m.node, m.node, m.node, m.node)
+	m.listen(server)
+	return server
+}
+
+// listen runs a server on the team's socket.
+func (m *team) listen(server *rpc.Server) {
+	m.t.Helper()
 	listener := rig.Must[net.Listener](m.t)(net.Listen("unix", m.socket))
 	m.background(func(ctx context.Context) error { return server.Serve(ctx, listener) })
-	return server
 }
 
 // limitedReader makes the node reachable, and returns the flags of a reader whose token covers one deployment.

@@ -8,15 +8,10 @@ clusters: # `jaco status keys` on the staging cluster prints this entry
   test: {id: fedcba9876543210, environments: [staging], ca: ["sha256:0000000000000000000000000000000000000000000000000000000000000000"]}
 signers:
   alice: {keys: [keys/alice.pub]}
-  ci: {class: bot, keys: [keys/ci.pub]}
-  release: {class: bot, keys: [keys/release.pub]}
+  ci: {class: bot, keys: [keys/ci.pub], images: [shop@staging]}
+  release: {class: bot, keys: [keys/release.pub], images: [shop@prod]}
   hub: {class: forge, keys: [keys/forge.asc], commits: propose}
 rules:
   - {paths: ["deployments/**"], approvals: 1}
   - {paths: ["deployments/media-*/**"], approvals: 1, image_tags_by: [hub]}
   - {paths: ["deployments/shop/**"], environments: [prod], verified_in: {environment: staging, for: 30m}}
-  - {paths: ["deployments/shop/env/staging/images.env"], signers: [ci, alice]}
-  - paths: ["deployments/shop/env/prod/images.env"]
-    environments: [prod]
-    signers: [release, alice]
-    verified_in: {environment: staging, for: 30m}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -98,6 +99,9 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	oldFleet := metadataInput{deployments: p.old, trust: p.Trust, position: p.position()}
 	nextFleet := metadataInput{deployments: after, trust: cmp.Or(p.grants, p.policy), position: p.after}
 	p.plan.Warn(status.CodeTrustChange, metadataWarnings(oldFleet, nextFleet, settings, p.displayName)...)
+	p.plan.Warn(status.CodeTrustChange, review.NewImageGrants(p.Trust, nextFleet.trust)...)
+	p.plan.Warn(status.CodeRiskyField, status.BotRuleWarnings(nextFleet.trust.StaleBotRules(p.Now))...)
+	p.plan.Warn(status.CodeRiskyField, botVariableWarnings(oldFleet, nextFleet, p.Now)...)
 	p.plan.Warn(status.CodeRouteRisk, loginWarnings(p.old, after, p.refused, p.lacksIssuer(), p.displayName)...)
 	p.plan.Warn(status.CodeRiskyField, ambiguousNames(p.old, p.next, p.removed)...)
 	p.plan.Warn(status.CodeRiskyField, namesOfProduction(after, nextFleet.trust)...)
@@ -160,22 +164,22 @@ func (p *planner) review() error {
 	} else if err != nil {
 		return err
 	}
-	review, err := p.Trust.ReviewAt(p.source, p.Base, p.Tree.Root, p.position(), p.verifyOptions())
+	result, err := p.Trust.ReviewAt(p.source, p.Base, p.Tree.Root, p.position(), p.verifyOptions())
 	if err != nil {
 		return fmt.Errorf("compare the working tree with the accepted commit: %w", err)
 	}
-	for _, r := range review.Refused {
+	for _, r := range result.Refused {
 		p.plan.Refused = append(p.plan.Refused, Refusal{Unit: r.Unit, File: r.Path, Reason: string(r.Reason), Message: r.Detail})
 		p.invalidTrust = p.invalidTrust || r.Unit == signing.TrustUnit
 	}
 	p.plan.RefusedWhole = p.plan.RefusedWhole || p.invalidTrust && p.verifyOptions().Rules < signing.RulesChanges
-	p.source = layers{review.Computed.Over(p.source)}
+	p.source = layers{result.Computed.Over(p.source)}
 	p.changed = map[string]signing.UnitReview{}
-	for _, u := range review.Units {
+	for _, u := range result.Units {
 		p.changed[u.Unit] = u
 	}
 	p.after = p.positionAfter()
-	for _, u := range review.Units {
+	for _, u := range result.Units {
 		p.plan.Units = append(p.plan.Units, unitOf(u, p.environmentOf(u.Unit)))
 		p.guardedSections(u)
 		if earlier := waitingChange(p.view(), u.Unit); earlier != nil {

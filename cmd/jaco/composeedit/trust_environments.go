@@ -58,28 +58,17 @@ func AddEnvironments(text []byte, e Environments) ([]byte, error) {
 
 // Rule is a copy of a rule of trust.yaml for other paths. It keeps settings such as verified_in.
 type Rule struct {
-	Base  int // the position of the copied rule, or -1 for none
+	Base  int // the position of the copied rule
 	Paths []string
-	// Signers, unless it is empty, replaces the rule's signers. The approval of any of them is then enough.
-	Signers []string
 }
 
 // AddRule appends a rule to a valid trust.yaml, so that it takes precedence over the other rules.
 func AddRule(text []byte, r Rule) ([]byte, error) {
 	return edit(text, func(d *document) {
-		if rules := ownValue(d.root, "rules"); rules == nil || len(rules.Content) == 0 {
-			d.set(d.root, "rules", &yaml.Node{Kind: yaml.SequenceNode})
-		}
-		rules, rule := ownValue(d.root, "rules"), &yaml.Node{Kind: yaml.MappingNode}
-		if r.Base >= 0 {
-			rule = expand(rules.Content[r.Base])
-		}
+		rules := ownValue(d.root, "rules")
+		rule := expand(rules.Content[r.Base])
 		rule.Style = yaml.FlowStyle
 		d.set(rule, "paths", flowList(r.Paths...))
-		if len(r.Signers) > 0 {
-			d.set(rule, "signers", flowList(r.Signers...))
-			d.set(rule, "approvals", scalar("1"))
-		}
 		rules.Content = append(rules.Content, rule)
 	})
 }

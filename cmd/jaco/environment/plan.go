@@ -124,7 +124,7 @@ func (p *plan) assigned() []string {
 	return slices.DeleteFunc(slices.Clone(p.names), func(name string) bool { return p.policy.Before.Declares(name) && !slices.Contains(p.pinned, name) })
 }
 
-// editPolicy declares the environments, grants them the privileges for their own secrets, and keeps the rules of the moved files.
+// editPolicy declares the environments, grants them the privileges for their own secrets, and keeps the rules and grants of the moved files.
 func (p *plan) editPolicy() error {
 	all := slices.Concat([]string{p.first}, p.names)
 	edit := composeedit.Environments{Declare: all, Cluster: clusterKey(p.policy.Before, p.node.ClusterID), ID: p.node.ClusterID}
@@ -149,6 +149,11 @@ func (p *plan) editPolicy() error {
 	for _, rule := range p.rulesOfMovedFiles() {
 		if err == nil {
 			text, err = composeedit.AddRule(text, rule)
+		}
+	}
+	for _, bot := range p.botsOfProduction() {
+		if err == nil {
+			text, err = composeedit.GrantImages(text, bot, signing.QualifiedName(p.deployment, p.first))
 		}
 	}
 	switch {
@@ -189,6 +194,16 @@ func (p *plan) rulesOfMovedFiles() (rules []composeedit.Rule) {
 		}
 	}
 	return rules
+}
+
+// botsOfProduction returns the bots that have a grant for the deployment, if the edit gives production its own images.env.
+func (p *plan) botsOfProduction() (bots []string) {
+	for _, s := range p.policy.Before.Signers {
+		if p.production.Environment == "" && slices.Contains(s.Images, p.deployment) {
+			bots = append(bots, s.Name)
+		}
+	}
+	return bots
 }
 
 // checkUnaffected compiles the edited tree as a node would. It returns an error if an existing deployment would change, unless

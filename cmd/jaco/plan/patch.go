@@ -179,6 +179,11 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 	if t.Deployment == "" {
 		job.scope = &patchScope{branch: st.Sync.Branch}
 	}
+	if t.Deployment == signing.TrustUnit && len(job.clusters[0].refused) == 0 {
+		if job.node, err = client.Position(cmd.Context()); err != nil {
+			return err
+		}
+	}
 	job.otherWaits = slices.DeleteFunc(problemsInStatus(st, "").waits, func(w preview.DataWait) bool { return t.Deployment == "" || w.Deployment == t.Deployment })
 	return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
@@ -263,6 +268,8 @@ type patchJob struct {
 	otherWaits []preview.DataWait
 	// scope is nil if the problems are already limited to a deployment that the user has named.
 	scope *patchScope
+	// node is set if the patch replaces outdated bot rules.
+	node *rpc.Position
 }
 
 // printHint prints the job's command if a patch exists.
@@ -317,6 +324,13 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	steps, err := patchTrust(ctx, j.tree, j.clusters)
 	if err != nil {
 		return err
+	}
+	if j.node != nil {
+		more, err := patchBotRules(ctx, j.tree, j.clusters[0].policy, j.node.Rules)
+		if err != nil {
+			return err
+		}
+		steps = append(steps, more...)
 	}
 	for _, option := range chosen {
 		more, err := option.apply(j.tree)

@@ -114,6 +114,14 @@ func (p *Edit) Finish(text []byte) error {
 	return nil
 }
 
+// CheckImageGrants returns an error if a cluster with the given rules would refuse a bot's field "images".
+func CheckImageGrants(rules signing.Rules) error {
+	if rules < signing.RulesRelease7 {
+		return Refuse("a grant to a bot needs a newer version of JACO on every node", "Finish the upgrade first.")
+	}
+	return nil
+}
+
 // OwnerOf returns the signer who has a key, or "".
 func OwnerOf(trust *signing.Trust, fingerprint string) string {
 	for _, s := range trust.Signers {

@@ -10,12 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -33,24 +31,28 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	if err != nil {
 		return err
 	}
-	rules, err := botRules(policy.Edit, name, flags.bot)
-	if err != nil {
+	for _, deployment := range flags.bot {
+		if err := checkBotDeployment(policy.Edit, deployment); err != nil {
+			return err
+		}
+	}
+	if err := policy.addBot(name, key, flags.bot); err != nil {
 		return err
 	}
-	if err := policy.addBot(name, key, rules); err != nil {
-		return err
+	node := cli.NodePosition(ctx, global)
+	if node != nil && len(policy.Changes) > 0 {
+		if err := policyedit.CheckImageGrants(node.Rules); err != nil {
+			return err
+		}
 	}
 	if err := cli.WriteChanges(policy.Dir, policy.Changes); err != nil {
 		return err
 	}
 	report := policyedit.Report{Out: out, Policy: policy.Edit}
 	report.PrintChanges(nil)
-	fmt.Fprintf(out, "\n%s may set the image tags of %s without an approval.\n", name, terminal.Sanitize(strings.Join(flags.bot, ", ")))
-	for _, r := range rules {
-		if r.formerApprovals > 1 {
-			report.List(fmt.Sprintf("So that they can revert the bot, each of %s can now also change these files without a second approval:",
-				strings.Join(r.Signers[1:], ", ")), r.Paths)
-		}
+	fmt.Fprintf(out, "\n%s may set the image tags of %s without an approval.\n", name, strings.Join(findSigner(policy.After, name).Images, ", "))
+	if node == nil {
+		fmt.Fprintln(out, "That needs JACO 0.7 or later on every node. No node was reachable to check this.")
 	}
 	report.PrintPolicySteps("Add bot " + name)
 	report.Step("Once the policy is in force, issue a read token on a node, with which the pipeline waits:",
@@ -58,37 +60,8 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	return nil
 }
 
-// botRule is a rule that lets a bot change files, in addition to their current approvers.
-type botRule struct {
-	composeedit.Rule
-	formerApprovals int
-}
-
-// botRules returns the rules that the bot lacks for the image tags of the given deployments.
-func botRules(policy *policyedit.Edit, bot string, deployments []string) (rules []botRule, err error) {
-	for _, deployment := range deployments {
-		file, environment, err := imagesFileOf(policy, deployment)
-		if err != nil {
-			return nil, err
-		}
-		trust := policy.Before.In(environment)
-		now := trust.AlsoApproves(file, file, signing.Unit{}, time.Now())
-		if now.Need == 1 && slices.Contains(now.Eligible, bot) {
-			continue
-		}
-		base := trust.RuleIndex(file)
-		if i := slices.IndexFunc(rules, func(r botRule) bool { return r.Base == base }); i >= 0 {
-			rules[i].Paths = append(rules[i].Paths, file)
-			continue
-		}
-		others := slices.DeleteFunc(now.Eligible, func(name string) bool { return name == bot })
-		rules = append(rules, botRule{composeedit.Rule{Base: base, Paths: []string{file}, Signers: slices.Concat([]string{bot}, others)}, now.Need})
-	}
-	return rules, nil
-}
-
-// imagesFileOf returns the file with the tags of a deployment such as shop@staging, and the environment whose rules apply to it.
-func imagesFileOf(policy *policyedit.Edit, deployment string) (file, environment string, err error) {
+// checkBotDeployment returns an error unless the clone has a deployment such as shop@staging, and a rule covers its images.env.
+func checkBotDeployment(policy *policyedit.Edit, deployment string) error {
 	folder, environment := signing.SplitQualifiedName(deployment)
 	exists := func(dir string) bool {
 		info, err := os.Stat(filepath.Join(policy.Dir, dir))
@@ -103,30 +76,22 @@ func imagesFileOf(policy *policyedit.Edit, deployment string) (file, environment
 	}
 	switch {
 	case desired.CheckName(folder) != nil || !exists(dir):
-		return "", "", cli.Usagef("invalid --bot %q: the clone has no such deployment", deployment)
-	case slices.Contains(present, deployment):
-		return path.Join(dir, desired.EnvironmentPath(environment, desired.ImagesFile)), environment, nil
-	case len(present) > 0:
-		return "", "", cli.Usagef("invalid --bot %q: name %s", deployment, strings.Join(present, " or "))
-	case environment != "":
-		return "", "", cli.Usagef("invalid --bot %q: %s has no environments, so write only its name", deployment, folder)
+		return cli.Usagef("invalid --bot %q: the clone has no such deployment", deployment)
+	case len(present) > 0 && !slices.Contains(present, deployment):
+		return cli.Usagef("invalid --bot %q: name %s", deployment, strings.Join(present, " or "))
+	case len(present) == 0 && environment != "":
+		return cli.Usagef("invalid --bot %q: %s has no environments, so write only its name", deployment, folder)
 	}
-	return path.Join(dir, desired.ImagesFile), firstEnvironment(policy.Before), nil
+	file := signing.ImagesPath(deployment)
+	hasRule := func(environment string) bool { return policy.Before.In(environment).RuleIndex(file) >= 0 }
+	if hasRule(environment) || environment == "" && slices.ContainsFunc(policy.Before.Environments, hasRule) {
+		return nil
+	}
+	return policyedit.Refuse("no rule in trust.yaml matches "+file, "Add a rule for the deployment first (docs/reference/trust-yaml.md#rules).")
 }
 
-// firstEnvironment guesses the environment whose rules cover the folders without environments.
-func firstEnvironment(trust *signing.Trust) string {
-	switch {
-	case len(trust.Clusters) > 0:
-		return trust.Clusters[0].Environments[0]
-	case len(trust.Environments) > 0:
-		return trust.Environments[0]
-	}
-	return ""
-}
-
-// addBot adds a bot unless it exists, and the given rules.
-func (p *policyEdit) addBot(name string, key signerKey, rules []botRule) (err error) {
+// addBot adds a bot unless it exists, and grants it the image tags of the deployments.
+func (p *policyEdit) addBot(name string, key signerKey, deployments []string) (err error) {
 	if err := p.checkOwner(name, key); err != nil {
 		return err
 	}
@@ -139,10 +104,8 @@ func (p *policyEdit) addBot(name string, key signerKey, rules []botRule) (err er
 	case existing.Class != signing.Bot:
 		return policyedit.Refuse(name+" is not a bot", "Create a key for the bot, and choose another name.")
 	}
-	for _, r := range rules {
-		if text, err = composeedit.AddRule(text, r.Rule); err != nil {
-			return fmt.Errorf("edit trust.yaml: %w", err)
-		}
+	if text, err = composeedit.GrantImages(text, name, deployments...); err != nil {
+		return fmt.Errorf("edit trust.yaml: %w", err)
 	}
 	if bytes.Equal(text, p.Text) {
 		return nil

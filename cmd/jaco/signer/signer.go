@@ -44,7 +44,8 @@ that they may approve. This needs a node, sops and your private key. For an
 existing signer, the command adds only the missing access.
 
 With --bot, add the key of a pipeline instead. The bot may set the image tags of
-the named deployments without an approval, and gets no secrets.`,
+the named deployments without an approval, and gets no secrets. For an existing
+bot, the command adds the deployments to its grant.`,
 		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…\n" +
 			"  jaco bootstrap signer add ci ci.pub --bot shop@staging,shop@prod",
 		Args: cli.UsageArgs(cobra.ExactArgs(2)),
