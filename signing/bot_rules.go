@@ -25,12 +25,12 @@ type StaleBotRule struct {
 
 // StaleBotRules returns the files whose bot rule is out of date, sorted by deployment. It ignores people who cannot
 // sign at the given time.
-func (t *Trust) StaleBotRules(now time.Time) (stale []StaleBotRule) {
+func StaleBotRules(t *Trust, now time.Time) (stale []StaleBotRule) {
 	ordinary := *t
 	ordinary.rules = nil
 	positions := map[string][]int{}
 	for i := range t.rules {
-		deployments := t.deploymentsOfBotRule(&t.rules[i])
+		deployments := deploymentsOfBotRule(t, &t.rules[i])
 		if len(deployments) == 0 {
 			ordinary.rules = append(ordinary.rules, t.rules[i])
 		}
@@ -83,7 +83,7 @@ func addPeople(list []string, t, other *Trust, file string, now time.Time) []str
 }
 
 // deploymentsOfBotRule returns the deployments whose images.env a bot rule lists. It returns nil for any other rule.
-func (t *Trust) deploymentsOfBotRule(r *rule) (deployments []string) {
+func deploymentsOfBotRule(t *Trust, r *rule) (deployments []string) {
 	isBot := func(name string) bool { return !t.isPerson(name) }
 	if r.approvals != 1 || !slices.ContainsFunc(r.signers, isBot) || !slices.ContainsFunc(r.signers, t.isPerson) {
 		return nil

@@ -93,7 +93,7 @@ func (s *step) unitMatcher(at site, state unitState, since Hash, differing []str
 	m := &tagMatcher{step: s, list: list, scope: at, since: since, contentAt: unit.contentAt, heads: &unit}
 	m.signer = func(o *tagOffer) (Approval, bool) { return o.signer(s.verifier, trust) }
 	m.eligible = func(who Approval) bool {
-		may := func(path string) bool { return scoped.countsFor(path, who.Signer) }
+		may := func(path string) bool { return rightsTo(scoped, path).counts(who.Signer) }
 		return slices.ContainsFunc(differing, may) || slices.ContainsFunc(parts, func(p ChangePart) bool { return slices.ContainsFunc(p.Paths, may) })
 	}
 	// Combining examines every recent tag. Skip that for a direct push that needs none, such as a bot's.

@@ -22,9 +22,9 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 	if err != nil || slices.ContainsFunc(sources.unapproved, func(folder string) bool { return folder != to.path() }) {
 		return true, err
 	}
-	trust, implied := s.verifier.trust.In(to.environment), make(map[[2]pathPolicy]bool)
+	trust, implied := s.verifier.trust.In(to.environment), make(map[[2]rightsKey]bool)
 	suffices := func(from, path string) bool {
-		rules := [2]pathPolicy{trust.policyOfPath(from), trust.policyOfPath(path)}
+		rules := [2]rightsKey{rightsTo(trust, from).key(), rightsTo(trust, path).key()}
 		if _, known := implied[rules]; !known {
 			// No rule of a deployment covers the guarded sections of cluster.yaml.
 			implied[rules] = to.unit != ClusterUnit && trust.Implies(from, path)
@@ -92,7 +92,7 @@ func (r unitReader) followsRename(c *Commit) (bool, error) {
 // Implies reports whether every set of approvals that is enough for the path "from" is also
 // enough for the path "to".
 func (t *Trust) Implies(from, to string) bool {
-	if slices.ContainsFunc(t.grantedBots(from), func(bot string) bool { return !t.suffices(to, bot) }) {
+	if slices.ContainsFunc(rightsTo(t, from).bots, func(bot string) bool { return !rightsTo(t, to).suffices(bot) }) {
 		return false
 	}
 	sameRule := t.rule(from) != nil && t.rule(from) == t.rule(to)
@@ -100,7 +100,7 @@ func (t *Trust) Implies(from, to string) bool {
 		return true
 	}
 	countsOnlyForSource := func(s Signer) bool {
-		approves := t.mayApprove(from, s.Name) && !t.countsFor(to, s.Name)
+		approves := t.mayApprove(from, s.Name) && !rightsTo(t, to).counts(s.Name)
 		setsTags := t.setsImageTags(from, s.Name) && !t.setsImageTags(to, s.Name)
 		return approves || setsTags
 	}
@@ -113,9 +113,9 @@ func (t *Trust) MayApprove(path, signer string) bool { return t.mayApprove(path,
 // onePathPerRule returns the first of the paths for each rule that matches one of them, and each path with an image grant.
 func onePathPerRule(t *Trust, paths []string) []string {
 	var first []string
-	seen := make(map[pathPolicy]bool)
+	seen := make(map[rightsKey]bool)
 	for _, path := range paths {
-		if r := t.policyOfPath(path); !seen[r] {
+		if r := rightsTo(t, path).key(); !seen[r] {
 			seen[r], first = true, append(first, path)
 		}
 	}

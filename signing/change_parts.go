@@ -233,7 +233,7 @@ func (s *step) whyIgnored(made *share, unit unitReader, switched bool) (Ignored,
 	e, scoped := made.edit, s.verifier.trust.In(unit.site.environment)
 	targetedByOther := e.targetedBy != "" && e.targetedBy != e.who.Signer
 	mergerMayApprove := len(made.part.Paths) > 0 &&
-		!slices.ContainsFunc(made.part.Paths, func(path string) bool { return !scoped.countsFor(path, e.targetedBy) })
+		!slices.ContainsFunc(made.part.Paths, func(path string) bool { return !rightsTo(scoped, path).counts(e.targetedBy) })
 	if targetedByOther && !mergerMayApprove {
 		return IgnoredNoTarget, nil
 	}

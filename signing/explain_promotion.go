@@ -82,14 +82,14 @@ func (t *Trust) listPromoters(p *Pending, vouched map[string]vouch, now time.Tim
 	have, eligible := make(map[string]bool), make(map[string]bool)
 	for path, v := range vouched {
 		signers := signerNames(t.validApprovals(path, v.signers))
-		p.Need = max(p.Need, t.neededWith(path, signers))
+		p.Need = max(p.Need, rightsTo(t, path).needed(signers))
 		for _, name := range signers {
 			have[name] = true
 		}
 		for _, name := range t.approvers(path, now) {
 			eligible[name] = true
 		}
-		for _, name := range t.usableGrantedBots(path, now) {
+		for _, name := range rightsTo(t, path).usableBots(now) {
 			eligible[name] = true
 		}
 	}

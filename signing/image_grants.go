@@ -53,62 +53,70 @@ func ImagesPath(deployment string) string {
 // change of the path. The policy must be scoped to an environment; see In. The change may still need a receipt.
 func (t *Trust) ApprovesAlone(signer, path string, now time.Time) bool {
 	s := t.signer(signer)
-	return s != nil && t.usable(s, now) && t.suffices(path, signer)
+	return s != nil && t.usable(s, now) && rightsTo(t, path).suffices(signer)
 }
 
-// suffices reports whether a valid signature of the signer is enough for the path.
-func (t *Trust) suffices(path, signer string) bool {
-	return t.hasGrant(path, signer) || t.mayApprove(path, signer) && t.needed(path) == 1
+// pathRights combines the rule and the grants for one path.
+type pathRights struct {
+	trust *Trust
+	path  string
+	bots  []string // the bots whose grant applies
 }
 
-// grantedBots returns the bots that have a grant for the path. A grant has no effect on a path without a rule.
-func (t *Trust) grantedBots(path string) []string {
-	bots := t.imageBots[path]
-	if len(bots) == 0 {
-		return nil
+// rightsTo returns the rights to a path. A grant has no effect on a path without a rule.
+func rightsTo(t *Trust, path string) pathRights {
+	rights := pathRights{trust: t, path: path}
+	if len(t.imageBots[path]) == 0 {
+		return rights
 	}
 	environment := environmentOfPath(path)
 	inOtherEnvironment := environment != "" && environment != t.environment
-	if inOtherEnvironment || t.rule(path) == nil {
-		return nil
+	if !inOtherEnvironment && t.rule(path) != nil {
+		rights.bots = t.imageBots[path]
 	}
-	return bots
-}
-
-// usableGrantedBots returns the bots of grantedBots that can sign at the given time, sorted.
-func (t *Trust) usableGrantedBots(path string, now time.Time) []string {
-	bots := slices.Sorted(slices.Values(t.grantedBots(path)))
-	return slices.DeleteFunc(bots, func(name string) bool { return !t.usable(t.signer(name), now) })
+	return rights
 }
 
 // hasGrant reports whether the signer is a bot with a grant for the path.
-func (t *Trust) hasGrant(path, signer string) bool {
-	return slices.Contains(t.grantedBots(path), signer)
+func (p pathRights) hasGrant(signer string) bool { return slices.Contains(p.bots, signer) }
+
+// counts reports whether a signer's approval counts, under the rule or a grant.
+func (p pathRights) counts(signer string) bool {
+	return p.hasGrant(signer) || p.trust.mayApprove(p.path, signer)
 }
 
-// countsFor reports whether a signer's approval of the path counts, under its rule or a grant.
-func (t *Trust) countsFor(path, signer string) bool {
-	return t.mayApprove(path, signer) || t.hasGrant(path, signer)
+// suffices reports whether a valid signature of the signer is enough.
+func (p pathRights) suffices(signer string) bool {
+	return p.counts(signer) && p.enough([]string{signer})
 }
 
-// neededWith returns the number of approvals that the path needs, given the signers who have approved it.
-func (t *Trust) neededWith(path string, signers []string) int {
-	if slices.ContainsFunc(signers, func(name string) bool { return t.hasGrant(path, name) }) {
+// needed returns the number of approvals that the path needs, given the signers who have approved it.
+func (p pathRights) needed(signers []string) int {
+	if slices.ContainsFunc(signers, p.hasGrant) {
 		return 1
 	}
-	return t.needed(path)
+	return p.trust.needed(p.path)
 }
 
-// pathPolicy is equal for two paths only if the same approvals are enough for both.
-type pathPolicy struct {
+// enough reports whether the signers, whose approvals count, are enough.
+func (p pathRights) enough(signers []string) bool { return len(signers) >= p.needed(signers) }
+
+// usableBots returns the bots with a grant that can sign at the given time, sorted.
+func (p pathRights) usableBots(now time.Time) []string {
+	bots := slices.Sorted(slices.Values(p.bots))
+	return slices.DeleteFunc(bots, func(name string) bool { return !p.trust.usable(p.trust.signer(name), now) })
+}
+
+// rightsKey is equal for two paths only if the same approvals are enough for both.
+type rightsKey struct {
 	rule    *rule
 	granted string // the path, if a bot has a grant for it
 }
 
-func (t *Trust) policyOfPath(path string) pathPolicy {
-	policy := pathPolicy{rule: t.rule(path)}
-	if len(t.grantedBots(path)) > 0 {
-		policy.granted = path
+func (p pathRights) key() rightsKey {
+	key := rightsKey{rule: p.trust.rule(p.path)}
+	if len(p.bots) > 0 {
+		key.granted = p.path
 	}
-	return policy
+	return key
 }

@@ -180,7 +180,7 @@ func TestStaleBotRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, trust.StaleBotRules(testNow)); diff != "" {
+		if diff := cmp.Diff(want, StaleBotRules(trust, testNow)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", rules, diff)
 		}
 	}

@@ -77,7 +77,7 @@ func (t *Trust) setsImageTags(path, forge string) bool {
 func (t *Trust) countingApprovals(path string, approvals []Approval) []Approval {
 	good := t.validApprovals(path, approvals)
 	at := slices.IndexFunc(approvals, func(a Approval) bool { return a.ImageTags && t.mayChangeImageTags(path, a) })
-	if at >= 0 && !t.enough(path, signerNames(good)) {
+	if at >= 0 && !rightsTo(t, path).enough(signerNames(good)) {
 		return []Approval{approvals[at]}
 	}
 	return good
@@ -91,12 +91,7 @@ func byForge(approvals []Approval) bool {
 // satisfied reports whether the approvals are enough for the path.
 func (t *Trust) satisfied(path string, approvals []Approval) bool {
 	good := t.countingApprovals(path, approvals)
-	return byForge(good) || t.enough(path, signerNames(good))
-}
-
-// enough reports whether the signers, whose approvals count for the path, are enough for it.
-func (t *Trust) enough(path string, signers []string) bool {
-	return len(signers) >= t.neededWith(path, signers)
+	return byForge(good) || rightsTo(t, path).enough(signerNames(good))
 }
 
 // addImageTagApprovals adds the forge's approval to each differing path, if all of the unit's

@@ -156,7 +156,7 @@ func (c *promotionCheck) need(environment string) (VerifiedIn, bool) {
 
 // isApprover reports whether the signature is valid, and its signer may approve a changed path.
 func (c *promotionCheck) isApprover(who Approval) bool {
-	return c.trust.stillValid(who) && slices.ContainsFunc(c.differing, func(d difference) bool { return c.trust.countsFor(d.path, who.Signer) })
+	return c.trust.stillValid(who) && slices.ContainsFunc(c.differing, func(d difference) bool { return rightsTo(c.trust, d.path).counts(who.Signer) })
 }
 
 func (c *promotionCheck) isRootSigner(who Approval) bool {

@@ -208,8 +208,8 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		if v := vouched[path]; v.Content == now.id && v.Mode == now.mode {
 			have = trust.validApprovals(path, v.Signers)
 		}
-		if signers := signerNames(have); trust.neededWith(path, signers) < trust.needed(path) {
-			u.Needs = append(u.Needs, Requirement{Need: 1, Eligible: trust.usableGrantedBots(path, r.now), Have: signers, Paths: []string{path}})
+		if signers := signerNames(have); rightsTo(trust, path).needed(signers) < trust.needed(path) {
+			u.Needs = append(u.Needs, Requirement{Need: 1, Eligible: rightsTo(trust, path).usableBots(r.now), Have: signers, Paths: []string{path}})
 		} else {
 			r.require(trust, byRule, path, have)
 		}

@@ -315,7 +315,7 @@ func (t *Trust) HasDeploymentRule() bool {
 	})
 }
 
-// mayApprove reports whether the path's rule allows the signer. It ignores image grants; see countsFor.
+// mayApprove reports whether the path's rule allows the signer. It ignores image grants; see pathRights.
 func (t *Trust) mayApprove(path, signer string) bool {
 	r := t.rule(path)
 	switch {

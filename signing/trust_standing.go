@@ -125,8 +125,8 @@ func (t *Trust) OnlyDeparted(name string, u Unit) bool {
 			from = approvalsOf(u.Signers, g.Signers)
 		}
 		return !g.confirmed() && slices.ContainsFunc(g.Paths, func(path string) bool {
-			counted := slices.DeleteFunc(signerNames(from), func(name string) bool { return t.signer(name) != nil && !t.countsFor(path, name) })
-			return t.rule(path) == nil || !t.satisfied(path, from) && !t.enough(path, counted)
+			counted := slices.DeleteFunc(signerNames(from), func(name string) bool { return t.signer(name) != nil && !rightsTo(t, path).counts(name) })
+			return t.rule(path) == nil || !t.satisfied(path, from) && !rightsTo(t, path).enough(counted)
 		})
 	})
 }

@@ -74,7 +74,7 @@ func (s *step) conclude(at site, trust *Trust, state unitState, here version, si
 // approved yet.
 func (t *Trust) addsApprover(who Approval, differing []difference) bool {
 	return slices.ContainsFunc(differing, func(d difference) bool {
-		return t.countsFor(d.path, who.Signer) &&
+		return rightsTo(t, d.path).counts(who.Signer) &&
 			!slices.Contains(signerNames(t.validApprovals(d.path, d.signers)), who.Signer)
 	})
 }
@@ -113,7 +113,7 @@ func (h *history) eachDifference(unit site, approved Hash, here version, visit f
 func (t *Trust) validApprovals(path string, approvals []Approval) []Approval {
 	var good []Approval
 	for _, a := range approvals {
-		if t.stillValid(a) && t.countsFor(path, a.Signer) {
+		if t.stillValid(a) && rightsTo(t, path).counts(a.Signer) {
 			good = append(good, a)
 		}
 	}

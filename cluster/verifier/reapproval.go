@@ -118,7 +118,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		return
 	}
 	view.ImageTagRules, view.TrustNearLimits = trust.ImageTagRules(), trust.NearLimits()
-	view.StaleBotRules = trust.StaleBotRules(options.Now)
+	view.StaleBotRules = signing.StaleBotRules(trust, options.Now)
 	trust = trust.For(record.Position, signing.ClusterUnit)
 	guarded := options.Guards(trust)
 	view.SectionsUnguarded = !guarded && trust.RuleExceedsRoot()

@@ -100,7 +100,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	nextFleet := metadataInput{deployments: after, trust: cmp.Or(p.grants, p.policy), position: p.after}
 	p.plan.Warn(status.CodeTrustChange, metadataWarnings(oldFleet, nextFleet, settings, p.displayName)...)
 	p.plan.Warn(status.CodeTrustChange, review.NewImageGrants(p.Trust, nextFleet.trust)...)
-	p.plan.Warn(status.CodeRiskyField, status.BotRuleWarnings(nextFleet.trust.StaleBotRules(p.Now))...)
+	p.plan.Warn(status.CodeRiskyField, status.BotRuleWarnings(signing.StaleBotRules(nextFleet.trust, p.Now))...)
 	p.plan.Warn(status.CodeRiskyField, botVariableWarnings(oldFleet, nextFleet, p.Now)...)
 	p.plan.Warn(status.CodeRouteRisk, loginWarnings(p.old, after, p.refused, p.lacksIssuer(), p.displayName)...)
 	p.plan.Warn(status.CodeRiskyField, ambiguousNames(p.old, p.next, p.removed)...)

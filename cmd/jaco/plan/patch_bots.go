@@ -19,7 +19,7 @@ func patchBotRules(ctx context.Context, tree *patchTree, inForce string, rules s
 	if err != nil {
 		return nil, err
 	}
-	stale := slices.DeleteFunc(files.Written.StaleBotRules(time.Now()), func(r signing.StaleBotRule) bool { return !r.Replaceable })
+	stale := slices.DeleteFunc(signing.StaleBotRules(files.Written, time.Now()), func(r signing.StaleBotRule) bool { return !r.Replaceable })
 	if len(stale) == 0 {
 		return nil, nil
 	}

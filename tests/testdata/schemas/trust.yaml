@@ -17,6 +17,10 @@ signers:
   alice:
     keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6 alice"]
     valid_until: 2027-12-31
+  ci:
+    class: bot
+    keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIMnwgSZHwzDGtr85WrVJMx/UmOGp1qcTln8JdKHdeT5k ci"]
+    images: [shop@staging]
 rules:
   - {paths: ["deployments/media-*/**"], approvals: 1, image_tags_by: [hub]}
   - {paths: ["deployments/shop/**"], environments: [prod], signers: [alice], verified_in: {environment: staging, for: 30m}}
