@@ -66,6 +66,7 @@ var packingTimes = map[string]time.Time{
 	"2cc158a1": time.Date(2026, 12, 29, 8, 22, 0, 0, time.UTC),
 	"ca5545e7": time.Date(2026, 12, 31, 3, 9, 0, 0, time.UTC),
 	"0cb93fdd": time.Date(2027, 1, 1, 3, 39, 0, 0, time.UTC),
+	"68b16c94": time.Date(2027, 1, 1, 22, 48, 0, 0, time.UTC),
 }
 
 // compatTime returns the time at which the archive of 813dd17 was made.
@@ -223,6 +224,8 @@ func TestDataOf2cc158a1(t *testing.T) { checkDataOfRelease(t, "2cc158a1", 13) }
 func TestDataOfCa5545e7(t *testing.T) { checkDataOfRelease(t, "ca5545e7", 14) }
 
 func TestDataOf0cb93fdd(t *testing.T) { checkDataOfRelease(t, "0cb93fdd", 15) }
+
+func TestDataOf68b16c94(t *testing.T) { checkDataOfRelease(t, "68b16c94", 16) }
 
 // checkDataOfRelease opens the data directory of a release, raises the log format and opens it
 // again. Status, volumes, backup records and the audit log must be the same at every step.

@@ -17,7 +17,7 @@ import (
 // under an upgraded leader. The worker must follow an update and both kinds of rollback. The requested
 // rollback must then last through the worker's upgrade.
 func TestReleasedWorker(t *testing.T) {
-	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease} {
+	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease} {
 		t.Run(commit, func(t *testing.T) { checkReleasedWorker(t, buildRelease(t, commit), presentRelease(t)) })
 	}
 }

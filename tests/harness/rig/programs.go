@@ -135,8 +135,11 @@ const FourthRelease = "ca5545e7"
 // FifthRelease is the released commit with log format 15.
 const FifthRelease = "0cb93fdd"
 
+// SixthRelease is the released commit with log format 16.
+const SixthRelease = "68b16c94"
+
 // NewestRelease is the only release that the short form of suite upgrade builds.
-const NewestRelease = FifthRelease
+const NewestRelease = SixthRelease
 
 // BuildRelease builds jacod and jaco from a commit in this repository's history. It returns the
 // subdirectory of dir that contains the binaries. It uses the flags of BuildStatic, so the
