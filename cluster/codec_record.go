@@ -230,6 +230,7 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.RolledBack), Failure: w.text(v.Failure),
 		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
 		OnRequest: v.OnRequest, FailedReplica: v.FailedReplica, Awaits: v.Awaits, RollbackSignedAt: w.time(v.RollbackSignedAt),
+		RollbackHold: v.RollbackHold,
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
 		}),
@@ -251,6 +252,7 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(), Request: r.digest(m.GetRequest()),
 		Releases: releases, OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(), Awaits: m.GetAwaits(),
 		RollbackSignedAt: r.time(m.GetRollbackSignedAt()),
+		RollbackHold:     m.GetRollbackHold(),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 		}),

@@ -74,6 +74,9 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 
 // ForFormat is like Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatRelease7 {
+		d.RollbackHold = false
+	}
 	if format < FormatRelease6 {
 		d.RollbackSignedAt = time.Time{}
 	}

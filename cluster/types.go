@@ -367,6 +367,9 @@ type DeploymentStatus struct {
 	FailedReplica string
 	// RollbackSignedAt is the date of the tag that requested the rollback. It is written from FormatRelease6 on.
 	RollbackSignedAt time.Time
+	// RollbackHold is set if only a person's signature ends the requested rollback. It has no meaning without
+	// OnRequest, and is written from FormatRelease7 on.
+	RollbackHold bool
 	// FailedService is the service whose failure caused the rollback. It is empty in records from
 	// before formatTypedReasons, so read it with BlamedService.
 	FailedService string

@@ -96,6 +96,8 @@ func (as *actions) retryRequested() {
 		}
 		if a.RunsEarlierRevision(st) {
 			st = verified.Retried(st)
+		} else {
+			st.RollbackHold = false // a paused rollout resumes without a canary; see isRetried
 		}
 		st.Request = q.ID
 		as.out.status(st)
@@ -127,6 +129,7 @@ func (as *actions) rollBackRequested() {
 		if as.in.Format >= cluster.FormatRelease6 {
 			st.RollbackSignedAt = slices.MinFunc([]time.Time{q.SignedAt, q.CreatedAt}, time.Time.Compare) // the signer's clock may be ahead
 		}
+		st.RollbackHold = as.in.Format >= cluster.FormatRelease7 && as.accepted.RollbackHolds(q, as.in.Requests, rollbacks.Status, as.in.Now)
 		as.out.status(st)
 		as.rollbacks.recordRollbackEvent(as.accepted.Deployments[q.Deployment], st, "")
 	}

@@ -40,11 +40,15 @@ func findCanary(s *service, accepted *verified.View, in *Input) canary {
 	return c
 }
 
-// isRetried reports whether a tag has retried a revision of a deployment.
+// isRetried reports whether a tag has retried a revision of a deployment. A retry tag that ends a requested rollback
+// does not count, because it starts its revision for the first time.
 func isRetried(deployment string, revision signing.Hash, in *Input) bool {
-	last := in.statusOf(deployment).Request
+	status := in.statusOf(deployment)
+	if status.OnRequest && status.RollbackHold {
+		return false
+	}
 	return slices.ContainsFunc(in.Requests, func(q cluster.TagRequest) bool {
-		return q.ID == last && q.Action() == signing.ActionRetry && q.Revision == revision
+		return q.ID == status.Request && q.Action() == signing.ActionRetry && q.Revision == revision
 	})
 }
 

@@ -104,6 +104,8 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 	credentials := status.Step{Text: "Changing the image's credentials in cluster.yaml retries it, but pushing the image does not."}
 	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
+	case d.OnRequest && byTag:
+		return []status.Step{{Text: "If it fixes the fault", Command: status.RetryCommand(rs.accepted, a.Name)}}
 	case d.OnRequest:
 		advice := a.HoldAdvice(d)
 		if len(a.RollbackTarget(d).Kept) > 0 {

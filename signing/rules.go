@@ -24,7 +24,7 @@ const (
 	// RulesRelease6 keeps tags with a future date from displacing other tags. A revision that it accepts waits if a service
 	// would leave its data, or would become a second writer of a host path. It adds Trust.NamesInEnvironment and previews.
 	RulesRelease6
-	// RulesRelease7 adds Signer.Images.
+	// RulesRelease7 adds Signer.Images. The withdrawn digest under another tag no longer ends a requested rollback.
 	RulesRelease7
 )
 

@@ -40,7 +40,7 @@ func TestFailingRequests(t *testing.T) {
 		"suspended":   {HealthSuspended, HealthSuspended, traffic.Summary{Failing: true}, ""},
 		"regression": {HealthHealthy, HealthDegraded, traffic.Summary{Regression: regression},
 			"api: errors have risen since release 020000000000: 50 of 200 requests failed (25%), and 0.4% before" + logs +
-				"\nTo roll back, run: jaco audit review shop --rollback --sign"},
+				"\nTo roll back, run: jaco audit review shop --rollback --hold --sign"},
 	} {
 		test.traffic.Recent = recent
 		d := shopWithTraffic(t, test.before, test.traffic)

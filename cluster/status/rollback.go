@@ -19,6 +19,8 @@ type Rollback struct {
 	Command string   `json:"command"` // "" without a Revision, and if a rollback would not help
 	Reason  string   `json:"reason"`  // why there is no Revision
 	Code    Code     `json:"code,omitempty"`
+	// CanHold is set if every node supports a rollback that only a person can end.
+	CanHold bool `json:"can_hold,omitempty"`
 	// Releases lists the earlier releases that a tag can name, newest first.
 	Releases []Release `json:"releases,omitempty"`
 }
@@ -58,6 +60,8 @@ func addRollbacks(in Input, deployments []Deployment) {
 			}
 			if recorded.OnRequest && in.View.Rules >= signing.RulesRelease5 {
 				d.Withdrawn = recorded.RolledBack.String()
+				d.RollbackHold = recorded.RollbackHold
+				d.AwaitsPerson = a.AwaitsPerson(recorded)
 			}
 		} else {
 			d.FailedReplica = pausedReplica(in, d)
@@ -66,8 +70,9 @@ func addRollbacks(in Input, deployments []Deployment) {
 			continue
 		}
 		d.Rollback = rollbackStatus(&verified.Rollbacks{View: in.View, Status: recorded, Nodes: nodes, Volumes: volumes[d.Name], HostPaths: paths})
+		d.Rollback.CanHold = in.Snapshot.Format() >= cluster.FormatRelease7
 		if d.Rollback.Revision != "" && rollbackHelps(in.Snapshot, a, recorded, d) {
-			d.Rollback.Command = verified.RollbackCommand(in.View.DisplayName(d.Name))
+			d.Rollback.Command = verified.RollbackCommand(in.View.DisplayName(d.Name), d.Rollback.CanHold)
 		}
 	}
 }
@@ -158,15 +163,19 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 			a.State, a.Reason = TagPending, "the rollback is about to begin"
 		default:
 			a.State, a.Reason = TagPending, describeApprovals("the rollback", signers, q)
-			a.Approve = verified.RollbackToCommand(in.View.DisplayName(q.Deployment), q.Revision)
+			hold := in.View.RollbackHolds(q, all, recorded, in.Now)
+			a.Approve = verified.RollbackToCommand(in.View.DisplayName(q.Deployment), q.Revision, hold)
 		}
 		return
 	}
-	holds := recorded.OnRequest && in.View.Deployments[q.Deployment].RunsEarlierRevision(recorded)
+	newest := in.View.Deployments[q.Deployment]
+	holds := recorded.OnRequest && newest.RunsEarlierRevision(recorded)
+	// A bot's commit does not overtake a tag with a hold, but a person's retry can deploy that commit.
+	isReplaced := verified.Overtaken(q, in.View) || q.RequestsHold() && newest.ClaimIndex > q.CreateIndex
 	switch health := in.Health[q.Deployment].Health; {
 	case holds && recorded.Converged != q.Revision:
 		a.State, a.Reason = TagDone, "a later tag has rolled back to revision "+recorded.Converged.Short()
-	case !holds && verified.Overtaken(q, in.View), !holds && recorded.Converged != q.Revision:
+	case !holds && (isReplaced || recorded.Converged != q.Revision):
 		a.State, a.Reason = TagDone, "a later commit has ended the rollback"
 	case !holds:
 		a.State, a.Reason = TagFailed, fmt.Sprintf("revision %s may no longer run, so the rollback has ended", q.Revision.Short())

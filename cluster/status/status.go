@@ -206,6 +206,10 @@ type Deployment struct {
 	// Withdrawn is the revision that the tag has rolled back. Target can be newer. It is "" during an
 	// upgrade from a version in which every commit ends a rollback.
 	Withdrawn string `json:"withdrawn,omitempty"`
+	// RollbackHold is set if only a person's signature ends that rollback. AwaitsPerson is also set if Target
+	// lacks nothing else, so that a person's retry tag deploys it.
+	RollbackHold bool `json:"rollback_hold,omitempty"`
+	AwaitsPerson bool `json:"awaits_person,omitempty"`
 	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
 	KeptServices []string `json:"kept_services,omitempty"`
 	// DataWaits lists the reasons why services cannot start on their data, with the remedies.

@@ -21,7 +21,7 @@ func ActionRevision(s *cluster.Snapshot, v *View, q *cluster.TagRequest, tagged 
 		return signing.Hash{}, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", v.DisplayName(q.Deployment))
 	}
 	if q.Action() == signing.ActionRetry {
-		return newest.Revision, checkRetry(s, newest, tagged)
+		return newest.Revision, checkRetry(s, newest, tagged, v.TokenOwners[q.Signer].Person)
 	}
 	a := v.InForce(s.DeploymentStatuses()).Deployments[q.Deployment]
 	spec := a.Desired.Service(q.Service)
@@ -47,12 +47,14 @@ func ActionRevision(s *cluster.Snapshot, v *View, q *cluster.TagRequest, tagged 
 }
 
 // checkRetry returns an error unless a tag can retry revision a.
-func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
+func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash, byPerson bool) error {
 	status, _ := s.DeploymentStatus(a.Name)
 	switch {
 	case !a.RunsEarlierRevision(status) && !HasPausedRollout(s, a):
 		return errors.New("the deployment has no revision that was rolled back or paused")
-	case a.RunsEarlierRevision(status) && status.OnRequest:
+	case a.AwaitsPerson(status) && !byPerson:
+		return errors.New("only a person can end this rollback, and the tag's signer is a bot: ask a person to sign the retry")
+	case a.State(status) == Withdrawn && !a.AwaitsPerson(status):
 		return fmt.Errorf("revision %s was rolled back on request, which a retry cannot undo: push a commit that changes a setting of the deployment",
 			a.Revision.Short())
 	case !slices.Contains(tagged, a.Revision):
@@ -97,7 +99,7 @@ func (v *View) WaitingRetries(requests []cluster.TagRequest, now time.Time) map[
 
 // Overtaken reports whether the deployment was changed or removed after the request was recorded.
 // A command, retry or rollback then never begins. New images do not overtake a rollback that
-// withdraws settings. Pass the view as the node accepted it.
+// withdraws settings, and bots do not overtake a rollback with a hold. Pass the view as the node accepted it.
 func Overtaken(q *cluster.TagRequest, v *View) bool {
 	a := v.Deployments[q.Deployment]
 	if a == nil || a.Desired == nil {
@@ -107,7 +109,10 @@ func Overtaken(q *cluster.TagRequest, v *View) bool {
 	for seen != nil && seen.ClaimIndex > q.CreateIndex {
 		seen = seen.Previous
 	}
-	return seen != a && (q.Action() != signing.ActionRollback || !a.keepsSettingsOf(seen, q.Revision))
+	if seen == a || q.RequestsHold() && a.hasNoPersonSince(seen) {
+		return false
+	}
+	return q.Action() != signing.ActionRollback || !a.keepsSettingsOf(seen, q.Revision)
 }
 
 // WhyObsolete returns why a pending request can never start, or "". The parameter s is the status of its deployment, and
@@ -129,7 +134,7 @@ func (v *View) WhyObsolete(q *cluster.TagRequest, s cluster.DeploymentStatus, al
 		return o.ID == s.Request && o.Action() == signing.ActionRetry && o.ModifyIndex > q.CreateIndex
 	}
 	switch {
-	case q.Action() == signing.ActionRetry && running != a && (s.OnRequest || !a.CanRetry(s)):
+	case q.Action() == signing.ActionRetry && running != a && !a.CanRetry(s):
 		return "revision " + q.Revision.Short() + " was rolled back, and can no longer be retried"
 	case q.Action() != signing.ActionExec:
 	case running.RevisionOf(q.Service) != q.Revision:

@@ -70,11 +70,14 @@ func Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus {
 // to its deployment. Clients may have written data since the rollback, so the revision must not
 // restore, replace, move or remove a volume. It must not rely on before_update either, because that
 // backup predates the rollback. The current trust policy must still approve it, and no tag
-// may have requested the rollback.
+// may have requested the rollback. A revision that only awaits a person has never started, so its volumes do not matter.
 func (a *Accepted) CanRetry(s cluster.DeploymentStatus) bool {
 	running := a.RollbackTarget(s)
-	if running == nil || a.Outdated != nil || s.OnRequest {
+	if running == nil || a.Outdated != nil {
 		return false
+	}
+	if s.OnRequest {
+		return a.AwaitsPerson(s)
 	}
 	for _, old := range running.Desired.Volumes {
 		if v := a.VolumeOf(running.Desired.EngineVolume(old.Name)); v == nil || v.Name != old.Name || v.Home != old.Home || v.Node != old.Node {

@@ -22,7 +22,7 @@ func (a *Accepted) ReleasesBefore(s cluster.DeploymentStatus) []signing.Hash {
 	hasOtherSettings := false
 	for _, commit := range slices.Concat([]signing.Hash{s.Converged}, s.Releases) {
 		r := a.Previous.Find(commit)
-		if r == nil || runsTheSame(r.Desired, a.Desired) {
+		if r == nil || RunsTheSame(r.Desired, a.Desired) {
 			continue
 		}
 		firstOtherSettings := !hasOtherSettings && differenceOf(r.Desired, a.Desired).settings
@@ -54,8 +54,8 @@ func (a *Accepted) releases(s cluster.DeploymentStatus) (releases []*Accepted) {
 	return releases
 }
 
-// runsTheSame reports whether a plan lists no change between two revisions.
-func runsTheSame(a, b *desired.Deployment) bool {
+// RunsTheSame reports whether a plan lists no change between two revisions.
+func RunsTheSame(a, b *desired.Deployment) bool {
 	sameSpecs := slices.EqualFunc(a.Services, b.Services, func(x, y desired.Service) bool { return x.SpecHash == y.SpecHash })
 	return a == b || sameSpecs && len(desired.Diff(a, b)) == 0
 }

@@ -3,6 +3,7 @@ package verified
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -13,12 +14,18 @@ import (
 // A requested rollback also holds back the later revisions that would only bring the withdrawn change
 // back. Each node derives that from the revisions in its own view, so no such revision starts while
 // the node waits for the leader's next plan.
+//
+// With DeploymentStatus.RollbackHold, a revision must also have a person's signature to end the rollback. If
+// that is all that the newest revision lacks, a person can deploy it with a retry tag.
 
 // SignatureTimes holds the dates of a revision's signatures, by the signers' clocks. A date is zero if it is unknown.
 type SignatureTimes struct {
 	Latest time.Time `json:"latest,omitzero"`
 	// Settings is the date of the last signature for anything but images. A revision that changes only images inherits it.
 	Settings time.Time `json:"settings,omitzero"`
+	// Person is the date of the last signature by a person. It is zero if no person has signed the revision, if
+	// the revision runs the same as its predecessor, and before signing.RulesRelease7.
+	Person time.Time `json:"person,omitzero"`
 }
 
 // ChangesOnlyImages reports whether two revisions differ only in their images. The first may be nil.
@@ -30,19 +37,51 @@ func ChangesOnlyImages(before, after *desired.Deployment) bool {
 	return !d.settings && len(d.images) > 0
 }
 
-// EndsRollback reports whether the newly signed revision next ends a requested rollback from the revision withdrawn to
-// the revision target. A change of any setting does. New images do only if the rollback withdrew
-// nothing but images, and none of those would return. The services in kept were not rolled back.
-func EndsRollback(target, withdrawn, next *desired.Deployment, kept []string) bool {
-	return differenceOf(withdrawn, next).settings || replacesWithdrawnImages(target, withdrawn, next, kept)
+// Withdrawal is the change that a requested rollback has undone.
+type Withdrawal struct {
+	Target    *desired.Deployment // the revision that runs
+	Withdrawn *desired.Deployment
+	Kept      []string // the services that were not rolled back
 }
 
-func replacesWithdrawnImages(target, withdrawn, next *desired.Deployment, kept []string) bool {
-	since, undone := differenceOf(withdrawn, next), differenceOf(target, withdrawn)
+// EndsWith reports whether the rollback ends with the revision next, if a person has just signed that revision and it
+// is accepted under the given rules. A change of any setting ends the rollback. New images do only if the rollback
+// withdrew nothing but images, and none of those would return.
+func (w Withdrawal) EndsWith(next *desired.Deployment, rules signing.Rules) bool {
+	return differenceOf(w.Withdrawn, next).settings || w.replacesImages(next, rules)
+}
+
+func (w Withdrawal) replacesImages(next *desired.Deployment, rules signing.Rules) bool {
+	since, undone := differenceOf(w.Withdrawn, next), differenceOf(w.Target, w.Withdrawn)
 	returns := func(service string) bool {
-		return !slices.Contains(since.images, service) && !slices.Contains(kept, service)
+		if slices.Contains(w.Kept, service) {
+			return false
+		}
+		return !slices.Contains(since.images, service) || rules >= signing.RulesRelease7 && w.hasWithdrawnDigest(next, service)
 	}
 	return !undone.settings && !slices.ContainsFunc(undone.images, returns)
+}
+
+// hasWithdrawnDigest reports whether next pins a service to a digest that the rollback has withdrawn. All
+// three revisions must have the service.
+func (w Withdrawal) hasWithdrawnDigest(next *desired.Deployment, service string) bool {
+	digestIn := func(d *desired.Deployment) string {
+		_, digest, _ := strings.Cut(d.Service(service).Container.Image, "@")
+		return digest
+	}
+	digest := digestIn(next)
+	return digest != "" && digest == digestIn(w.Withdrawn) && digest != digestIn(w.Target)
+}
+
+// endsWithRevision reports whether revision r ends the rollback that s records, regardless of s.RollbackHold.
+func (w Withdrawal) endsWithRevision(r *Accepted, s cluster.DeploymentStatus) bool {
+	switch {
+	case predatesRollback(r.Signed.Latest, s):
+		return RunsTheSame(w.Target, r.Desired) // a revert leaves the running containers unchanged
+	case predatesRollback(r.Signed.Settings, s):
+		return w.replacesImages(r.Desired, r.Rules)
+	}
+	return w.EndsWith(r.Desired, r.Rules)
 }
 
 // predatesRollback reports whether a signature is known to be older than the requested rollback. Its signer cannot have known
@@ -59,21 +98,49 @@ func (a *Accepted) withdrawn(s cluster.DeploymentStatus) *Accepted {
 	return nil
 }
 
+// withdrawal returns the change that the rollback in s has undone. CanRollBack must hold, and withdrawn must not return nil.
+func (a *Accepted) withdrawal(s cluster.DeploymentStatus) Withdrawal {
+	return Withdrawal{
+		Target:    a.LastConverged(s).Desired,
+		Withdrawn: a.withdrawn(s).Desired,
+		Kept:      a.keptServices(s),
+	}
+}
+
 // staysRolledBack reports whether the requested rollback of an earlier revision also applies to revision a,
 // for which CanRollBack must hold. Under earlier rules, every revision ends a rollback.
 func (a *Accepted) staysRolledBack(s cluster.DeploymentStatus) bool {
-	withdrawn := a.withdrawn(s)
-	if withdrawn == nil || a.Desired == nil || a.Rules < signing.RulesRelease5 {
+	if a.withdrawn(s) == nil || a.Desired == nil || a.Rules < signing.RulesRelease5 {
 		return false
 	}
-	target, kept := a.LastConverged(s).Desired, a.keptServices(s)
-	switch {
-	case predatesRollback(a.Signed.Latest, s):
-		return !runsTheSame(target, a.Desired) // a revert leaves the running containers unchanged
-	case predatesRollback(a.Signed.Settings, s):
-		return !replacesWithdrawnImages(target, withdrawn.Desired, a.Desired, kept)
+	return !a.withdrawal(s).endsWithRevision(a, s) || s.RollbackHold && !a.personEndedRollback(s)
+}
+
+// personEndedRollback reports whether revision a or a predecessor ends the rollback, and a person has signed that revision
+// since the rollback. For example, a person commits a fix, and a bot adds a build before the fix has converged.
+func (a *Accepted) personEndedRollback(s cluster.DeploymentStatus) bool {
+	withdrawal, withdrawn := a.withdrawal(s), a.withdrawn(s)
+	for r := a; r != withdrawn; r = r.Previous {
+		signedSince := !r.Signed.Person.IsZero() && !predatesRollback(r.Signed.Person, s)
+		if signedSince && r.Desired != nil && withdrawal.endsWithRevision(r, s) {
+			return true
+		}
 	}
-	return !EndsRollback(target, withdrawn.Desired, a.Desired, kept)
+	return false
+}
+
+// AwaitsPerson reports whether a requested rollback holds the newest revision a back only because no person has
+// signed that revision. Such a revision has never started.
+func (a *Accepted) AwaitsPerson(s cluster.DeploymentStatus) bool {
+	return s.RollbackHold && a.State(s) == Withdrawn && s.RolledBack != a.Revision && a.withdrawal(s).endsWithRevision(a, s)
+}
+
+// hasNoPersonSince reports whether no person has changed the deployment between an earlier revision, which may be nil, and revision a.
+func (a *Accepted) hasNoPersonSince(earlier *Accepted) bool {
+	for a != nil && a != earlier && a.Signed.Person.IsZero() {
+		a = a.Previous
+	}
+	return a != nil && a == earlier
 }
 
 // keepsSettingsOf reports whether a rollback from an earlier revision, which may be nil, to the revision target
@@ -99,14 +166,21 @@ func (a *Accepted) keptServices(s cluster.DeploymentStatus) []string {
 	return slices.Collect(maps.Keys(a.RollbackTarget(s).Kept))
 }
 
-// IsOlderThanRollback reports whether the age of its signatures is the only reason why a requested rollback holds revision a back.
+// IsOlderThanRollback reports whether a requested rollback holds revision a back because of the age of its signatures, and not its content.
 func (a *Accepted) IsOlderThanRollback(s cluster.DeploymentStatus) bool {
 	withdrawn := a.withdrawn(s)
-	return withdrawn != nil && withdrawn != a && EndsRollback(a.LastConverged(s).Desired, withdrawn.Desired, a.Desired, a.keptServices(s))
+	return withdrawn != nil && withdrawn != a && !a.AwaitsPerson(s) && a.withdrawal(s).EndsWith(a.Desired, a.Rules)
 }
 
 // HoldAdvice explains which change ends the requested rollback of revision a.
 func (a *Accepted) HoldAdvice(s cluster.DeploymentStatus) string {
+	if s.RollbackHold {
+		return a.changeAdvice(s) + " A person must sign that change."
+	}
+	return a.changeAdvice(s)
+}
+
+func (a *Accepted) changeAdvice(s cluster.DeploymentStatus) string {
 	undone := differenceOf(a.LastConverged(s).Desired, a.Find(s.RolledBack).Desired)
 	if a.IsOlderThanRollback(s) {
 		return "The next newly signed commit to the deployment ends the rollback, unless it changes only images. Revert or fix the faulty commit in it."

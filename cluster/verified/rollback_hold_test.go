@@ -6,6 +6,7 @@ import (
 	"testing/fstest"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // editedShop compiles a deployment after the given replacements, which are pairs of old and new text.
@@ -50,9 +51,32 @@ func TestEndsRollback(t *testing.T) {
 		{"a build of another service", "a1 a2", "a1 a2 b1 b2", false},
 	} {
 		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment
-			if ends := EndsRollback(editedShop(t, common), editedShop(t, common+c.withdrawn), editedShop(t, common+c.next), nil); ends != c.ends {
-				t.Errorf("%s, with the edits %q: EndsRollback = %t", c.name, common, ends)
+			w := Withdrawal{Target: editedShop(t, common), Withdrawn: editedShop(t, common+c.withdrawn)}
+			if ends := w.EndsWith(editedShop(t, common+c.next), signing.RulesRelease7); ends != c.ends {
+				t.Errorf("%s, with the edits %q: EndsWith = %t", c.name, common, ends)
 			}
+		}
+	}
+}
+
+func TestWithdrawnDigestUnderAnotherTag(t *testing.T) {
+	shop := func(image string) *desired.Deployment {
+		tag, digit, _ := strings.Cut(image, "@")
+		return editedShop(t, "a1 "+tag+"@sha256:"+strings.Repeat(digit, 64))
+	}
+	for _, c := range []struct {
+		name, withdrawn, next string
+		rules                 signing.Rules
+		ends                  bool
+	}{
+		{"the withdrawn digest", "bad@2", "again@2", signing.RulesRelease7, false},
+		{"the withdrawn digest beside older nodes", "bad@2", "again@2", signing.RulesRelease6, true},
+		{"another digest under the withdrawn tag", "bad@2", "bad@3", signing.RulesRelease7, true},
+		{"a revert of a change of only the tag", "bad@1", "good@1", signing.RulesRelease7, true},
+	} {
+		w := Withdrawal{Target: shop("good@1"), Withdrawn: shop(c.withdrawn)}
+		if ends := w.EndsWith(shop(c.next), c.rules); ends != c.ends {
+			t.Errorf("%s: EndsWith = %t", c.name, ends)
 		}
 	}
 }

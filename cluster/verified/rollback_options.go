@@ -38,7 +38,7 @@ func (r *Rollbacks) Releases() []signing.Hash {
 	return commitsOf(slices.DeleteFunc(a.releases(s), func(release *Accepted) bool {
 		isLast := release.Revision == s.Converged
 		requested, cancelsMove := isLast && s.OnRequest && a.RunsEarlierRevision(s), isLast && moving
-		return release == a || requested || !cancelsMove && runsTheSame(release.Desired, a.Desired)
+		return release == a || requested || !cancelsMove && RunsTheSame(release.Desired, a.Desired)
 	}))
 }
 
@@ -141,7 +141,7 @@ func (r *Rollbacks) checkChange(running, back *Accepted) error {
 	switch {
 	case r.View.KeyRequests.Secret > back.ClaimIndex && !isSubset(back.Desired.EncryptedFiles(), running.Desired.EncryptedFiles()):
 		return fmt.Errorf("the secrets of revision %s were encrypted before the cluster secret was rotated", back.Revision.Short())
-	case len(back.Kept) > 0 && runsTheSame(running.Desired, back.Desired):
+	case len(back.Kept) > 0 && RunsTheSame(running.Desired, back.Desired):
 		return errors.New("every changed service has used its data with a new image, volume or name, which the old version may be unable to read")
 	}
 	if err := checkReturningVolumes(running.Desired, back.Desired, r.Volumes); err != nil {

@@ -28,7 +28,7 @@ func (v *View) CheckRollback(snapshot *cluster.Snapshot, q *cluster.TagRequest) 
 	case err == nil, q.Revision == s.Converged && v.Deployments[q.Deployment].RunsEarlierRevision(s):
 		return err
 	case len(releases) > 0 && !slices.Contains(releases, q.Revision):
-		return fmt.Errorf("%w; run: %s", err, RollbackCommand(v.DisplayName(q.Deployment)))
+		return fmt.Errorf("%w; run: %s", err, RollbackCommand(v.DisplayName(q.Deployment), q.RequestsHold()))
 	default:
 		return fmt.Errorf("%w; %s", err, RevertAdvice)
 	}
@@ -42,25 +42,43 @@ func predates(snapshot *cluster.Snapshot, q *cluster.TagRequest, a *Accepted) bo
 }
 
 // RollbackCommand returns the command that shows and requests the rollback of a deployment.
-func RollbackCommand(name string) string { return ReviewCommand(name, signing.ActionRollback) }
+func RollbackCommand(name string, hold bool) string {
+	if hold {
+		return "jaco audit review " + name + " --rollback --hold --sign"
+	}
+	return ReviewCommand(name, signing.ActionRollback)
+}
 
 // RollbackToCommand is like RollbackCommand, but names the release.
-func RollbackToCommand(name string, release signing.Hash) string {
-	return RollbackCommand(name) + " --to " + release.Short()
+func RollbackToCommand(name string, release signing.Hash, hold bool) string {
+	return RollbackCommand(name, hold) + " --to " + release.Short()
 }
 
 // RollbackSigners returns the signers of the waiting tags that request the same rollback as q, sorted.
 // The parameter counts selects the tags. The result "met" reports whether the signers are enough for q.
 func (v *View) RollbackSigners(q *cluster.TagRequest, all []cluster.TagRequest, counts func(*cluster.TagRequest) bool) (signers []string, met bool) {
 	for i := range all {
-		o := &all[i]
-		if o.Requests(signing.ActionRollback) && o.Deployment == q.Deployment && o.Revision == q.Revision && !Overtaken(o, v) && counts(o) {
+		if o := &all[i]; v.joinsRollback(o, q) && counts(o) {
 			signers = append(signers, o.Signer)
 		}
 	}
 	slices.Sort(signers)
 	signers = slices.Compact(signers)
 	return signers, slices.Contains(signers, q.Signer) && len(signers) >= q.Need
+}
+
+// RollbackHolds reports whether the rollback that q requests gets DeploymentStatus.RollbackHold. One waiting tag with
+// that choice is enough. A rollback to an even earlier release also keeps the hold that is in force in s.
+func (v *View) RollbackHolds(q *cluster.TagRequest, all []cluster.TagRequest, s cluster.DeploymentStatus, now time.Time) bool {
+	if s.RollbackHold && v.Deployments[q.Deployment].State(s) == Withdrawn {
+		return true
+	}
+	return slices.ContainsFunc(all, func(o cluster.TagRequest) bool { return o.RequestsHold() && v.joinsRollback(&o, q) && o.Waits(now) })
+}
+
+// joinsRollback reports whether the tag o requests the same rollback as q, and has not been overtaken.
+func (v *View) joinsRollback(o, q *cluster.TagRequest) bool {
+	return o.Requests(signing.ActionRollback) && o.Deployment == q.Deployment && o.Revision == q.Revision && !Overtaken(o, v)
 }
 
 // WaitingAt returns a selector for RollbackSigners that accepts the tags which can still take effect.

@@ -16,20 +16,34 @@ func (e *Evaluation) signatureTimes(src signing.Source, unit signing.Unit, d, wa
 		return verified.SignatureTimes{}
 	}
 	times := verified.SignatureTimes{Latest: e.lastSignature(src, unit.Signers).UTC()}
+	if e.Rules >= signing.RulesRelease7 && (was == nil || !verified.RunsTheSame(was, d)) {
+		times.Person = e.lastSignatureByPerson(src, unit).UTC()
+	}
 	if earlier != nil && verified.ChangesOnlyImages(was, d) {
 		times.Settings = earlier.Signed.Settings
 		return times
 	}
 	// One claim can hold an old change of the settings and a new commit of the image bot.
-	people := slices.DeleteFunc(slices.Clone(unit.Signers), func(a signing.Approval) bool { return a.ImageTags || e.isBot(a.Signer) })
+	people := slices.DeleteFunc(slices.Clone(unit.Signers), func(a signing.Approval) bool { return a.ImageTags || e.hasClass(a.Signer, signing.Bot) })
 	if times.Settings = e.lastSignature(src, people).UTC(); len(people) == 0 {
 		times.Settings = times.Latest
 	}
 	return times
 }
 
-func (e *Evaluation) isBot(name string) bool {
-	return slices.ContainsFunc(e.Trust.Signers, func(s signing.Signer) bool { return s.Name == name && s.Class == signing.Bot })
+// lastSignatureByPerson returns the date of the unit's newest approval by a person, or zero if it has none. If
+// earlier claims have verified all those approvals, the result is the time at which the unit was approved.
+func (e *Evaluation) lastSignatureByPerson(src signing.Source, unit signing.Unit) time.Time {
+	people := slices.DeleteFunc(slices.Clone(unit.Signers), func(a signing.Approval) bool { return !e.hasClass(a.Signer, signing.Person) })
+	last := e.lastSignature(src, people)
+	if last.IsZero() && len(people) > 0 {
+		return unit.At
+	}
+	return last
+}
+
+func (e *Evaluation) hasClass(name string, class signing.Class) bool {
+	return slices.ContainsFunc(e.Trust.Signers, func(s signing.Signer) bool { return s.Name == name && s.Class == class })
 }
 
 // lastSignature returns the date of the newest of the approvals, or zero if all are from earlier claims. It reads

@@ -26,7 +26,7 @@ import (
 func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
-	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Signed: verified.SignatureTimes{Latest: noon, Settings: noon},
+	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Signed: verified.SignatureTimes{Latest: noon, Settings: noon, Person: noon},
 		Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
 		Rules: signing.RulesChanges, RequestedAt: noon, PathDates: verified.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
 		At: noon, Grounds: []signing.Ground{{

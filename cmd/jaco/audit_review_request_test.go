@@ -16,6 +16,7 @@ func TestRefusedRequestPushesNoTag(t *testing.T) {
 		"shop --retry --backup":        "only one of",
 		"shop --retry --timeout 1h":    "--timeout requires --exec",
 		"shop/web --exec a|b":          "invalid --exec",
+		"shop --hold":                  "--hold requires --rollback",
 		"shop/web --exec a --rollback": "only one of",
 		"shop/api --restart":           "api",
 		"shop --retry":                 "has no revision that was rolled back or paused",

@@ -11,7 +11,7 @@ var commonTasks = []struct{ task, command string }{
 	{"Follow a deploy", "jaco status shop --wait"},
 	{"Read the logs", "jaco status logs shop"},
 	{"Approve a change", "jaco audit review shop --sign"},
-	{"Roll back", "jaco audit review shop --rollback --sign"},
+	{"Roll back", "jaco audit review shop --rollback --hold --sign"},
 	{"Fix a held or refused change", "jaco status shop --patch | git apply"},
 	{"Restore a volume", "jaco bootstrap restore volume shop/data"},
 	{"Add or remove a colleague", "jaco bootstrap signer add bob bob.pub"},

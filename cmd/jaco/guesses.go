@@ -28,7 +28,7 @@ var guesses = map[string]string{
 	"ps":       "Run `jaco status`, or `jaco status DEPLOYMENT` for its containers.",
 	"restart":  "Push a signed tag restart/DEPLOYMENT/SERVICE/NAME (docs/deploy/request-tags.md).",
 	"review":   "Run `jaco audit review`.",
-	"rollback": "Run `jaco audit review DEPLOYMENT --rollback --sign` in your clone of the fleet repository (docs/operate/on-call.md).",
+	"rollback": "Run `jaco audit review DEPLOYMENT --rollback --hold --sign` in your clone of the fleet repository (docs/operate/on-call.md).",
 	"token":    "Run `jaco bootstrap token`.",
 	"up":       "Push a signed commit, then run `jaco status --wait`. `jaco status plan` previews it.",
 }

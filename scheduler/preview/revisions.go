@@ -64,9 +64,17 @@ func (p *planner) warnOfHold(name string) (held bool) {
 		return false
 	}
 	switch s, next := p.statusOf(name), p.nextRevision(name); {
+	case next.AwaitsPerson(s):
+		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, because this change alters nothing that would run. "+
+			"`jaco status %[1]s` shows how to deploy the waiting revision.", p.displayName(name), s.Converged.Short())
+		return true
 	case next.RunsEarlierRevision(s):
 		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
 		return true
+	case s.RollbackHold && a.State(s) == verified.Withdrawn:
+		p.plan.Warnf(status.CodeRolledBackOnRequest, "if a person signs this change, it ends the requested rollback of %s, "+
+			"and the changes of revision %s return unless you have undone them. "+
+			"If only bots sign it, it is not deployed.", p.displayName(name), s.RolledBack.Short())
 	case s.OnRequest && a.RunsEarlierRevision(s):
 		p.plan.Warnf(status.CodeRolledBackOnRequest, "this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), s.RolledBack.Short())
 	}
@@ -85,6 +93,9 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 		a.StaleRestores = old.StaleRestores
 		if verified.ChangesOnlyImages(old.Desired, d) {
 			a.Signed.Settings = old.Signed.Settings
+		}
+		if !verified.RunsTheSame(old.Desired, d) {
+			a.Signed.Person = p.Now // warnOfHold states this assumption
 		}
 		a.Previous = new(*old)
 		a.Previous.Invalid, a.Previous.Leaving, a.Previous.Removed = nil, false, false

@@ -36,6 +36,37 @@ func TestPlanDuringRequestedRollback(t *testing.T) {
 	}
 }
 
+func TestPlanDuringRollbackWithHold(t *testing.T) {
+	web := func(tag int) string { return fmt.Sprintf("services: {web: {image: 'web:%d'}}\n", tag) }
+	h := newHistory(t, web(1))
+	h.view.Rules = signing.RulesRelease7
+	h.apply(web(2))
+	recorded, _ := h.world.state.DeploymentStatus("shop")
+	back, err := (&verified.Rollbacks{View: h.view, Status: recorded}).To(recorded.Releases[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	back.RollbackHold = true
+	h.world.store(cluster.Records{Deployments: []cluster.DeploymentStatus{back}})
+	p := h.push(web(3))
+	if len(p.Replicas) != 1 || !strings.Contains(strings.Join(p.Warnings, "\n"), "If only bots sign it, it is not deployed") {
+		t.Errorf("the plan of a new image is %+v", p)
+	}
+
+	byBot, err := desired.Compile(fstest.MapFS{"compose.yaml": {Data: []byte(web(3))}}, "shop", "deployments/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.tree = shopTree(t, web(3))
+	h.view.Deployments["shop"] = &verified.Accepted{
+		Name: "shop", Revision: signing.Hash{0xff}, Rules: signing.RulesRelease7, Desired: byBot, Previous: h.view.Deployments["shop"],
+	}
+	p = h.push(web(3) + "# a comment\n")
+	if len(p.Replicas) > 0 || !strings.Contains(strings.Join(p.Warnings, "\n"), "shop stays rolled back") {
+		t.Errorf("the plan of a comment after the bot's image is %+v", p)
+	}
+}
+
 // TestPlanAfterRevisionThatWaitsForBackup plans the commit that gives up on a failing backup.
 func TestPlanAfterRevisionThatWaitsForBackup(t *testing.T) {
 	h := newHistory(t, database(1, ""))

@@ -23,7 +23,7 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 		return reviewSection{}, false, err
 	}
 	section := reviewSection{Review: net, title: "Net change of " + c.Scope + commitRange(c)}
-	switch held, err = r.staysRolledBack(ctx, d, c); {
+	switch held, err = r.staysRolledBack(ctx, d, c, change); {
 	case err != nil:
 		return reviewSection{}, false, err
 	case held:
@@ -45,7 +45,9 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 	}
 	section.notes = []string{fmt.Sprintf("The deployment runs %s, because a later change waits, was refused or rolled back, or is still rolling out. "+
 		"This is what changes on the cluster.", terminal.ShortID(d.Revision))}
-	if d.RolledBackOnRequest {
+	if d.RollbackHold {
+		section.notes = append(section.notes, "This change ends the requested rollback if a person signs it. If only bots sign it, it is not deployed.")
+	} else if d.RolledBackOnRequest {
 		section.notes = append(section.notes, "This change ends the requested rollback.")
 	}
 	return section, false, nil
@@ -53,16 +55,24 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 
 // staysRolledBack reports whether a requested rollback will hold a waiting change back. The comparison leads from
 // the revision that runs to that change.
-func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool, error) {
+func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison, change *review.Review) (bool, error) {
 	if d.Withdrawn == "" {
 		return false, nil
+	}
+	if d.AwaitsPerson && len(change.Changes) == 0 { // notes do not release a bot's revision
+		return true, nil
 	}
 	undone, _, err := r.compare(ctx, d.Name, d.Revision, d.Environment, d.Withdrawn)
 	if err != nil {
 		return false, err
 	}
-	running, withdrawn, next := review.Before(net), review.After(undone), review.After(net)
-	return running != nil && withdrawn != nil && next != nil && !verified.EndsRollback(running, withdrawn, next, d.KeptServices), nil
+	rules := signing.RulesChanges // only nodes before release 0.5 do not report their rules
+	if r.branch.Node != nil {
+		rules = r.branch.Node.Rules
+	}
+	w := verified.Withdrawal{Target: review.Before(net), Withdrawn: review.After(undone), Kept: d.KeptServices}
+	next := review.After(net)
+	return w.Target != nil && w.Withdrawn != nil && next != nil && !w.EndsWith(next, rules), nil
 }
 
 // omitServices removes the effects and dangers of the services that a rollback leaves on the newer revision.

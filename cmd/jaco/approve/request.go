@@ -84,6 +84,13 @@ func retry(d *status.Deployment) (preparedRequest, error) {
 	isPaused := slices.ContainsFunc(d.Services, func(s status.Service) bool { return s.Rollout == cluster.RolloutPaused })
 	name := d.DisplayName()
 	switch {
+	case d.AwaitsPerson:
+		return preparedRequest{
+			title:    "End of the rollback of " + name,
+			notes:    []string{"Revision " + terminal.ShortID(d.Target) + " is rolled out, with its migrations. Bots can then deploy again."},
+			question: "End the rollback of " + name + "?",
+			tag:      reviewTag{message: "End the rollback of " + name},
+		}, nil
 	case d.RolledBackOnRequest:
 		return preparedRequest{}, fmt.Errorf("%s was rolled back on request, which a retry cannot undo; see `jaco status %[1]s`", name)
 	case d.Revision == d.Target && !isPaused:

@@ -26,6 +26,13 @@ func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r
 	if waiting := findWaitingCommand(r.status, r.unit, q); waiting != nil {
 		p = waiting.approval
 	}
+	if q.action == signing.ActionRetry && d.AwaitsPerson { // the signer has not seen this revision yet
+		c, change, err := r.compare(ctx, r.unit, d.Revision, d.Environment, d.Target)
+		if err != nil {
+			return err
+		}
+		renderReview(s.out, reviewSection{Review: change, title: "Change of " + c.Scope + commitRange(c)})
+	}
 	pushed, err := s.presentRequest(ctx, client, &p)
 	if err == nil && s.sign && !pushed {
 		return errNotSigned

@@ -29,6 +29,7 @@ type reviewFlags struct {
 	repo, head, base, to string
 	sign, yes, rollback  bool
 	withdraw             bool
+	hold                 bool
 
 	restart, retry, backup, hasExec bool
 	exec                            string
@@ -77,7 +78,7 @@ back the deployment's other changes.
 
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
 request does not complete. It is 0 if there is nothing to approve.`,
-		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --sign\n" +
+		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --hold --sign\n" +
 			"  jaco audit review shop@prod --promote-from staging --sign\n" +
 			"  jaco audit review shop@prod/web --exec 'bin/rails db:seed' --sign\n  jaco audit review --head origin/new-login --sign",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
@@ -112,9 +113,10 @@ request does not complete. It is 0 if there is nothing to approve.`,
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
 	cmd.Flags().BoolVar(&flags.yes, "yes", false, "with --sign, do not ask for confirmation")
 	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
+	cmd.Flags().BoolVar(&flags.hold, "hold", false, "with --rollback, let only a person's signature end the rollback")
 	cmd.Flags().StringVar(&flags.to, "to", "", "with --rollback, return to the release at this `commit` instead")
 	cmd.Flags().BoolVar(&flags.restart, "restart", false, "review a restart of the service")
-	cmd.Flags().BoolVar(&flags.retry, "retry", false, "review another attempt of the deployment's failed revision")
+	cmd.Flags().BoolVar(&flags.retry, "retry", false, "review another attempt of the deployment's failed revision, or the end of a hold")
 	cmd.Flags().BoolVar(&flags.backup, "backup", false, "review a backup of the deployment's data")
 	cmd.Flags().StringVar(&flags.exec, "exec", "", "review running this `command` once, in a new container of the service")
 	cmd.Flags().DurationVar(&flags.timeout, "timeout", 0, "with --exec, the command's time limit (default 1h)")
@@ -143,6 +145,8 @@ func (f *reviewFlags) check(name, service, output string) (err error) {
 		return cli.Usagef("--withdraw requires a deployment")
 	case f.withdraw && (f.request != nil || f.rollback || f.head != "" || output == "json" || output == "yaml"):
 		return cli.Usagef("--withdraw cannot be combined with another action, --head or --output")
+	case f.hold && !f.rollback:
+		return cli.Usagef("--hold requires --rollback")
 	case f.base != "" && f.head == "":
 		return cli.Usagef("--base requires --head")
 	case f.yes && !f.sign:
@@ -197,7 +201,7 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 	}
 	r := pullRequestReviewer{branch: s.branch, fork: fork}
 	if st := nodeStatus(ctx, global, s.branch.Node); st != nil {
-		r.cluster = &clusterReviewer{repo: s.repo, status: st, trust: s.branch.trust}
+		r.cluster = &clusterReviewer{repo: s.repo, status: st, trust: s.branch.trust, branch: s.branch}
 	}
 	groups, err := r.reviews(ctx, name)
 	if err == nil {
@@ -237,13 +241,13 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 	case flags.withdraw:
 		return s.reviewWithdrawal(ctx, client, r)
 	case flags.rollback:
-		return s.reviewRollback(ctx, client, r, flags.to)
+		return s.reviewRollback(ctx, client, r, flags)
 	}
 	return s.reviewWaiting(ctx, client, r)
 }
 
-func (s *reviewSession) reviewRollback(ctx context.Context, client *rpc.Client, r *clusterReviewer, to string) error {
-	groups, err := r.rollback(ctx, to)
+func (s *reviewSession) reviewRollback(ctx context.Context, client *rpc.Client, r *clusterReviewer, flags *reviewFlags) error {
+	groups, err := r.rollback(ctx, flags.to, flags.hold)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package approve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,8 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// rollback returns the group for a rollback of the selected deployment. The parameter to is the value of --to.
-func (r *clusterReviewer) rollback(ctx context.Context, to string) ([]reviewGroup, error) {
+// rollback returns the group for a rollback of the selected deployment. The parameters are the values of --to and --hold.
+func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([]reviewGroup, error) {
 	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit})
 	if err != nil {
 		return nil, err
@@ -30,7 +31,16 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string) ([]reviewGrou
 		}
 		return nil, err
 	}
-	notes := []string{"The rollback undoes the commits below, and holds until an approved change alters what would run. It restores no data, and undoes no migration."}
+	if hold && !d.Rollback.CanHold {
+		return nil, cli.WithHint(errors.New("--hold needs version 0.7.0 or later on every node; see `jaco status nodes`"),
+			"A bot's next image can end a rollback without --hold. To roll back anyway, run: "+verified.RollbackCommand(r.deploymentName(), false)+
+				" --to "+terminal.ShortID(release.Revision))
+	}
+	until := "an approved change alters what would run"
+	if hold || d.RollbackHold {
+		until = "a person signs a change of what would run"
+	}
+	notes := []string{"The rollback undoes the commits below, and holds until " + until + ". It restores no data, and undoes no migration."}
 	from := d.Target
 	switch rolledBack := d.RolledBackOnRequest || d.Sync == status.AxisHeld; {
 	case rolledBack && release.Revision == d.Revision:
@@ -56,8 +66,8 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string) ([]reviewGrou
 	name := r.deploymentName()
 	return []reviewGroup{{
 		sections: []reviewSection{{back, "Rollback of " + name + commitRange(c), notes}},
-		tags:     []reviewTag{{name: fmt.Sprintf("rollback/%s/%d", name, tagNumber()), message: "Roll back " + name, commit: c.Head}},
-		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head),
+		tags:     []reviewTag{{name: cluster.RollbackTag(name, fmt.Sprint(tagNumber()), hold), message: "Roll back " + name, commit: c.Head}},
+		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, hold),
 	}}, nil
 }
 

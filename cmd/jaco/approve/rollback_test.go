@@ -59,7 +59,7 @@ func TestRollbackChoosesARelease(t *testing.T) {
 		"HEAD":          {"already runs"},
 		"typo":          {"the clone has no commit typo"},
 	} {
-		if groups, err := r.rollback(t.Context(), to); err != nil {
+		if groups, err := r.rollback(t.Context(), to, false); err != nil {
 			wantParts(t, err.Error(), want...)
 		} else {
 			wantParts(t, fmt.Sprint("tag ", groups[0].tags[0].commit, groups[0].sections[0].notes), want...)
@@ -74,6 +74,29 @@ func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 	for commit, want := range map[string][]string{commits[2]: {"stays rolled back", "!brings back"}, commits[3]: {"!stays rolled back", "brings back web user"}} {
 		g := rig.Must[reviewGroup](t)(r.change(t.Context(), &status.Pending{Deployment: "blog", Base: commits[1], Revision: commit}))
 		wantParts(t, strings.Join(append(g.sections[1].notes, g.sections[1].Dangers...), "\n"), want...)
+	}
+}
+
+func TestHoldNeedsUpgradedNodes(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'")
+	d := &r.status.Deployments[0]
+	d.Revision, d.Target, d.Rollback = commits[1], commits[1], &status.Rollback{Revision: commits[0]}
+	_, err := r.rollback(t.Context(), "", true)
+	wantParts(t, fmt.Sprint(err), "on every node", "jaco audit review blog --rollback --sign --to "+commits[0][:12])
+
+	d.Rollback.CanHold = true
+	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", true))[0]
+	wantParts(t, fmt.Sprint(g.tags[0].name, g.sections[0].notes, g.next), "rollback/blog/hold/", "until a person signs", "--rollback --hold --sign")
+}
+
+func TestReviewDuringAHold(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'", "image: 'web:3'", "image: 'web:3'", "image: 'web:4'")
+	d := &r.status.Deployments[0]
+	d.Revision, d.Withdrawn, d.Target = commits[0], commits[1], commits[2]
+	d.RolledBackOnRequest, d.RollbackHold, d.AwaitsPerson = true, true, true
+	for commit, want := range map[string]string{commits[3]: "stays rolled back", commits[4]: "ends the requested rollback if a person signs it"} {
+		g := rig.Must[reviewGroup](t)(r.change(t.Context(), &status.Pending{Deployment: "blog", Base: commits[2], Revision: commit}))
+		wantParts(t, strings.Join(g.sections[1].notes, "\n"), want)
 	}
 }
 

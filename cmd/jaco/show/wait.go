@@ -302,6 +302,9 @@ func heldOutcome(d *status.Deployment) waitOutcome {
 	if count := len(d.Problems); count > 0 { // the rollback comes after a problem with a later commit
 		outcome.summary = "deployment " + d.DisplayName() + ": " + d.Problems[count-1].Summary
 	}
+	if d.AwaitsPerson {
+		outcome.summary = fmt.Sprintf("deployment %s stays rolled back until a person releases revision %s", d.DisplayName(), terminal.ShortID(d.Target))
+	}
 	return outcome
 }
 
@@ -366,6 +369,11 @@ func (a *awaitedRevision) index(id string) int {
 // check decides whether the wait is over. The result "accepted" is false if the status does not
 // show the revision as accepted. The branch head then decides.
 func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t cli.Target) (outcome waitOutcome, accepted bool, err error) {
+	for i := range st.Deployments { // a hold also ends a wait that names no deployment
+		if d := &st.Deployments[i]; d.RollbackHold && isAwaited(d, t) && a.revision != "" && strings.HasPrefix(d.Target, a.revision) {
+			return heldOutcome(d), true, nil
+		}
+	}
 	d, err := cli.SelectTarget(st, cli.Target{Deployment: t.Deployment})
 	if err != nil || a.revision == "" {
 		return waitOutcome{}, false, nil //nolint:nilerr // checkConvergence handles a missing deployment

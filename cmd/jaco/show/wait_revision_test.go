@@ -68,3 +68,19 @@ func TestAwaitedRevision(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitEndsAtAHeldCommitOfABot(t *testing.T) {
+	st := &status.Status{Deployments: []status.Deployment{{
+		Name: "shop", Revision: commitA, Target: commitB, Sync: status.AxisHeld, Health: status.HealthHealthy,
+		RolledBackOnRequest: true, RollbackHold: true, AwaitsPerson: true,
+	}}}
+	st.Sync.Accepted = commitB
+	for _, target := range []cli.Target{{}, {Deployment: "shop"}} {
+		awaited := awaitedRevision{revision: commitB, client: acceptedCommits{{ID: commitB}}}
+		got, accepted, err := awaited.check(t.Context(), st, target)
+		const why = "deployment shop stays rolled back until a person releases revision b2b2b2b2b2b2"
+		if err != nil || !accepted || !got.done || got.converged || got.summary != why {
+			t.Errorf("target %+v: %+v, accepted %t, %v", target, got, accepted, err)
+		}
+	}
+}

@@ -7557,8 +7557,10 @@ type DeploymentStatus struct {
 	Awaits []string `protobuf:"bytes,16,rep,name=awaits,proto3" json:"awaits,omitempty"`
 	// From format 16 on: the date of the tag that requested the rollback of taken_back.
 	RollbackSignedAt *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=rollback_signed_at,json=rollbackSignedAt,proto3" json:"rollback_signed_at,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// From format 17 on: set if only a person's signature ends the requested rollback of taken_back.
+	RollbackHold  bool `protobuf:"varint,18,opt,name=rollback_hold,json=rollbackHold,proto3" json:"rollback_hold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
@@ -7708,6 +7710,13 @@ func (x *DeploymentStatus) GetRollbackSignedAt() *timestamppb.Timestamp {
 		return x.RollbackSignedAt
 	}
 	return nil
+}
+
+func (x *DeploymentStatus) GetRollbackHold() bool {
+	if x != nil {
+		return x.RollbackHold
+	}
+	return false
 }
 
 type KeptService struct {
@@ -9732,7 +9741,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\x98\x05\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xbd\x05\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -9753,7 +9762,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0efailed_replica\x18\x0e \x01(\tR\rfailedReplica\x12+\n" +
 	"\x11converged_earlier\x18\x0f \x03(\fR\x10convergedEarlier\x12\x16\n" +
 	"\x06awaits\x18\x10 \x03(\tR\x06awaits\x12H\n" +
-	"\x12rollback_signed_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x10rollbackSignedAt\"]\n" +
+	"\x12rollback_signed_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x10rollbackSignedAt\x12#\n" +
+	"\rrollback_hold\x18\x12 \x01(\bR\frollbackHold\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +

@@ -38,6 +38,7 @@ var steps = []step{
 	{"floor", failAfterUnrelatedFloor, after{"staging"}},
 	{"rollback-setting", rollBackSetting, after{"bad-releases"}},
 	{"rollback-image", rollBackImage, after{"staging"}},
+	{"rollback-hold", holdRollback, after{"staging"}},
 	{"rollback-to", rollBackThreeReleases, after{"staging"}},
 	{"rollback-old-change", mergeOldChangeDuringRollback, after{"staging"}},
 	{"failing-orders", failOrders, after{"staging"}},

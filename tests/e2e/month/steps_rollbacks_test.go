@@ -1,6 +1,7 @@
 package month
 
 import (
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -35,6 +36,33 @@ func rollBackImage(m *month) {
 	running := rollBack(m.blog, "", good)
 	m.blog.pushNotes()
 	checkRollbackLasts(m.blog, running)
+	m.blog.pushBuild()
+	m.blog.waitForRollout()
+}
+
+// holdRollback withdraws an image with a hold. The bot's builds then wait, until a person follows the advice of status.
+func holdRollback(m *month) {
+	good := m.blog.expected
+	m.blog.pushBuild()
+	m.blog.waitForRollout()
+
+	running := rollBack(m.blog, "--hold", good)
+	for range rounds(2, 5) {
+		m.blog.pushBuild()
+		checkRollbackLasts(m.blog, running)
+	}
+	m.blog.pushNotes()
+	checkRollbackLasts(m.blog, running)
+	out, code := m.alice.Try("jaco status blog --wait --revision " + m.Head())
+	if code != 3 || !strings.Contains(out, "no person has signed it") {
+		m.t.Fatalf("the wait for the held commit exits with %d:\n%s", code, out)
+	}
+	review := m.bob.Run("yes | " + printedCommand(m, out, "If it fixes the fault"))
+	if !strings.Contains(review, "→ "+m.blog.committed.build) {
+		m.t.Errorf("the review does not show the new image:\n%s", review)
+	}
+	m.t.Logf("%s\n%s", out, review)
+	m.blog.waitForRollout()
 	m.blog.pushBuild()
 	m.blog.waitForRollout()
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,7 +53,7 @@ volumes:
 	f.Push()
 	f.waitForMessage(status.AxisHeld, content)
 	f.Deploy(shop("MESSAGE: wrong"))
-	leader.Obey(f.Repo, "jaco audit review shop --rollback --sign")
+	f.rollBackAfterRefusedHold(leader)
 	f.waitForMessage(status.AxisHeld, content)
 	leader.Converge()
 
@@ -67,6 +68,21 @@ volumes:
 	f.Deploy(shop("MESSAGE: fixed"))
 	f.waitForMessage(status.AxisSynced, "fixed")
 	worker.Jaco("audit", "verify", "--anchor", f.Anchor)
+}
+
+// rollBackAfterRefusedHold requests a hold while a node is not upgraded, and runs the command that the refusal prints.
+func (f *rolling) rollBackAfterRefusedHold(leader stage.Member) {
+	f.t.Helper()
+	release := stage.Deployment(leader.Status(), "shop").Rollback.Revision
+	leader.Obey(f.Repo, "git tag -s -m Hold rollback/shop/hold/1 "+release+" && git push origin rollback/shop/hold/1")
+	remedy := regexp.MustCompile(`cannot hold a rollback.* run: (.+)`)
+	var match []string
+	f.Eventually(rolloutTimeout, "the tag to be refused", func(st *status.Status) (bool, string) {
+		warnings := strings.Join(st.Cluster.Warnings, "\n")
+		match = remedy.FindStringSubmatch(warnings)
+		return match != nil, warnings
+	}, leader)
+	leader.Obey(f.Repo, match[1])
 }
 
 // waitForMessage waits until every node reports the sync state for shop, and serves the message.

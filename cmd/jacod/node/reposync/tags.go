@@ -99,6 +99,9 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3,
 		tag.Action == signing.ActionRollback && snapshot.Format() < cluster.FormatRelease4:
 		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
+	case q.RequestsHold() && snapshot.Format() < cluster.FormatRelease7:
+		return q, fmt.Errorf("some nodes run a version that cannot hold a rollback against bots; to roll back without the hold, run: %s",
+			verified.RollbackToCommand(tag.Deployment, tag.Commit, false))
 	}
 	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {
 		return q, err
