@@ -4,7 +4,7 @@ FROM debian:13-slim
 # A CI runner may check out the repository as another user than the job's user. git would refuse
 # that checkout, and "jaco status plan" could not compare the files with HEAD or verify commits.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates git jq openssh-client \
+ && apt-get install -y --no-install-recommends ca-certificates curl git jq openssh-client \
  && rm -rf /var/lib/apt/lists/* \
  && git config --system safe.directory '*'
 
