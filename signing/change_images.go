@@ -11,7 +11,7 @@ import (
 // A promotion is an unapproved change of only the deployment's own images.env. If the last change that a person
 // has contributed is of that kind, it counts as an ordinary change: for example, a person has replaced a bot's tag with a
 // fix, which needs a second approval.
-func (t *Trust) BlockingPromotions(at Position, unit string) []Change {
+func BlockingPromotions(t *Trust, at Position, unit string) []Change {
 	u := at.Units[unit]
 	if len(u.Changes) < 2 {
 		return nil
@@ -35,7 +35,7 @@ func (t *Trust) BlockingPromotions(at Position, unit string) []Change {
 	for _, c := range slices.Backward(u.Changes) {
 		switch {
 		case !c.RevertedBy.IsZero():
-		case !isPromotion(c), !blocksOther && t.hasPersonsSignature(c):
+		case !isPromotion(c), !blocksOther && hasPersonsSignature(c, t):
 			blocksOther = true
 		default:
 			promotions = append(promotions, c)
@@ -49,7 +49,7 @@ func (t *Trust) BlockingPromotions(at Position, unit string) []Change {
 }
 
 // hasPersonsSignature reports whether a person has signed or approved a part of a change.
-func (t *Trust) hasPersonsSignature(c Change) bool {
+func hasPersonsSignature(c Change, t *Trust) bool {
 	return slices.ContainsFunc(c.Parts, func(p ChangePart) bool {
 		return slices.ContainsFunc(p.Signers, func(a Approval) bool { return t.isPerson(a.Signer) })
 	})

@@ -18,7 +18,7 @@ type Promotion struct {
 	Revision string `json:"revision"`
 }
 
-// NewWithdrawal returns the offer for a result of signing.Trust.BlockingPromotions, or nil if that is empty.
+// NewWithdrawal returns the offer for a result of signing.BlockingPromotions, or nil if that is empty.
 func NewWithdrawal(displayName string, promotions []signing.Change) *Withdrawal {
 	if len(promotions) == 0 {
 		return nil

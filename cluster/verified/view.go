@@ -89,7 +89,7 @@ type View struct {
 	LeftVolumes []LeftVolume
 	// Pending lists the changes to deployments and to cluster.yaml that are waiting for approvals.
 	Pending []signing.Pending
-	// BlockingPromotions holds the result of signing.Trust.BlockingPromotions for each deployment that has any.
+	// BlockingPromotions holds the result of signing.BlockingPromotions for each deployment that has any.
 	BlockingPromotions map[string][]signing.Change
 	// Outdated lists the deployments, and cluster.yaml, whose accepted content the current trust
 	// policy would not approve again. The list is sorted by name, and each entry includes its

@@ -206,7 +206,7 @@ func (v *Verifier) content(key contentKey, fresh, known map[contentKey]*compiled
 func blockingPromotions(record *Record, trust *signing.Trust) map[string][]signing.Change {
 	all := map[string][]signing.Change{}
 	for _, p := range record.Pending {
-		if promotions := trust.BlockingPromotions(record.Position, p.Unit); len(promotions) > 0 {
+		if promotions := signing.BlockingPromotions(trust, record.Position, p.Unit); len(promotions) > 0 {
 			all[p.Unit] = promotions
 		}
 	}

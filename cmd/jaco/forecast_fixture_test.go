@@ -344,7 +344,7 @@ func (n *verifyingNode) Status() *status.Status {
 		if !p.Invalid {
 			entry.Review = verified.ApproveCommand(p.Unit)
 		}
-		entry.Withdrawal = status.NewWithdrawal(st.Cluster.DisplayName(p.Unit), n.trust.BlockingPromotions(n.at, p.Unit))
+		entry.Withdrawal = status.NewWithdrawal(st.Cluster.DisplayName(p.Unit), signing.BlockingPromotions(n.trust, n.at, p.Unit))
 		st.Sync.Pending = append(st.Sync.Pending, entry)
 	}
 	return st
