@@ -18,12 +18,14 @@ BENCH    ?= .
 GO       := go
 SUDO     := build/sudo.sh
 export CGO_ENABLED ?= 0
+# All targets use the flags of a release, so that they share one build cache, also between clones.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
 
 .DEFAULT_GOAL := help
 
 .PHONY: build
 build: ## Build the static jaco and jacod binaries into bin/
-	version=$$(build/version.sh) && $(GO) build -trimpath -ldflags "-s -w -X main.version=$$version" -o bin/ ./cmd/jaco ./cmd/jacod
+	version=$$(build/version.sh) && $(GO) build -ldflags "-s -w -X main.version=$$version" -o bin/ ./cmd/jaco ./cmd/jacod
 
 .PHONY: packages
 packages: ## Build the release files into dist/ (ARCHES=amd64 builds only the Linux files of one architecture)

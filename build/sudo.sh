@@ -9,7 +9,7 @@ set -euo pipefail
 
 if [ "$(id -u)" -ne 0 ]; then
   command -v sudo >/dev/null || { echo "sudo.sh: sudo is not installed; run make as root" >&2; exit 1; }
-  keep=$(compgen -e | grep -E '^(JACO_.*|DEMO_EXIT|CI|MAKEFLAGS|CGO_ENABLED|GOPROXY|GOTOOLCHAIN)$' | paste -s -d , || true)
+  keep=$(compgen -e | grep -E '^(JACO_.*|DEMO_EXIT|CI|MAKEFLAGS|CGO_ENABLED|GOFLAGS|GOPROXY|GOTOOLCHAIN)$' | paste -s -d , || true)
   exec sudo --set-home ${keep:+"--preserve-env=$keep"} env "PATH=$PATH:/usr/sbin:/sbin" "$0" "$@"
 fi
 

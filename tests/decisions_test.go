@@ -48,7 +48,7 @@ var decisions = []decision{
 		},
 		within: commandCode,
 		// A promotion must stop at a refused commit, which fleet.Branch takes as approved.
-		except:  []string{"gitsync/images/promotion_check.go"},
+		except:  []string{"gitsync/images/replay_check.go"},
 		instead: "package cluster/fleet",
 	},
 }

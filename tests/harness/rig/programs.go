@@ -109,7 +109,7 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 	if err != nil {
 		return err
 	}
-	// Omitting -trimpath lets the build share cached packages with the tests. The binaries are
+	// The build inherits GOFLAGS, and so shares cached packages with the tests. The binaries are
 	// stripped, as in a release, which speeds up linking and shrinks the images that every engine
 	// has to load.
 	cmd := exec.CommandContext(ctx, "go", "build", gotest.ToolExec, "-ldflags", "-s -w "+ldflags, "-o", out, pkg)
