@@ -82,7 +82,7 @@ func TestRetryDeploysTheFixOfABot(t *testing.T) {
 		t.Error("a retry of the withdrawn revision is accepted")
 	}
 	m.shipByBot(webRelease("good", 3))
-	m.wantStatus("no person has signed it")
+	m.wantStatus("no person has signed its images or settings")
 	m.wantStatus("If it fixes the fault, run: jaco audit review shop --retry --sign")
 	if err := checkRetry("bot"); err == nil || !strings.Contains(err.Error(), "only a person") {
 		t.Errorf("the retry of a bot gives the error %v", err)

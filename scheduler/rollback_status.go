@@ -25,7 +25,7 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		switch {
 		case d.RolledBack == a.Revision:
 		case a.AwaitsPerson(d):
-			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because no person has signed it since the rollback.", a.Revision.Short()))
+			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because no person has signed its images or settings since the rollback.", a.Revision.Short()))
 		case a.IsOlderThanRollback(d):
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because its change was signed before the rollback.", a.Revision.Short()))
 		default:

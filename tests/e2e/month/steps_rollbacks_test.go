@@ -54,7 +54,7 @@ func holdRollback(m *month) {
 	m.blog.pushNotes()
 	checkRollbackLasts(m.blog, running)
 	out, code := m.alice.Try("jaco status blog --wait --revision " + m.Head())
-	if code != 3 || !strings.Contains(out, "no person has signed it") {
+	if code != 3 || !strings.Contains(out, "no person has signed its images or settings") {
 		m.t.Fatalf("the wait for the held commit exits with %d:\n%s", code, out)
 	}
 	review := m.bob.Run("yes | " + printedCommand(m, out, "If it fixes the fault"))
