@@ -24,7 +24,7 @@ func TestBotGrantFollowsTheTeam(t *testing.T) {
 	wantParts(t, m.addSigner("ci", "--bot shop"), "name shop@prod or shop@staging")
 	wantParts(t, m.addSigner("ci", "--bot shp"), "no such deployment")
 	out := m.addSigner("ci", "--bot shop@staging")
-	wantParts(t, out, "No node was reachable")
+	wantParts(t, out, "No node was reachable", "jaco bootstrap token --read --name ci")
 	wantParts(t, m.sh("cat trust.yaml"), `ci: {class: bot, keys: ["keys/ci.pub"], images: ["shop@staging"]}`, "!images.env")
 	m.runGitStep(out, 0)
 	m.serve()
@@ -48,7 +48,7 @@ func TestBotGrantFollowsTheTeam(t *testing.T) {
 	m.wantWaiting("shop")
 
 	const widens = "this lets the bot ci set the image tags of shop@prod without an approval"
-	wantParts(t, m.addSigner("ci", "--bot shop@prod"), "ci may set the image tags of shop@staging, shop@prod")
+	wantParts(t, m.addSigner("ci", "--bot shop@prod"), "ci may set the image tags of shop@staging, shop@prod", "!bootstrap token")
 	wantParts(t, strings.Join(m.offlinePlan("").Warnings, "\n"), widens)
 	m.as("alice").sh("git commit -qam Widen")
 	m.push()

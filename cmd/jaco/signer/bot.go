@@ -55,8 +55,10 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 		fmt.Fprintln(out, "That needs JACO 0.7 or later on every node. No node was reachable to check this.")
 	}
 	report.PrintPolicySteps("Add bot " + name)
-	report.Step("Once the policy is in force, issue a read token on a node, with which the pipeline waits:",
-		fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --no-logs --ttl 8760h", name))
+	if isNew := findSigner(policy.InForce.Trust, name) == nil; isNew {
+		report.Step("Once the policy is in force, issue a read token on a node, with which the pipeline waits:",
+			fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --no-logs --ttl 8760h", name))
+	}
 	return nil
 }
 
