@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -96,7 +97,10 @@ func (r *releaser) pushPullRequest(ctx context.Context, d *releaseDraft, commit 
 	if pushToBranch(ctx, r.repo, commit, branch) != nil {
 		return refusal
 	}
-	fmt.Fprintf(r.out, "The git host refuses a push to %s: %s\n", d.branch.Name, review.Printable(refusal.Error()))
+	fmt.Fprintf(r.out, "The git host refuses a push to %s:\n", d.branch.Name)
+	for line := range strings.Lines(refusal.Error()) {
+		fmt.Fprintln(r.out, "  "+review.Printable(strings.TrimSpace(line)))
+	}
 	if err := r.pushTag(ctx, d, commit); err != nil {
 		return err
 	}
