@@ -56,14 +56,21 @@ func newShop(t *testing.T, c *stage.Cluster) *shop {
 		"deployments/shop/jaco.yaml": "routes: [{domain: shop.example.com, service: web, port: 8080, tls: off}]\n",
 	})
 	s.alice.Run("git push -q && jaco status shop --wait")
-	printedCommand := regexp.MustCompile(`(?m)^ {5}((?:git|jaco audit) .*)`)
 	for _, command := range stage.SectionCommands(t, guide, "Set up the fleet") {
-		for _, printed := range printedCommand.FindAllStringSubmatch(s.alice.Run(command), -1) {
-			s.alice.Run("yes | { " + printed[1] + "; }")
-		}
+		s.follow(command)
 		s.alice.Run("jaco status --wait")
 	}
 	return s
+}
+
+// printedCommand matches a command of a numbered step. The shell is on a node, so it needs no token.
+var printedCommand = regexp.MustCompile(`(?m)^ {5}((?:git|ssh-keygen|jaco audit|jaco bootstrap signer) .*)`)
+
+// follow runs a command, and the commands that it prints.
+func (s *shop) follow(command string) {
+	for _, printed := range printedCommand.FindAllStringSubmatch(s.alice.Run("yes | { "+command+"; }"), -1) {
+		s.follow(printed[1])
+	}
 }
 
 // build pushes the next image with additional variables, and returns its tag.
