@@ -4,7 +4,7 @@
 # ordered longest first. "make test-all" runs these and MORE in full. Tests that -short skips call
 # stage.Full.
 FIRST    := push dns rollouts refusals
-SECOND   := month data upgrade chaos recover delivery mesh isolation updates cluster faults backups secrets ingress folders forged-leader approvals attacks
+SECOND   := month teams data upgrade chaos recover delivery mesh isolation updates cluster faults backups secrets ingress folders forged-leader approvals attacks
 SUITES   := $(FIRST) $(SECOND)
 MORE     := dashboard everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm postgres-ha monitoring host adoption reference forge commands
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the

@@ -5,7 +5,7 @@
 #   build/deps.sh test      for "make test"
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, debootstrap,
 #                           systemd-nspawn and QEMU, and with micromamba also oauth2-proxy, Docker
-#                           Compose, Traefik, sops and Gitea
+#                           Compose, Traefik, sops, Gitea and act
 #   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic and the programs
 #                           of conda-forge to "test"
 #
@@ -124,7 +124,7 @@ need_etcd() {
 # tests are skipped.
 install_tools() {
   local prefix=/usr/local/lib/jaco-tools program complete=yes
-  for program in oauth2-proxy docker-compose traefik sops gitea; do
+  for program in oauth2-proxy docker-compose traefik sops gitea act; do
     [ -x "$prefix/bin/$program" ] || complete=
   done
   [ -z "$complete" ] || return 0
@@ -132,7 +132,7 @@ install_tools() {
     say "not installing programs from conda-forge, which needs micromamba and root"
     return
   fi
-  local packages=(oauth2-proxy docker-compose traefik go-sops gitea)
+  local packages=(oauth2-proxy docker-compose traefik go-sops gitea act)
   say "installing from conda-forge: ${packages[*]}"
   if micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "${packages[@]}"; then
     ln -sf "$prefix/bin/oauth2-proxy" /usr/local/bin/oauth2-proxy

@@ -90,7 +90,8 @@ func (c *Cluster) configureGitea(dir string) (config string, env []string) {
 	config = filepath.Join(dir, "app.ini")
 	c.Check(os.MkdirAll(dir, 0o700))
 	c.Check(os.WriteFile(config, []byte(settings), 0o600))
-	env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "USER=root"}
+	// Gitea starts itself as a git hook several times for each push. Without garbage collection, a start needs a quarter less CPU time.
+	env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "USER=root", "GOGC=off", "GOMEMLIMIT=512MiB"}
 	for _, variable := range c.Git.Env() {
 		if strings.HasPrefix(variable, "GNUPGHOME=") {
 			env = append(env, variable)
