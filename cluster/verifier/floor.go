@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -85,7 +86,9 @@ func (r *Record) updateFloors(src signing.Source, exemptions *floorExemptions, b
 			continue
 		}
 		for name, f := range floors {
+			status, _ := exemptions.state.DeploymentStatus(name)
 			switch {
+			case e.ignoresFloorOf(commit.Signer, &status, name, at):
 			case !e.maySetFloor(commit.Signer, name, at):
 				f.Waiting = append(slices.Clip(f.Waiting), WaitingFloor{Floor: *floor, Changes: commit.FloorChanges})
 			case e.Rules < signing.RulesRelease5:
@@ -117,9 +120,20 @@ func (r *Record) updateFloors(src signing.Source, exemptions *floorExemptions, b
 // environments, it always does. With environments, that would let a staging signer disable the rollbacks
 // of production.
 func (e *Evaluation) maySetFloor(signer, deployment string, at time.Time) bool {
-	if len(e.Verdict.Position.Environments) == 0 {
-		return true
+	return len(e.Verdict.Position.Environments) == 0 || e.mayApproveCompose(signer, deployment, at)
+}
+
+// ignoresFloorOf reports whether a signer is a bot whose floor has no effect on a deployment. A bot must not end a rollback that
+// holds against bots, and an image grant gives no right to forbid rollbacks.
+func (e *Evaluation) ignoresFloorOf(signer string, status *cluster.DeploymentStatus, deployment string, at time.Time) bool {
+	if e.Rules < signing.RulesRelease7 || !e.hasClass(signer, signing.Bot) {
+		return false
 	}
+	hasGrant := slices.ContainsFunc(e.Trust.Signers, func(s signing.Signer) bool { return s.Name == signer && len(s.Images) > 0 })
+	return status.OnRequest && status.RollbackHold || hasGrant && !e.mayApproveCompose(signer, deployment, at)
+}
+
+func (e *Evaluation) mayApproveCompose(signer, deployment string, at time.Time) bool {
 	folder, environment := e.Verdict.Position.Locate(deployment)
 	file := "deployments/" + folder + "/compose.yaml"
 	return slices.Contains(e.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, at).Eligible, signer)

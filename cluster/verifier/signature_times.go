@@ -16,7 +16,9 @@ func (e *Evaluation) signatureTimes(src signing.Source, unit signing.Unit, d, wa
 		return verified.SignatureTimes{}
 	}
 	times := verified.SignatureTimes{Latest: e.lastSignature(src, unit.Signers).UTC()}
-	if e.Rules >= signing.RulesRelease7 && (was == nil || !verified.RunsTheSame(was, d)) {
+	// A person may have added only a comment to the change in which a bot has chosen the images.
+	isByBot := verified.ChangesOnlyImages(was, d) && e.hasImageBot(d.Name, unit)
+	if e.Rules >= signing.RulesRelease7 && !isByBot && (was == nil || !verified.RunsTheSame(was, d)) {
 		times.Person = e.lastSignatureByPerson(src, unit).UTC()
 	}
 	if earlier != nil && verified.ChangesOnlyImages(was, d) {
@@ -40,6 +42,18 @@ func (e *Evaluation) lastSignatureByPerson(src signing.Source, unit signing.Unit
 		return unit.At
 	}
 	return last
+}
+
+// hasImageBot reports whether a unit's signers include a bot whose signature is enough for the unit's images.
+func (e *Evaluation) hasImageBot(name string, unit signing.Unit) bool {
+	folder, environment := e.Verdict.Position.Locate(name)
+	trust := e.Trust.In(environment)
+	return slices.ContainsFunc(unit.Signers, func(a signing.Approval) bool {
+		approves := func(deployment string) bool {
+			return trust.ApprovesAlone(a.Signer, signing.ImagesPath(deployment), unit.At)
+		}
+		return e.hasClass(a.Signer, signing.Bot) && (approves(folder) || approves(signing.QualifiedName(folder, environment)))
+	})
 }
 
 func (e *Evaluation) hasClass(name string, class signing.Class) bool {

@@ -91,7 +91,9 @@ func TestBuildsRunAgainAfterARevert(t *testing.T) {
 func TestBotApprovesNoLineOfAnotherAuthor(t *testing.T) {
 	m := newPipelineTeam(t, 1)
 	m.bot(strings.Replace(m.build("shop@staging/TAG", "a"), " --order", ",API=a@sha256:"+strings.Repeat("a", 64)+" --order", 1))
-	for _, script := range []string{"s/^API=a/API=guest/", "/^API=/d"} {
+	approved := m.tip()
+	for _, script := range []string{"s/^API=a/API=guest/", "/^API=/d", "s/order API .*/order API 99/", "1i# a note"} {
+		m.sh("git checkout -q " + approved + " -- " + stagingImages)
 		m.pushAsGuest(stagingImages, script)
 		wantParts(t, m.bot(m.build("shop@staging/TAG", "b")), "shop@staging waits", "!Pushed the tag")
 		wantParts(t, m.approvedImages("staging"), "TAG=a@", "API=a@")
@@ -121,6 +123,7 @@ func TestBotWorksWithoutItsCluster(t *testing.T) {
 	m := newPipelineTeam(t, 1)
 	other := newPipelineTeam(t, 1)
 	wantParts(t, m.bot(m.build("shop@staging/TAG", "a")+" --socket "+other.socket), "Warning: continuing without", "Pushed", "!error")
+	wantParts(t, m.bot(promoteToProd+" --socket "+other.socket), "error: ", "ask the cluster about shop@staging", "!Pushed")
 
 	m.sh("printf '#!/bin/sh\\necho protected >&2; exit 1\\n' | install -m 755 /dev/stdin " + m.origin + "/hooks/pre-receive")
 	wantParts(t, m.bot(m.build("shop@staging/TAG", "b")), "error: ", "protected", "#let-the-bot-push")

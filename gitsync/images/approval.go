@@ -18,6 +18,9 @@ var errUnconfirmed = errors.New("the history does not show an approval")
 // The cluster decides if it can. It cannot if the bot has no token, or if later tags have replaced these tags. The
 // history can then confirm an approval, but never disprove it, because approval tags may have been deleted.
 func (u *Updater) checkApproved(source *snapshot, t Target) error {
+	if u.clusterErr != nil { // a team that has given the bot a token does not rely on the history
+		return fmt.Errorf("ask the cluster about %s: %w", t, u.clusterErr)
+	}
 	if source.cluster.unit(t) != "" {
 		if isDecided, err := u.checkInCluster(source, t); isDecided {
 			return err

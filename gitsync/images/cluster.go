@@ -30,13 +30,13 @@ func ReadCluster(ctx context.Context, client *rpc.Client) (*ClusterState, error)
 
 // askCluster sets u.cluster. If the cluster does not answer, the bot continues without it.
 func (u *Updater) askCluster(ctx context.Context) {
-	u.cluster, u.hasAsked = nil, true
+	u.cluster, u.clusterErr, u.hasAsked = nil, nil, true
 	if u.AskCluster == nil {
 		return
 	}
 	state, err := u.AskCluster(ctx)
 	if err != nil {
-		u.warnf("continuing without the cluster's state: %v", err)
+		u.loseCluster(err)
 		return
 	}
 	u.cluster = state
@@ -52,10 +52,14 @@ func (u *Updater) clusterAt(head signing.Hash) *ClusterState {
 	if node.Branch == u.Branch && u.contains(head, node.Commit) {
 		return u.cluster
 	}
-	u.warnf("continuing without the cluster's state: the cluster is at commit %s of the branch %s, which is not in the history of %s",
-		node.Commit.Short(), node.Branch, u.Branch)
-	u.cluster = nil
+	u.loseCluster(fmt.Errorf("the cluster is at commit %s of the branch %s, which is not in the history of %s", node.Commit.Short(), node.Branch, u.Branch))
 	return nil
+}
+
+// loseCluster records why the cluster's state is unknown.
+func (u *Updater) loseCluster(err error) {
+	u.cluster, u.clusterErr = nil, err
+	u.warnf("continuing without the cluster's state: %v", err)
 }
 
 // contains reports whether a commit is known to be, or to descend from, another commit.

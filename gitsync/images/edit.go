@@ -42,14 +42,12 @@ func (e *edit) setTag(image desired.ImageUpdate, value string) {
 // setBuild is like setTag, but keeps the value of a newer build. It records the order number even
 // if the value is unchanged, so that a build in between cannot overwrite the value later.
 func (e *edit) setBuild(image desired.ImageUpdate, value string, order uint64) {
-	recorded, found := e.recorded[image.Variable]
+	recorded := e.recorded[image.Variable]
 	if order < recorded {
 		e.superseded = append(e.superseded, Superseded{Deployment: e.target.String(), Variable: image.Variable, Tag: tagOf(image.Value), Order: order, NewerOrder: recorded})
 		return
 	}
-	if !found || order > recorded {
-		e.orders[image.Variable] = order
-	}
+	e.orders[image.Variable] = order
 	e.setTag(image, value)
 }
 

@@ -134,31 +134,23 @@ func (u *Updater) approveOwnChange(ctx context.Context, head *snapshot, e *edit,
 	return name, nil
 }
 
-// explains reports whether the edit's text differs from another text only in comments, and in the tags that this run has set.
-// In a preview, the run also chooses the pull request, and may remove any tag.
+// explains reports whether the edit's text differs from another text only in the lines that this run has written. In a preview,
+// the run also writes the preview's state, and may remove any line.
 func (e *edit) explains(other string, isPreview bool) bool {
+	own := strings.Split(setOrders(desired.SetImageTags("", e.tags), e.orders), "\n")
 	isOwn := func(line string) bool {
-		variable, tag, _ := strings.Cut(line, "=")
-		own, found := e.tags[variable]
-		return found && tag == own || isPreview && variable == desired.PreviewVariable
+		return slices.Contains(own, line) || isPreview && parsePreviewFile(line).tags == ""
 	}
 	isReplaced := func(line string) bool {
-		variable, _, _ := strings.Cut(line, "=")
+		variable, _ := parseOrder(line)
+		if variable == "" {
+			variable, _, _ = strings.Cut(line, "=")
+		}
 		_, found := e.tags[variable]
 		return found || isPreview
 	}
-	before, after := assignmentLines(other), assignmentLines(e.text())
+	before, after := strings.Split(other, "\n"), strings.Split(e.text(), "\n")
 	addsOther := slices.ContainsFunc(after, func(line string) bool { return !slices.Contains(before, line) && !isOwn(line) })
 	removesOther := slices.ContainsFunc(before, func(line string) bool { return !slices.Contains(after, line) && !isReplaced(line) })
 	return !addsOther && !removesOther
-}
-
-// assignmentLines returns the lines of an images file that are neither empty nor comments.
-func assignmentLines(text string) (lines []string) {
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
-			lines = append(lines, line)
-		}
-	}
-	return lines
 }

@@ -76,8 +76,9 @@ type Updater struct {
 	// Warn receives problems that do not stop the run. It may be nil.
 	Warn func(message string)
 
-	cluster  *ClusterState // the last answer, or nil
-	hasAsked bool
+	cluster    *ClusterState // the last result of AskCluster, or nil
+	clusterErr error         // why cluster is nil although AskCluster is set
+	hasAsked   bool
 }
 
 // Change describes an image update.

@@ -43,7 +43,7 @@ jobs:
     container:
       image: ghcr.io/jaco-sh/jaco:vX.Y.Z
       credentials: {username: "${{ github.actor }}", password: "${{ github.token }}"}
-    environment: staging
+    environment: staging # holds CI_KEY; limit it to the branch main
     outputs:
       revision: ${{ steps.deploy.outputs.revision }}
     steps:
