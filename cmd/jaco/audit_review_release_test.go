@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 const releaseToProd = "audit review shop@prod --promote-from staging"
@@ -36,15 +38,34 @@ func TestReleaseWaitsOffTheBranch(t *testing.T) {
 	before := m.stage("a")
 	first := m.as("alice").run("y\n", releaseToProd+" --sign")
 	wantParts(t, first, "Pushed the tag", "bob or carol runs")
-	wantParts(t, m.run("y\n", releaseToProd+" --sign"), "!to main")
+	wantParts(t, m.run("y\n", releaseToProd+" --sign"), "already approved this release", "!to main", "!Pushed the tag")
 	if m.wantWaiting(); m.tip() != before {
 		t.Fatal("one approval has changed the branch")
 	}
 
 	m.stage("b")
-	wantParts(t, m.as("bob").obey(first), "starts with 2 approvals (alice, bob)", "to main")
+	newer := m.as("bob").run("", releaseToProd)
+	wantParts(t, newer, "alice has approved another build", first[strings.LastIndex(first, "jaco audit"):])
+	wantParts(t, m.obey(newer), "starts with 2 approvals (alice, bob)", "to main")
 	m.wantWaiting()
 	wantParts(t, m.approvedImages("prod"), "TAG=a@")
+}
+
+func TestReleaseDuringARollback(t *testing.T) {
+	m := newPipelineTeam(t, 1)
+	release := func(tag string) string {
+		m.stage(tag)
+		m.as("alice").run("y\n", releaseToProd+" --sign")
+		m.sh("git pull -q --ff-only origin main")
+		return m.tip()
+	}
+	good := release("good")
+	bad := release("bad")
+	m.sync()
+	m.node.rollback = &status.Deployment{Name: "shop", Environment: "prod", Revision: good, Target: bad, Withdrawn: bad, RolledBackOnRequest: true}
+	wantParts(t, m.run("", releaseToProd+" --revision "+good), "shop@prod returns to an older build")
+	m.stage("fix")
+	wantParts(t, m.run("y\n", releaseToProd+" --sign"), "ends the requested rollback", "to main", "!older build")
 }
 
 func TestReleaseOnABusyBranch(t *testing.T) {

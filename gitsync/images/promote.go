@@ -195,6 +195,7 @@ type Release struct {
 	Path    string // of the target's file in the repository
 	Text    string // the file's new content
 	Message string // for the commit
+	IsOlder bool   // a tag is replaced with that of an earlier build
 }
 
 // PlanRelease returns the edit of the commit "head" that gives a promotion's target the tags of the commit "source". Unlike
@@ -213,14 +214,18 @@ func PlanRelease(src signing.Source, trust *signing.Trust, branch string, p Prom
 	if err != nil {
 		return nil, err
 	}
+	isOlder := false
 	for _, tag := range tags {
 		e.setTag(tag.image, tag.value)
-		if tag.order > e.recorded[tag.image.Variable] {
+		switch recorded := e.recorded[tag.image.Variable]; {
+		case tag.order > recorded:
 			e.orders[tag.image.Variable] = tag.order
+		case tag.hasOrder && tag.order < recorded && tag.value != tag.image.Value:
+			isOlder = true
 		}
 	}
 	if len(e.changes) == 0 {
 		return nil, nil
 	}
-	return &Release{Path: e.target.file(), Text: e.text(), Message: commitMessage([]*edit{e}, "promote", branch)}, nil
+	return &Release{Path: e.target.file(), Text: e.text(), Message: commitMessage([]*edit{e}, "promote", branch), IsOlder: isOlder}, nil
 }

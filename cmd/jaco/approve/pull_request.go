@@ -92,6 +92,11 @@ type pullRequestReviewer struct {
 	keys        []string // for each group
 }
 
+// useStatus makes the reviews consider the revisions that a cluster runs.
+func (r *pullRequestReviewer) useStatus(st *status.Status) {
+	r.cluster = &clusterReviewer{repo: r.branch.repo, status: st, trust: r.branch.trust, branch: r.branch}
+}
+
 // reviews returns one group for each environment, one for the units that all environments share, and one for the trust
 // policy. An empty name selects all changes.
 func (r *pullRequestReviewer) reviews(ctx context.Context, name string) ([]reviewGroup, error) {

@@ -35,6 +35,7 @@ type releaseDraft struct {
 	commit localgit.FileCommit
 	branch *branchForecaster
 	group  reviewGroup // has one tag
+	open   []openRelease
 }
 
 // checkPromotion checks --promote-from for a deployment such as shop@prod, and sets f.promotion.
@@ -116,7 +117,8 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 	if d.branch, err = newPullRequestForecaster(ctx, r.repo, base, head, node); err != nil {
 		return nil, err
 	}
-	reviewer := pullRequestReviewer{branch: d.branch, fork: base.Commit, cluster: &clusterReviewer{repo: r.repo, status: r.cluster.Status, trust: trust}}
+	reviewer := pullRequestReviewer{branch: d.branch, fork: base.Commit}
+	reviewer.useStatus(r.cluster.Status)
 	groups, err := reviewer.reviews(ctx, r.name())
 	if err != nil {
 		return nil, err
@@ -125,6 +127,7 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 		return nil, fmt.Errorf("the new tags do not change %s; check its folder with `jaco status plan`", r.name())
 	}
 	d.group = groups[0]
+	d.open = r.openReleases(d)
 	r.describe(d, trust, release)
 	return d, nil
 }
@@ -134,6 +137,10 @@ func (r *releaser) describe(d *releaseDraft, trust *signing.Trust, release *imag
 	source := r.promotion.Source()
 	first := &d.group.sections[0]
 	first.title = fmt.Sprintf("Release of %s, with the images of %s at %s", r.name(), source, r.source.Short())
+	first.notes = append(first.notes, r.otherBuildNotes(d)...)
+	if release.IsOlder {
+		first.Dangers = append(first.Dangers, r.name()+" returns to an older build")
+	}
 	for _, section := range d.group.sections {
 		section.Commits = nil // the unsigned draft is never pushed
 	}
@@ -192,6 +199,9 @@ func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
 
 func (r *releaser) printNothingToRelease() {
 	fmt.Fprintf(r.out, "Nothing to release: the branch already has the images of %s for %s.\n", r.promotion.Source(), r.name())
+	if d := r.cluster.Deployment(r.promotion.Source()); d.Sync != status.AxisSynced {
+		fmt.Fprintf(r.out, "%s is %s, so it may not run its newest build. See `jaco status %[1]s`.\n", r.promotion.Source(), review.Printable(string(d.Sync)))
+	}
 	switch d := r.cluster.Deployment(r.promotion.Target()); {
 	case d == nil:
 	case r.cluster.Status.Sync.PendingOf(d.Name) != nil:

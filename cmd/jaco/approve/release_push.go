@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ func (r *releaser) push(ctx context.Context, d *releaseDraft, shownKey string) e
 		}
 		outcome := d.predict(key)
 		if d.staysOffBranch(outcome) {
-			return r.pushApproval(ctx, d, commit, outcome)
+			return r.pushApproval(ctx, d, commit, key, outcome)
 		}
 		refusal := pushToBranch(ctx, r.repo, commit, d.branch.Name)
 		if refusal == nil {
@@ -81,12 +82,19 @@ func (r *releaser) pushTag(ctx context.Context, d *releaseDraft, commit signing.
 }
 
 // pushApproval approves a release that needs more signers, and leaves the branch unchanged.
-func (r *releaser) pushApproval(ctx context.Context, d *releaseDraft, commit signing.Hash, o review.Outcome) error {
-	if err := r.pushTag(ctx, d, commit); err != nil {
+func (r *releaser) pushApproval(ctx context.Context, d *releaseDraft, commit signing.Hash, key string, o review.Outcome) error {
+	by, err := d.branch.trust.KeySigner(key, time.Now())
+	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.out, "The release reaches %s with its last approval. To give the next one, %s runs: jaco audit review %s --promote-from %s --revision %s --sign\n",
-		d.branch.Name, review.Printable(signing.AwaitedSigners(1, o.Eligible)), r.name(), r.promotion.From, r.source.Short())
+	isRepeated := func(open openRelease) bool { return open.signer == by.Signer && open.text == string(d.commit.Data) }
+	if slices.ContainsFunc(d.open, isRepeated) {
+		fmt.Fprintln(r.out, "You have already approved this release.")
+	} else if err := r.pushTag(ctx, d, commit); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.out, "The release reaches %s with its last approval. To give the next one, %s runs: %s\n",
+		d.branch.Name, review.Printable(signing.AwaitedSigners(1, o.Eligible)), r.command(r.source))
 	return nil
 }
 

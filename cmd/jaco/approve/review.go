@@ -201,7 +201,7 @@ func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags
 	}
 	r := pullRequestReviewer{branch: s.branch, fork: fork}
 	if st := nodeStatus(ctx, global, s.branch.Node); st != nil {
-		r.cluster = &clusterReviewer{repo: s.repo, status: st, trust: s.branch.trust, branch: s.branch}
+		r.useStatus(st)
 	}
 	groups, err := r.reviews(ctx, name)
 	if err == nil {

@@ -51,6 +51,9 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	report := policyedit.Report{Out: out, Policy: policy.Edit}
 	report.PrintChanges(nil)
 	fmt.Fprintf(out, "\n%s may set the image tags of %s without an approval.\n", name, strings.Join(findSigner(policy.After, name).Images, ", "))
+	if !slices.ContainsFunc(policy.Before.Signers, func(s signing.Signer) bool { return len(s.Images) > 0 }) {
+		fmt.Fprintln(out, "Releases of jaco before 0.7 cannot read this policy, so first update jaco in your pipelines and on your colleagues' computers.")
+	}
 	if node == nil {
 		fmt.Fprintln(out, "That needs JACO 0.7 or later on every node. No node was reachable to check this.")
 	}
