@@ -65,12 +65,12 @@ type acmeNode struct {
 
 func newACMEEnv(t *testing.T, lifetime time.Duration, domains ...string) *acmeEnv {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), acmeTimeout)
-	t.Cleanup(cancel)
-	programs, err := pebble.Programs(ctx, "..")
+	programs, err := pebble.Programs(t.Context(), "..") // the first build can take longer than the test
 	if err != nil {
 		t.Fatal(err)
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), acmeTimeout)
+	t.Cleanup(cancel)
 	a := &acmeEnv{t: t, ctx: ctx, dir: t.TempDir(), domains: domains, balancer: netip.MustParseAddr("127.0.1.9"), records: map[string][]netip.Addr{}}
 	a.http, a.https = rig.LoopbackPort(t), rig.LoopbackPort(t)
 	config := pebble.Config{
