@@ -48,9 +48,23 @@ func noteUselessCanaries(b *builder, d *Deployment) {
 		case !slices.ContainsFunc(d.Routes, isHTTPRoute): // as is usual in some environments
 			report, why = b.notef, "the service has no HTTP route"
 		default:
+			warnOfDirectedRequests(b, d, s)
 			continue
 		}
 		s.Canary = 0
 		report([]string{"services", s.Name, CanaryField}, "has no effect, because %s", why)
+	}
+}
+
+// warnOfDirectedRequests warns if every HTTP route of a service has a setting that chooses the replica. A canary compares only
+// the requests for which the ingress chooses at random.
+func warnOfDirectedRequests(b *builder, d *Deployment, s *Service) {
+	isCompared := func(r Route) bool {
+		isDirected := r.LocalFirst || r.Options != nil && r.Options.Sticky
+		return r.Service == s.Name && r.Listen == 0 && !isDirected
+	}
+	if !slices.ContainsFunc(d.Routes, isCompared) {
+		b.warnf([]string{"services", s.Name, CanaryField},
+			"may pass with too few requests to compare, because requests that sticky or local_first directs to a replica do not count")
 	}
 }

@@ -16,6 +16,8 @@ func TestCanaryField(t *testing.T) {
 		message        string // part of the error or of a note
 	}{
 		{"x-jaco-canary: 2m", route, 2 * time.Minute, ""},
+		{"x-jaco-canary: 2m", strings.Replace(route, "80", "80, sticky: true", 1), 2 * time.Minute, "too few requests to compare"},
+		{"x-jaco-canary: 2m", strings.Replace(route, "80", "80, local_first: true", 1), 2 * time.Minute, "too few requests to compare"},
 		{"x-jaco-canary: 0s", route, 0, ""},
 		{"x-jaco-canary: 29s", route, 0, "must be a duration from 30s to 1h"},
 		{"x-jaco-canary: true", route, 0, "must be a duration from 30s to 1h"},

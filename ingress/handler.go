@@ -134,7 +134,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		if config.MaxBody > 0 {
 			r.Body = http.MaxBytesReader(w, r.Body, config.MaxBody)
 		}
-		r.Body = &requestBody{ReadCloser: r.Body, exchange: x, request: r}
+		r.Body = &requestBody{ReadCloser: r.Body, exchange: x, request: r, now: h.server.options.Now}
 		x.uploading.Store(true)
 	}
 	if len(x.pool.backends) == 0 && !h.server.awaitReplica(r, x) {

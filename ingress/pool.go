@@ -46,6 +46,8 @@ type backend struct {
 
 	// canaryResponses records only the responses for which the backend was chosen at random.
 	responses, canaryResponses responseCounter
+	waiting                    waitingRequests
+	lastFailure                time.Time // when a sample last had a failure; guarded by Server.mu
 
 	failures     atomic.Int32 // consecutive failures
 	ejectedUntil atomic.Int64 // end of the ejection in Unix nanoseconds; 0 if none

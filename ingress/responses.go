@@ -10,12 +10,19 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
+// statusUnanswered stands for the status of a request that has had no response in time.
+const statusUnanswered = 0
+
 // responseCounter holds the response totals of a backend. Each response changes only one field, so the fields are consistent
 // without a lock.
-type responseCounter struct{ successes, errors, others atomic.Int64 }
+type responseCounter struct{ successes, errors, unanswered, notFound, others atomic.Int64 }
 
 func (c *responseCounter) add(status int) {
 	switch {
+	case status == statusUnanswered:
+		c.unanswered.Add(1)
+	case status == http.StatusNotFound:
+		c.notFound.Add(1)
 	case status >= http.StatusInternalServerError:
 		c.errors.Add(1)
 	case status >= http.StatusOK && status < http.StatusMultipleChoices:
@@ -27,32 +34,50 @@ func (c *responseCounter) add(status int) {
 
 // take returns the totals, and resets them.
 func (c *responseCounter) take() traffic.Counts {
-	successes, errors := c.successes.Swap(0), c.errors.Swap(0)
-	return traffic.Counts{Requests: successes + errors + c.others.Swap(0), Errors: errors, Successes: successes}
+	counts := traffic.Counts{Successes: c.successes.Swap(0), Errors: c.errors.Swap(0), Unanswered: c.unanswered.Swap(0), NotFound: c.notFound.Swap(0)}
+	counts.Requests = counts.Successes + counts.Failures() + counts.NotFound + c.others.Swap(0)
+	return counts
+}
+
+// count records the result of an attempt on this backend.
+func (b *backend) count(x *exchange, status int) {
+	if b.responses.add(status); x.random {
+		b.canaryResponses.add(status)
+	}
 }
 
 // countResponse records the result of an exchange's last attempt. A failed attempt has status 502.
 func (s *Server) countResponse(x *exchange, status int) {
-	if x.last.responses.add(status); x.random {
-		x.last.canaryResponses.add(status)
-	}
+	x.last.count(x, status)
+	s.requestSample()
+}
+
+// requestSample signals Responded, unless it has been signalled since TakeResponses.
+func (s *Server) requestSample() {
 	if !s.hasResponses.Load() && s.hasResponses.CompareAndSwap(false, true) {
 		wait.Wake(s.responded)
 	}
 }
 
-// Responded returns a channel that receives a value for the first response after each call of TakeResponses.
+// Responded returns a channel that receives a value after each call of TakeResponses, as soon as a request is in flight or has ended.
 func (s *Server) Responded() <-chan struct{} { return s.responded }
 
-// TakeResponses returns the responses of replicas since the previous call.
+// TakeResponses returns the outcomes of requests since the previous call.
 func (s *Server) TakeResponses() (sample traffic.Sample) {
 	s.hasResponses.Store(false)
+	now := s.options.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	index := map[cluster.ServiceKey]int{}
 	for _, b := range s.backends {
+		if b.service.Deployment == "" { // built-in routes have no deployment
+			continue
+		}
+		if b.countOverdue(now) {
+			s.requestSample()
+		}
 		counts, canary := b.responses.take(), b.canaryResponses.take()
-		if counts.Requests+canary.Requests == 0 || b.service.Deployment == "" { // built-in routes have no deployment
+		if counts.Requests+canary.Requests == 0 {
 			continue
 		}
 		if _, listed := index[b.service]; !listed {
@@ -60,16 +85,29 @@ func (s *Server) TakeResponses() (sample traffic.Sample) {
 			sample = append(sample, traffic.ServiceSample{Deployment: b.service.Deployment, Service: b.service.Service})
 		}
 		service := &sample[index[b.service]]
-		if service.Add(counts); canary.Requests == 0 {
-			continue
+		service.Add(counts)
+		service.Canary = addCounts(service.Canary, b.replica, canary)
+		if counts.Failures() > 0 {
+			b.lastFailure = now
 		}
-		if service.Canary == nil {
-			service.Canary = map[string]traffic.Counts{}
+		if now.Sub(b.lastFailure) < traffic.Window {
+			service.Replicas = addCounts(service.Replicas, b.replica, counts)
 		}
-		canary.Add(service.Canary[b.replica]) // a replica has a backend for each port
-		service.Canary[b.replica] = canary
 	}
 	return sample
+}
+
+// addCounts adds the counts of a backend to a map, which may be nil. A replica has a backend for each port.
+func addCounts(byReplica map[string]traffic.Counts, replica string, counts traffic.Counts) map[string]traffic.Counts {
+	if counts.Requests == 0 {
+		return byReplica
+	}
+	if byReplica == nil {
+		byReplica = map[string]traffic.Counts{}
+	}
+	counts.Add(byReplica[replica])
+	byReplica[replica] = counts
+	return byReplica
 }
 
 // SampleInterval returns how long after a value from Responded the caller should call TakeResponses.

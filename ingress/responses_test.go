@@ -26,7 +26,10 @@ func TestResponsesAreCounted(t *testing.T) {
 	w.get("b.example", "/")
 	w.get("unknown.example", "/")
 	<-w.server.Responded()
-	want := traffic.Sample{{Deployment: "shop", Service: "web", Counts: traffic.Counts{Requests: 5, Errors: 2, Successes: 2}}}
+	want := traffic.Sample{{
+		Deployment: "shop", Service: "web", Counts: traffic.Counts{Requests: 5, Errors: 2, Successes: 2, NotFound: 1},
+		Replicas: map[string]traffic.Counts{"a": {Requests: 4, Errors: 1, Successes: 2, NotFound: 1}, "b": {Requests: 1, Errors: 1}},
+	}}
 	if got := w.server.TakeResponses(); !reflect.DeepEqual(got, want) {
 		t.Errorf("sample = %+v, want %+v", got, want)
 	}

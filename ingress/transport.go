@@ -14,6 +14,8 @@ import (
 
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp/reverseproxy"
+
+	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
 // exchange is the state of one proxied request. The handler stores the exchange in the request's
@@ -33,9 +35,10 @@ type exchange struct {
 	sticky   *stickySession // nil unless the route has `sticky`
 	response *http.Response // from the service
 
-	tooLarge       atomic.Bool // the request body exceeded the route's limit
-	uploading      atomic.Bool // the request has a body that has not been read to its end
-	responseHeader http.Header // the headers of the response to the client
+	tooLarge       atomic.Bool  // the request body exceeded the route's limit
+	uploading      atomic.Bool  // the request has a body that has not been read to its end
+	uploadedAt     atomic.Int64 // when that body ended, in Unix nanoseconds; 0 without a body
+	responseHeader http.Header  // the headers of the response to the client
 }
 
 // requestBody records in its exchange how a request body ended. net/http's transport does not always
@@ -44,11 +47,13 @@ type requestBody struct {
 	io.ReadCloser
 	exchange *exchange
 	request  *http.Request
+	now      func() time.Time
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err != nil {
+	if err != nil && b.exchange.uploading.Load() {
+		b.exchange.uploadedAt.Store(b.now().UnixNano())
 		b.exchange.uploading.Store(false)
 	}
 	if errors.Is(err, io.EOF) {
@@ -213,8 +218,12 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	b.active.Add(1)
 	release := sync.OnceFunc(func() { t.server.finished(b); cancel() })
+	b.waiting.add(x, start)
+	t.server.requestSample()
 	response, err := carrier.RoundTrip(attempt)
-	x.latency = t.server.options.Now().Sub(start)
+	end := t.server.options.Now()
+	waited := b.waiting.remove(x, end)
+	x.latency = end.Sub(start)
 	if timer != nil {
 		if expired := timer.stop(); expired != nil {
 			if err == nil {
@@ -224,7 +233,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	if err != nil {
-		t.recordFailure(x, r, err)
+		t.recordFailure(x, r, err, waited)
 		release()
 		return nil, err
 	}
@@ -250,11 +259,15 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // recordFailure classifies a round-trip error. The error counts as a failure of the replica, unless
-// the client caused the error. If the request must not be retried, recordFailure sets x.final.
-func (t *transport) recordFailure(x *exchange, r *http.Request, err error) {
+// the client caused the error. A client that left after a long wait counts as unanswered, but ejects no replica.
+// If the request must not be retried, recordFailure sets x.final.
+func (t *transport) recordFailure(x *exchange, r *http.Request, err error, waited time.Duration) {
 	expired, timedOut := errors.AsType[*responseTimeoutError](err)
 	if r.Context().Err() != nil || x.tooLarge.Load() || timedOut && expired.clientStalled {
 		x.final = true // caused by the client
+		if gaveUp := r.Context().Err() != nil && waited >= traffic.ImpatientTimeout; gaveUp {
+			t.server.countResponse(x, statusUnanswered)
+		}
 		return
 	}
 	_, unreachable := errors.AsType[reverseproxy.DialError](err)

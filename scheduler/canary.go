@@ -16,6 +16,8 @@ import (
 // canary is the state of a service's canary. The zero value means that the service has no canary.
 type canary struct {
 	period time.Duration
+	// since is when the leader began to count requests.
+	since time.Time
 	// result is the leader's comparison for the current rollout. It is zero until a request has counted.
 	result traffic.Canary
 }
@@ -33,7 +35,7 @@ func findCanary(s *service, accepted *verified.View, in *Input) canary {
 	if !slices.ContainsFunc(s.replicas, hasEarlierSpec) {
 		return canary{}
 	}
-	c, ro := canary{period: s.spec.Canary}, &s.rec.Rollout
+	c, ro := canary{period: s.spec.Canary, since: in.ComparingSince}, &s.rec.Rollout
 	if result := in.Canaries[s.key]; ro.SpecHash == s.spec.SpecHash && result.StartedAt.Equal(ro.StartedAt) {
 		c.result = result
 	}
@@ -50,6 +52,15 @@ func isRetried(deployment string, revision signing.Hash, in *Input) bool {
 	return slices.ContainsFunc(in.Requests, func(q cluster.TagRequest) bool {
 		return q.ID == status.Request && q.Action() == signing.ActionRetry && q.Revision == revision
 	})
+}
+
+// endFor returns when the canary of a replica ends, given the time at which it became healthy. A new leader has no counts, so
+// it starts the canary again.
+func (c *canary) endFor(healthyAt time.Time) time.Time {
+	if c.since.After(healthyAt) {
+		return c.since.Add(c.period)
+	}
+	return healthyAt.Add(c.period)
 }
 
 // failure returns why the canary has failed, or "".

@@ -55,6 +55,23 @@ func TestCanaryPasses(t *testing.T) {
 	}
 }
 
+func TestNewLeaderRepeatsTheCanary(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.ship(canaryWeb("v1", 2))
+	m.ship(canaryWeb("v2", 2))
+	runUntil := func(end time.Time) {
+		for m.now.Before(end) {
+			m.rounds(1)
+		}
+	}
+	runUntil(m.inPhase("v2-web", cluster.Healthy).HealthyAt.Add(100 * time.Second))
+	m.elected = m.now
+	runUntil(m.elected.Add(110 * time.Second))
+	m.wantRunning("v1-web:2 v2-web:1")
+	runUntil(m.elected.Add(6 * time.Minute))
+	m.wantRunning("v2-web:2")
+}
+
 func TestFailedCanaryRollsBack(t *testing.T) {
 	m := newRollbackSim(t, "n1", "n2")
 	m.ship(canaryWeb("v1", 3))

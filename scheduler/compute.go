@@ -74,6 +74,8 @@ type Input struct {
 	Silences map[string]liveness.Silence
 	// Canaries holds the leader's comparisons of new and old replicas.
 	Canaries map[cluster.ServiceKey]traffic.Canary
+	// ComparingSince is when this leader began those comparisons. The time of a canary before that does not count.
+	ComparingSince time.Time
 	// Backups are the records of volume backups.
 	Backups []cluster.Backup
 	// BackupResults are the outcomes of unscheduled backups.

@@ -114,6 +114,7 @@ type Scheduler struct {
 	plannedFor cluster.SchedulingVersion // the records of the last pass; zero if planning had to wait
 	reports    reports                   // the reports of the last pass
 	planned    time.Time                 // when the last planning round ended
+	firstPass  time.Time                 // the value of Input.ComparingSince
 	read       func() (Input, bool)      // returns false if planning must wait
 }
 
@@ -300,7 +301,10 @@ func (s *Scheduler) input() (Input, bool) {
 		in.Silences = s.config.Silences()
 	}
 	if s.config.Canaries != nil {
-		in.Canaries = s.config.Canaries()
+		if s.firstPass.IsZero() || now.Before(s.firstPass) {
+			s.firstPass = now
+		}
+		in.Canaries, in.ComparingSince = s.config.Canaries(), s.firstPass
 	}
 	return in, true
 }

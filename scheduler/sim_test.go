@@ -63,6 +63,7 @@ type sim struct {
 	pressure   map[string]liveness.Pressure
 	silences   map[string]liveness.Silence
 	canaries   map[cluster.ServiceKey]traffic.Canary
+	elected    time.Time
 	backups    []cluster.Backup
 	results    []cluster.BackupResult
 	noSpace    func(*cluster.Replica) bool // whether the replica's node has no disk space for it; may be nil
@@ -169,6 +170,7 @@ func (m *sim) input() Input {
 	in.Index = m.dropped // serials start at 1, which keeps the transcripts readable
 	in.MassLossUntil, in.Images, in.Pressure, in.Gap, in.Silences = m.pause, m.images, m.pressure, m.gap, m.silences
 	in.Backups, in.BackupResults, in.Canaries = m.backups, m.results, m.canaries
+	in.ComparingSince = m.elected
 	return in
 }
 

@@ -402,7 +402,11 @@ func (b *builder) awaitStable(s *service, r *cluster.Replica) bool {
 
 // stableAt returns the time at which a healthy replica of the current spec becomes stable.
 func stableAt(s *service, r *cluster.Replica) time.Time {
-	return r.HealthyAt.Add(max(monitorPeriod(s.spec, r.Phase == cluster.Healthy), s.canary.period))
+	monitored := r.HealthyAt.Add(monitorPeriod(s.spec, r.Phase == cluster.Healthy))
+	if compared := s.canary.endFor(r.HealthyAt); compared.After(monitored) {
+		return compared
+	}
+	return monitored
 }
 
 // monitorPeriod returns how long a replica of spec must stay healthy to be stable. The parameter

@@ -13,11 +13,16 @@ import (
 type Requests struct {
 	Total  int64 `json:"total"`
 	Errors int64 `json:"errors"` // 5xx responses, failed connections and timeouts
+	// Unanswered is the number of requests that got no response in time; see traffic.UnansweredTimeout.
+	Unanswered int64 `json:"unanswered,omitempty"`
 }
 
 // String formats the totals for display.
 func (r *Requests) String() string {
 	text := fmt.Sprintf("%d in the last 2 minutes, ", r.Total)
+	if r.Unanswered > 0 {
+		text += fmt.Sprintf("%d without a response, ", r.Unanswered)
+	}
 	if r.Errors == 0 {
 		return text + "no errors"
 	}
@@ -51,7 +56,7 @@ func addRequests(in Input, deployments []Deployment) {
 			}
 		}
 		if recent.Requests > 0 {
-			d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors}
+			d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors, Unanswered: recent.Unanswered}
 		}
 	}
 }

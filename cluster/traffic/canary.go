@@ -15,6 +15,8 @@ const (
 	minWarmUp = 10 * time.Second
 	// minCanaryRequests is the number of requests below which a comparison has no result.
 	minCanaryRequests = 10
+	// minUnservedRequests is the least number of requests to new replicas that serve nothing.
+	minUnservedRequests = 20
 )
 
 // Canary compares the new and the old replicas in one rollout of a service.
@@ -25,7 +27,7 @@ type Canary struct {
 	Old       Counts    `json:"old"`
 	// Failed is set once the new replicas have been clearly worse. The totals are then frozen.
 	Failed bool `json:"failed,omitempty"`
-	// Nodes lists the ingress nodes that have reported errors of the new replicas, sorted.
+	// Nodes lists the ingress nodes that have reported unserved requests of the new replicas, sorted.
 	Nodes []string `json:"nodes,omitempty"`
 }
 
@@ -36,21 +38,28 @@ func (c *Canary) HasEnoughRequests() bool {
 
 // Progress formats the current totals, for display.
 func (c *Canary) Progress() string {
-	return fmt.Sprintf("errors: new %d of %d, old %d of %d", c.New.Errors, c.New.Requests, c.Old.Errors, c.Old.Requests)
+	return fmt.Sprintf("errors: new %d of %d%s, old %d of %d%s",
+		c.New.Failures(), c.New.Requests, c.New.unansweredNote(), c.Old.Failures(), c.Old.Requests, c.Old.unansweredNote())
 }
 
 // Failure returns the reason for a failed canary. It names the nodes, because an ingress node can cause a rollback by lying.
 func (c *Canary) Failure() string {
-	return fmt.Sprintf("the new replicas failed %d of %d requests, and the old replicas %d of %d (counted by %s)",
-		c.New.Errors, c.New.Requests, c.Old.Errors, c.Old.Requests, cluster.ListNames(c.Nodes))
+	nodes := cluster.ListNames(c.Nodes)
+	if c.New.NotFound > 0 && byService.isWorse(c.New, c.Old) {
+		return fmt.Sprintf("the new replicas served none of %d requests (%s), and the old replicas %d of %d (counted by %s)",
+			c.New.Requests, c.New.describeUnserved(), c.Old.Requests-c.Old.unserved(), c.Old.Requests, nodes)
+	}
+	return fmt.Sprintf("the new replicas failed %d of %d requests%s, and the old replicas %d of %d (counted by %s)",
+		c.New.Failures(), c.New.Requests, c.New.unansweredNote(), c.Old.Failures(), c.Old.Requests, nodes)
 }
 
 // comparison is a Canary with the state of its rounds.
 type comparison struct {
 	Canary
+	halfTime           time.Time // when the comparison has lasted for half of x-jaco-canary
 	roundStart         time.Time
 	roundNew, roundOld Counts
-	worseRounds        int
+	worseRounds        [measureCount]int
 }
 
 // add adds a node's sample for the new and the old replicas.
@@ -58,7 +67,7 @@ func (c *comparison) add(node string, fresh, old Counts, now time.Time) {
 	if c.Failed {
 		return
 	}
-	if at, listed := slices.BinarySearch(c.Nodes, node); !listed && fresh.Errors > 0 {
+	if at, listed := slices.BinarySearch(c.Nodes, node); !listed && fresh.unserved() > 0 {
 		c.Nodes = slices.Insert(slices.Clone(c.Nodes), at, node) // summaries share the list
 	}
 	c.endRound(now.Add(-CanarySampleInterval)) // after a pause, the sample belongs to the next round
@@ -67,7 +76,18 @@ func (c *comparison) add(node string, fresh, old Counts, now time.Time) {
 	c.roundNew.Add(fresh)
 	c.roundOld.Add(old)
 	c.endRound(now)
-	c.Failed = c.worseRounds >= minWorseRounds && c.New.isClearlyWorseThan(c.Old)
+	for m := range measureCount {
+		c.Failed = c.Failed || c.isDecided(m, now) && m.isClearlyWorse(c.New, c.Old)
+	}
+}
+
+// isDecided reports whether a measure has had enough time and requests to fail the canary.
+func (c *comparison) isDecided(m measure, now time.Time) bool {
+	// Clients may ask for a URL that the release has removed, so wait longer for a request that is served.
+	if m == byService && (now.Before(c.halfTime) || c.New.Requests < minUnservedRequests) {
+		return false
+	}
+	return c.worseRounds[m] >= minWorseRounds
 }
 
 // endRound starts the next round, if the current round is complete at the given time.
@@ -75,8 +95,10 @@ func (c *comparison) endRound(at time.Time) {
 	if at.Sub(c.roundStart) < canaryRound || c.roundNew.Requests == 0 || c.roundOld.Requests == 0 {
 		return
 	}
-	if c.roundNew.isWorseThan(c.roundOld) {
-		c.worseRounds++
+	for m := range measureCount {
+		if m.isWorse(c.roundNew, c.roundOld) {
+			c.worseRounds[m]++
+		}
 	}
 	c.roundStart, c.roundNew, c.roundOld = at, Counts{}, Counts{}
 }

@@ -3,7 +3,7 @@
 // Each ingress records responses, and its node sends the totals to the leader as a Sample in a heartbeat. The leader's
 // Monitor sums the samples, and applies three rules:
 //   - A canary fails if its replicas respond clearly worse than the old replicas do at the same time.
-//   - A service is failing if most of its requests have failed for two minutes.
+//   - A service or a replica is failing if most of its requests have failed for two minutes.
 //   - A release has a regression if a service responds clearly worse than before that release.
 //
 // Only the first rule affects the scheduler, because any client can cause errors. The totals exist only in the
@@ -11,7 +11,8 @@
 package traffic
 
 import (
-	"math"
+	"fmt"
+	"slices"
 	"time"
 )
 
@@ -32,15 +33,28 @@ type ServiceSample struct {
 	Counts
 	// Canary holds, by replica ID, the requests for which the ingress chose the replica at random.
 	Canary map[string]Counts `json:"canary,omitempty"`
+	// Replicas holds, by replica ID, the requests of the replicas that have had a failure within the last Window.
+	Replicas map[string]Counts `json:"replicas,omitempty"`
 }
 
-// Counts holds the outcomes of the requests that were sent to replicas. It omits the requests that a client has aborted.
+// A request without a response header is unanswered if its client leaves after at least ImpatientTimeout, and after
+// UnansweredTimeout in any case.
+const (
+	ImpatientTimeout  = 5 * time.Second
+	UnansweredTimeout = 30 * time.Second
+)
+
+// Counts holds the outcomes of the requests that were sent to replicas. It omits the requests that a client has aborted
+// within ImpatientTimeout. A response that arrives after UnansweredTimeout counts as a further request.
 type Counts struct {
 	Requests int64 `json:"requests"`
 	// Errors is the number of 5xx responses, failed connections and timeouts.
 	Errors int64 `json:"errors"`
 	// Successes is the number of 2xx responses.
-	Successes int64 `json:"successes,omitempty"`
+	Successes  int64 `json:"successes,omitempty"`
+	Unanswered int64 `json:"unanswered,omitempty"`
+	// NotFound is the number of 404 responses.
+	NotFound int64 `json:"not_found,omitempty"`
 }
 
 // Add adds other to c.
@@ -48,36 +62,62 @@ func (c *Counts) Add(other Counts) {
 	c.Requests += other.Requests
 	c.Errors += other.Errors
 	c.Successes += other.Successes
+	c.Unanswered += other.Unanswered
+	c.NotFound += other.NotFound
 }
 
-// ErrorRate returns the share of the requests that have failed, from 0 to 1.
-func (c Counts) ErrorRate() float64 { return float64(c.Errors) / float64(max(c.Requests, 1)) }
+// minus returns the requests of c that are not in part.
+func (c Counts) minus(part Counts) Counts {
+	return Counts{
+		Requests:   max(c.Requests-part.Requests, 0),
+		Errors:     max(c.Errors-part.Errors, 0),
+		Successes:  max(c.Successes-part.Successes, 0),
+		Unanswered: max(c.Unanswered-part.Unanswered, 0),
+		NotFound:   max(c.NotFound-part.NotFound, 0),
+	}
+}
+
+// halved returns c with half the weight.
+func (c Counts) halved() Counts {
+	return Counts{Requests: c.Requests / 2, Errors: c.Errors / 2, Successes: c.Successes / 2, Unanswered: c.Unanswered / 2, NotFound: c.NotFound / 2}
+}
+
+// Failures returns the number of errors and unanswered requests.
+func (c Counts) Failures() int64 { return c.Errors + c.Unanswered }
+
+// unserved returns the number of failures and 404 responses.
+func (c Counts) unserved() int64 { return c.Failures() + c.NotFound }
+
+// ErrorRate returns the share of the errors among the requests, from 0 to 1.
+func (c Counts) ErrorRate() float64 { return share{c.Errors, c.Requests}.rate() }
+
+// Percent returns the error rate for display, such as "23%" or "0.4%".
+func (c Counts) Percent() string {
+	if percent := 100 * c.ErrorRate(); percent > 0 && percent < 10 {
+		return fmt.Sprintf("%.1f%%", max(percent, 0.1))
+	}
+	return fmt.Sprintf("%.0f%%", 100*c.ErrorRate())
+}
+
+// unansweredNote returns a remark to append to the number of failures, or "".
+func (c Counts) unansweredNote() string {
+	if c.Unanswered == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%d without a response)", c.Unanswered)
+}
+
+// describeUnserved lists the outcomes of requests of which none was served.
+func (c Counts) describeUnserved() string {
+	return fmt.Sprintf("%d got no response, %d an error, and %d status 404", c.Unanswered, c.Errors, c.NotFound)
+}
 
 // maxCount limits each value in a sample, so that no sum overflows.
 const maxCount = 1 << 32
 
 // isPossible reports whether an ingress can have counted c.
 func (c Counts) isPossible() bool {
-	inRange := func(n int64) bool { return n >= 0 && n <= maxCount }
-	return inRange(c.Requests) && inRange(c.Errors) && inRange(c.Successes) && c.Errors+c.Successes <= c.Requests
+	isOutOfRange := func(n int64) bool { return n < 0 || n > maxCount }
+	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound}
+	return !slices.ContainsFunc(all, isOutOfRange) && c.unserved()+c.Successes <= c.Requests
 }
-
-// isWorseThan reports whether the error rate of c exceeds twice the other rate plus two percentage points.
-func (c Counts) isWorseThan(other Counts) bool { return c.ErrorRate() > 2*other.ErrorRate()+0.02 }
-
-// minZScore is the least z-score of a significant difference. It is 3, with a margin for rounding.
-const minZScore = 2.999
-
-// isClearlyWorseThan is like isWorseThan, but also requires that a two-proportion z-test finds the difference significant.
-func (c Counts) isClearlyWorseThan(other Counts) bool {
-	if c.Requests == 0 || other.Requests == 0 || !c.isWorseThan(other) {
-		return false
-	}
-	both := c
-	both.Add(other)
-	variance := both.ErrorRate() * (1 - both.ErrorRate()) * (1/float64(c.Requests) + 1/float64(other.Requests))
-	return c.ErrorRate()-other.ErrorRate() >= minZScore*math.Sqrt(variance)
-}
-
-// minWorseRounds is the number of rounds in which the errors must be worse, so that a single burst does not count.
-const minWorseRounds = 3

@@ -27,28 +27,33 @@ type Summary struct {
 	// Failing is set if most requests have failed for two minutes.
 	Failing    bool        `json:"failing,omitempty"`
 	Regression *Regression `json:"regression,omitempty"`
+	// BadReplicas lists the replicas that fail on their own.
+	BadReplicas []BadReplica `json:"bad_replicas,omitempty"`
 	// Canary is set during a rollout with x-jaco-canary, once a request has counted.
 	Canary *Canary `json:"canary,omitempty"`
 }
 
 // Fault describes the failing requests, or returns "".
 func (s *Summary) Fault() string {
+	fault := s.serviceFault()
+	for _, r := range s.BadReplicas {
+		fault = cluster.JoinReasons(fault, fmt.Sprintf("replica %s.%d on node %s failed %d of %d requests in the last 2 minutes%s",
+			s.Service, r.Slot, r.Node, r.Recent.Failures(), r.Recent.Requests, r.Recent.unansweredNote()))
+	}
+	return fault
+}
+
+func (s *Summary) serviceFault() string {
 	switch r := s.Regression; {
+	case r != nil && r.NothingServed:
+		return fmt.Sprintf("no request has been served since release %s: %s", r.Release.Short(), r.Since.describeUnserved())
 	case r != nil:
 		return fmt.Sprintf("errors have risen since release %s: %d of %d requests failed (%s), and %s before",
 			r.Release.Short(), r.Since.Errors, r.Since.Requests, r.Since.Percent(), r.Before.Percent())
 	case s.Failing:
-		return fmt.Sprintf("%d of %d requests failed in the last 2 minutes", s.Recent.Errors, s.Recent.Requests)
+		return fmt.Sprintf("%d of %d requests failed in the last 2 minutes%s", s.Recent.Failures(), s.Recent.Requests, s.Recent.unansweredNote())
 	}
 	return ""
-}
-
-// Percent returns the error rate for display, such as "23%" or "0.4%".
-func (c Counts) Percent() string {
-	if percent := 100 * c.ErrorRate(); percent > 0 && percent < 10 {
-		return fmt.Sprintf("%.1f%%", max(percent, 0.1))
-	}
-	return fmt.Sprintf("%.0f%%", 100*c.ErrorRate())
 }
 
 // Monitor sums the samples that the leader receives in one term. It performs no I/O and never reads the clock. The zero
@@ -61,6 +66,7 @@ type Monitor struct {
 type serviceTraffic struct {
 	converged signing.Hash // the deployment's converged revision, to which the window belongs
 	window    window
+	replicas  replicaWindows
 	releases  releaseWatch
 	canary    *comparison // nil before the first request of a rollout has counted
 	announced bool        // the last event about the service reported a fault
@@ -78,6 +84,7 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		status, _ := state.DeploymentStatus(in.Deployment)
 		s.follow(&status, &record, now)
 		s.window.add(in.Counts, now)
+		s.replicas.record(in, state, now)
 		// An outage must not enter the baseline, where it would hide the next regression.
 		isOutage := (s.window.failing || in.isOutage()) && s.releases.suspect == nil && s.releases.revision == status.Converged
 		if view.Deployments[in.Deployment].Revision == status.Converged && !isOutage {
@@ -95,7 +102,7 @@ func (m *Monitor) service(key cluster.ServiceKey) *serviceTraffic {
 		m.services = map[cluster.ServiceKey]*serviceTraffic{}
 	}
 	if m.services[key] == nil {
-		m.services[key] = new(serviceTraffic)
+		m.services[key] = &serviceTraffic{replicas: replicaWindows{}}
 	}
 	return m.services[key]
 }
@@ -118,7 +125,7 @@ func (s *serviceTraffic) follow(status *cluster.DeploymentStatus, record *cluste
 // starts when a new replica has warmed up, so that both sides cover the same time.
 func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, rollout *cluster.Rollout, period time.Duration, now time.Time) bool {
 	isWarm := func(r cluster.Replica) bool {
-		isNew := r.Service == in.Service && r.SpecHash == rollout.SpecHash && !r.Stop && !r.Phase.Final()
+		isNew := r.Service == in.Service && r.SpecHash == rollout.SpecHash && !isLeaving(&r)
 		return isNew && !r.HealthyAt.IsZero() && !now.Before(warmAt(&r, period).Add(CanarySampleInterval))
 	}
 	if rollout.State != cluster.RolloutProgressing || len(in.Canary) == 0 {
@@ -128,7 +135,7 @@ func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, ro
 		if !slices.ContainsFunc(state.ReplicasOf(in.Deployment), isWarm) {
 			return false
 		}
-		s.canary = &comparison{Canary: Canary{StartedAt: rollout.StartedAt}, roundStart: now.Add(-CanarySampleInterval)}
+		s.canary = &comparison{Canary: Canary{StartedAt: rollout.StartedAt}, halfTime: now.Add(period / 2), roundStart: now.Add(-CanarySampleInterval)}
 	}
 	var fresh, old Counts
 	for id, counts := range in.Canary {
@@ -158,6 +165,7 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 		s.follow(&status, &record, now)
 		summary := Summary{Deployment: key.Deployment, Service: key.Service, Recent: s.window.advance(now)}
 		summary.Failing, summary.Regression = s.window.failing, s.releases.regression(status.Converged)
+		summary.BadReplicas = s.replicas.bad(summary.Recent, state, now)
 		if s.canary != nil {
 			summary.Canary = new(s.canary.Canary)
 		}

@@ -29,6 +29,8 @@ type Regression struct {
 	// Since holds the totals since the newest release. Before is the baseline, in which older requests weigh less.
 	Since  Counts `json:"since"`
 	Before Counts `json:"before"`
+	// NothingServed is set if the release has served no request, although it has not had many errors.
+	NothingServed bool `json:"nothing_served,omitempty"`
 }
 
 // releaseWatch compares the responses after each release with the responses before it. It receives only the responses
@@ -46,14 +48,25 @@ type releaseWatch struct {
 	roundStart  time.Time
 	worseRounds int
 	wasWorse    bool // the result of the last round
+
+	releasedAt time.Time
+	// settled is suspect.Since without its first round, which may have responses of the previous release.
+	settled Counts
+	// servesNothing is set while the suspect has served no request, for at least Window. Only errors are compared otherwise,
+	// because the shares of long polls and scanners change during the day.
+	servesNothing bool
 }
 
 // regression returns the regression of the given converged revision, or nil.
 func (w *releaseWatch) regression(converged signing.Hash) *Regression {
-	if !w.confirmed || converged != w.revision {
-		return nil
+	switch {
+	case converged != w.revision:
+	case w.confirmed:
+		return new(*w.suspect)
+	case w.servesNothing:
+		return &Regression{Release: w.suspect.Release, Previous: w.suspect.Previous, Since: w.settled, Before: w.suspect.Before, NothingServed: true}
 	}
-	return new(*w.suspect)
+	return nil
 }
 
 // add adds the responses of a converged revision.
@@ -70,19 +83,26 @@ func (w *releaseWatch) add(revision signing.Hash, c Counts, now time.Time) {
 	if !c.isOutage() {
 		w.ordinary.Add(c)
 	}
-	elapsed, isWorse := now.Sub(w.roundStart), w.round.isWorseThan(w.baseline)
+	if now.Sub(w.releasedAt) >= regressionRound {
+		w.settled.Add(c)
+	}
+	hasEvidence := now.Sub(w.releasedAt) >= Window && w.settled.Requests >= minUnservedRequests
+	w.servesNothing = hasEvidence && byService.isClearlyWorse(w.settled, w.baseline)
+	elapsed, isWorse := now.Sub(w.roundStart), byErrors.isWorse(w.round, w.baseline)
 	switch {
 	case w.confirmed && (elapsed < recoveryRound || w.round.Requests < recoveryRequests), elapsed < regressionRound:
 		return
+	case w.confirmed && !isWorse && w.servesNothing: // the errors have turned into another fault
+		w.confirmed = false
 	case w.confirmed && !isWorse:
 		w.forgetRelease()
-	case !w.confirmed && now.After(w.until):
+	case !w.confirmed && !w.servesNothing && now.After(w.until):
 		w.addToBaseline(w.ordinary, now)
 		w.forgetRelease()
 	case isWorse:
 		w.worseRounds++
 		isLasting := w.worseRounds >= minWorseRounds && w.suspect.Since.Errors >= minRegressionErrors
-		w.confirmed = w.confirmed || isLasting && w.suspect.Since.isClearlyWorseThan(w.baseline)
+		w.confirmed = w.confirmed || isLasting && byErrors.isClearlyWorse(w.suspect.Since, w.baseline)
 	}
 	w.round, w.roundStart, w.wasWorse = Counts{}, now, isWorse
 }
@@ -93,9 +113,11 @@ func (w *releaseWatch) beginRelease(revision signing.Hash, now time.Time) {
 	next := &Regression{Release: revision, Previous: w.revision}
 	switch last := w.suspect; {
 	case last == nil:
-	case w.confirmed || last.Since.isClearlyWorseThan(w.baseline):
+	case w.servesNothing && !w.confirmed:
+		next.Release, next.Previous = last.Release, last.Previous
+	case w.confirmed || byErrors.isClearlyWorse(last.Since, w.baseline):
 		isUndecided := w.round.Requests < recoveryRequests
-		if w.wasWorse && isUndecided || w.round.isWorseThan(w.baseline) {
+		if w.wasWorse && isUndecided || byErrors.isWorse(w.round, w.baseline) {
 			next.Release, next.Previous = last.Release, last.Previous
 		}
 	default:
@@ -105,12 +127,15 @@ func (w *releaseWatch) beginRelease(revision signing.Hash, now time.Time) {
 	if w.revision = revision; w.baseline.Requests > 0 {
 		next.Before = w.baseline
 		w.suspect, w.until, w.round, w.roundStart = next, now.Add(watchPeriod), Counts{}, now
+		w.releasedAt = now
 	}
 }
 
 func (w *releaseWatch) forgetRelease() {
 	w.suspect, w.confirmed, w.worseRounds, w.wasWorse = nil, false, 0, false
 	w.ordinary = Counts{}
+	w.settled = Counts{}
+	w.servesNothing = false
 }
 
 // excuse moves on to a revision without watching it.
@@ -122,9 +147,9 @@ func (w *releaseWatch) excuse(revision signing.Hash) {
 }
 
 func (w *releaseWatch) addToBaseline(c Counts, now time.Time) {
-	if b := w.baseline; now.Sub(w.halvedAt) >= baselineHalfLife {
-		if w.halvedAt = now; b.Requests >= 2*minBaseline {
-			w.baseline = Counts{Requests: b.Requests / 2, Errors: b.Errors / 2, Successes: b.Successes / 2}
+	if now.Sub(w.halvedAt) >= baselineHalfLife {
+		if w.halvedAt = now; w.baseline.Requests >= 2*minBaseline {
+			w.baseline = w.baseline.halved()
 		}
 	}
 	w.baseline.Add(c)

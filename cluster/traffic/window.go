@@ -8,7 +8,7 @@ import (
 // Window is the period that Summary.Recent covers.
 const Window = 2 * time.Minute
 
-// minFailingErrors is the least number of errors in each minute of a failing service.
+// minFailingErrors is the least number of failures in each minute of a failing service.
 const minFailingErrors = 3
 
 // window holds the samples of the last Window, and decides whether a service is failing.
@@ -17,6 +17,8 @@ type window struct {
 	failing bool
 	// judgedFrom is when the current release converged. Earlier samples are only displayed.
 	judgedFrom time.Time
+	// isSingledOut is set for a replica's window while that replica is a BadReplica.
+	isSingledOut bool
 }
 
 // bucket sums the samples that arrived within SampleInterval of a time.
@@ -52,5 +54,8 @@ func (w *window) advance(now time.Time) Counts {
 	return all
 }
 
-// isOutage reports whether most requests have failed. It ignores redirects and client errors.
-func (c Counts) isOutage() bool { return c.Errors >= minFailingErrors && c.Errors > c.Successes }
+// isOutage reports whether most requests have failed. It ignores redirects and client errors. An unanswered request counts
+// half, because each long poll is unanswered before it succeeds.
+func (c Counts) isOutage() bool {
+	return c.Failures() >= minFailingErrors && 2*c.Errors+c.Unanswered > 2*c.Successes
+}

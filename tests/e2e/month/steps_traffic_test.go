@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
+	"testing"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -88,6 +91,29 @@ func catchWithCanary(m *month) {
 	if now := m.blog.checkServed(); now != running {
 		m.t.Errorf("the old replica was replaced: %v became %v", running, now)
 	}
+	if !testing.Short() {
+		catchHangWithCanary(m)
+	}
 	m.openYAML(m.blog.file("compose.yaml")).cut("services.web.x-jaco-canary")
 	m.blog.deploy("fixed-article")
+}
+
+// catchHangWithCanary releases a blog that passes its healthcheck, but responds to no reader. The readers give up.
+func catchHangWithCanary(m *month) {
+	m.blog.configure("silent-article", "silent")
+	m.blog.pushApproved("Release articles that hang")
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	m.Eventually(2*waitTimeout, "the canary to fail", func(st *status.Status) (bool, string) {
+		node := m.Any().Node
+		readers.Go(func() {
+			ctx, cancel := context.WithTimeout(m.t.Context(), traffic.ImpatientTimeout+2*time.Second)
+			defer cancel()
+			_, _ = m.blog.request(ctx, node, "GET", "/article")
+		})
+		d := stage.Deployment(st, "blog")
+		return d.Sync == status.AxisHeld && d.Target == m.Head(), stage.Summary(st)
+	}, m.Any())
+	m.waitUntilPrinted("jaco status blog", `the new replicas failed \d+ of \d+ requests \(\d+ without a response\)`)
+	m.blog.waitUntilServed()
 }

@@ -3,7 +3,7 @@
 //	BUILD     set by the image
 //	MESSAGE   a setting that releases change
 //	FAULT     "crash" exits at the start, "migration" first deletes orders, "unhealthy" fails every request,
-//	          "articles" fails GET /article, and "orders" fails every fourth order
+//	          "articles" fails GET /article, "silent" never responds to it, and "orders" fails every fourth order
 //	DATABASE  a PostgreSQL URL; if set, the application takes orders, and needs a volume at /data
 //
 // GET / returns the build, the message, the host name and a random ID of the process. POST /crash ends the
@@ -56,9 +56,12 @@ func serve(ctx context.Context) error {
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, os.Getenv("BUILD"), os.Getenv("MESSAGE"), host, process)
 	})
-	mux.HandleFunc("GET /article", func(w http.ResponseWriter, _ *http.Request) {
-		if os.Getenv("FAULT") == "articles" {
+	mux.HandleFunc("GET /article", func(w http.ResponseWriter, r *http.Request) {
+		switch os.Getenv("FAULT") {
+		case "articles":
 			w.WriteHeader(http.StatusInternalServerError)
+		case "silent":
+			<-r.Context().Done()
 		}
 	})
 	mux.HandleFunc("POST /crash", func(http.ResponseWriter, *http.Request) { failed <- errors.New("crashed on request") })

@@ -1,0 +1,56 @@
+package traffic
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// BadReplica is a replica that has failed most of its requests for two minutes, while the other replicas have not.
+type BadReplica struct {
+	ID     string `json:"id"`
+	Slot   int    `json:"slot"`
+	Node   string `json:"node"`
+	Recent Counts `json:"recent"` // totals for the last Window
+}
+
+// replicaWindows holds the recent requests of each replica of one service that has failed a request, by replica ID.
+type replicaWindows map[string]*window
+
+// record adds the counts of a sample's replicas.
+func (w replicaWindows) record(in *ServiceSample, state State, now time.Time) {
+	for id, counts := range in.Replicas {
+		r, found := state.Replica(id)
+		if !found || r.Deployment != in.Deployment || r.Service != in.Service || !counts.isPossible() {
+			continue
+		}
+		if w[id] == nil {
+			w[id] = new(window)
+		}
+		w[id].add(counts, now)
+	}
+}
+
+// bad returns the bad replicas, sorted by slot. The parameter "all" holds the service's recent requests. It forgets the
+// replicas that have stopped, or that have no recent requests.
+func (w replicaWindows) bad(all Counts, state State, now time.Time) (bad []BadReplica) {
+	for id, window := range w {
+		r, found := state.Replica(id)
+		recent := window.advance(now)
+		if !found || isLeaving(&r) || recent.Requests == 0 {
+			delete(w, id)
+			continue
+		}
+		// A replica that was reported stays bad until its own requests recover.
+		window.isSingledOut = window.failing && (window.isSingledOut || isClearlyWorse(recent, all.minus(recent)))
+		if window.isSingledOut {
+			bad = append(bad, BadReplica{ID: id, Slot: r.Slot, Node: r.Node, Recent: recent})
+		}
+	}
+	slices.SortFunc(bad, func(a, b BadReplica) int { return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID)) })
+	return bad
+}
+
+func isLeaving(r *cluster.Replica) bool { return r.Stop || r.Phase.Final() }
