@@ -17,8 +17,8 @@ func (f *fleet) botCommand(flags string) string {
 }
 
 // updateImages runs the bot, which must set a service's image to a tag in the given deployments. The node must wait
-// exactly where the bot reports that, or where an earlier change waits. The bot reports only on its own commit, so it
-// also does not know that a rollback holds the new image back.
+// exactly where the bot reports that, or where an earlier change waits. The bot reports only on approvals, so it
+// does not know that a rollback holds the new image back.
 func (f *fleet) updateImages(flags, service, tag string, units ...string) {
 	f.t.Helper()
 	predicted := slices.DeleteFunc(slices.Clone(units), func(unit string) bool { return f.verdict(unit) != review.Waits })
@@ -30,7 +30,7 @@ func (f *fleet) updateImages(flags, service, tag string, units ...string) {
 	for _, match := range regexp.MustCompile(`(?m)^(\S+) +\S+ +\S+ +`+tag+`@\w{12}$`).FindAllStringSubmatch(r.stdout, -1) {
 		updated = append(updated, unitOf(match[1], ""))
 	}
-	for _, match := range regexp.MustCompile(`(?m)^(\S+) waits `).FindAllStringSubmatch(r.stdout, -1) {
+	for _, match := range regexp.MustCompile(`(?m)^(\S+) waits\b`).FindAllStringSubmatch(r.stdout, -1) {
 		predicted = append(predicted, unitOf(match[1], ""))
 	}
 	for _, unit := range units {
