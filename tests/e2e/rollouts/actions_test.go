@@ -102,6 +102,7 @@ volumes: {data: {}}
 		d := stage.Deployment(st, "shop")
 		return d.Sync == status.AxisSynced && d.Actions[0].Approve != "", fmt.Sprintf("%+v", d)
 	}, a.Any())
+	a.Check(a.Repo.SignWith(t.Context(), bob))
 	shell := a.NewShell(t, a.Any(), bob, a.Repo)
 	refusal, _ := shell.Try("yes | jaco audit review shop --sign")
 	wantText(t, refusal, "nothing was signed")
