@@ -182,7 +182,12 @@ func (e *edit) promote(tag promotedTag, allowDowngrade bool) {
 	case tag.hasOrder && tag.order < e.recorded[image.Variable]: // allowDowngrade does not bring back an older build
 		e.setBuild(image, tag.value, tag.order)
 	case !allowDowngrade && isDowngrade(tagOf(image.Value), tagOf(tag.value), tag.hasOrder):
-		e.superseded = append(e.superseded, Superseded{Deployment: e.target.String(), Variable: image.Variable, Tag: tagOf(image.Value), LowerVersion: tagOf(tag.value)})
+		e.superseded = append(e.superseded, Superseded{
+			Deployment:   e.target.String(),
+			Variable:     image.Variable,
+			Tag:          tagOf(image.Value),
+			LowerVersion: tagOf(tag.value),
+		})
 	case tag.hasOrder:
 		e.setBuild(image, tag.value, tag.order)
 	default:

@@ -24,9 +24,10 @@ func ParseAssignments(text string) (all []Assignment, err error) {
 	var target Target
 	name, list, _ := strings.Cut(text, "/")
 	target.Folder, target.Environment = signing.SplitQualifiedName(name)
+	hasTarget := target.Folder != "" && !strings.HasSuffix(name, "@")
 	for item := range strings.SplitSeq(list, ",") {
 		variable, tag, assigned := strings.Cut(item, "=")
-		if !assigned || target.Folder == "" || strings.HasSuffix(name, "@") || variable == "" {
+		if !hasTarget || !assigned || variable == "" {
 			return nil, errors.New("want DEPLOYMENT/VARIABLE=TAG or DEPLOYMENT@ENVIRONMENT/VARIABLE=TAG")
 		}
 		if err := desired.CheckImageTag(variable, tag); err != nil {
@@ -90,7 +91,8 @@ func (u *Updater) assign(ctx context.Context, head *snapshot, e *edit, a Assignm
 	}
 	// A rerun has the time of its first run. A repeated build number is more likely a mistake.
 	recorded, found := e.recorded[a.Variable]
-	if isRepeatedNumber := found && recorded == order && !IsTime(order); isRepeatedNumber && tagOf(image.Value) != tagOf(value) {
+	isRepeatedNumber := found && recorded == order && !IsTime(order)
+	if isRepeatedNumber && tagOf(image.Value) != tagOf(value) {
 		return fmt.Errorf("set %s/%s: %s has tag %s for order %d; use a higher --order to replace it with %s",
 			a.Target, a.Variable, a.Target.file(), tagOf(image.Value), order, tagOf(value))
 	}
