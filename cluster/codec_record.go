@@ -224,12 +224,12 @@ func (r *decoder) slotMove(m *jacov1.SlotMove) SlotMove {
 	}
 }
 
-func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
+func (w *encoder) deploymentWithoutHold(v DeploymentStatus) *jacov1.DeploymentStatus {
 	m := &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.RolledBack), Failure: w.text(v.Failure),
 		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
-		OnRequest: v.OnRequest, FailedReplica: v.FailedReplica, Awaits: v.Awaits, RollbackSignedAt: w.time(v.RollbackSignedAt),
+		OnRequest: v.OnRequest, FailedReplica: v.FailedReplica, RollbackSignedAt: w.time(v.RollbackSignedAt),
 		RollbackHold: v.RollbackHold,
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
@@ -241,7 +241,7 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	return m
 }
 
-func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
+func (r *decoder) deploymentWithoutHold(m *jacov1.DeploymentStatus) DeploymentStatus {
 	var releases []signing.Hash
 	if last := r.hash(m.GetConvergedBefore()); !last.IsZero() || len(m.GetConvergedEarlier()) > 0 {
 		releases = append([]signing.Hash{last}, each(m.GetConvergedEarlier(), r.hash)...)
@@ -250,7 +250,7 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), RolledBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
 		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(), Request: r.digest(m.GetRequest()),
-		Releases: releases, OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(), Awaits: m.GetAwaits(),
+		Releases: releases, OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(),
 		RollbackSignedAt: r.time(m.GetRollbackSignedAt()),
 		RollbackHold:     m.GetRollbackHold(),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {

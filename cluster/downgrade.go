@@ -74,14 +74,18 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 
 // ForFormat is like Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatRelease5 {
+		d.Releases, d.Hold.Awaits = d.Releases[:min(len(d.Releases), 1)], nil
+	}
 	if format < FormatRelease7 {
+		if !d.Hold.Revision.IsZero() { // the hold replaces the rollback
+			d.FailedReplica, d.PullCredentials = "", ""
+		}
+		d = d.withHoldAsRollback().withRollbackAsHold()
 		d.RollbackHold = false
 	}
 	if format < FormatRelease6 {
 		d.RollbackSignedAt = time.Time{}
-	}
-	if format < FormatRelease5 {
-		d.Releases, d.Awaits = d.Releases[:min(len(d.Releases), 1)], nil
 	}
 	if format < FormatRelease4 {
 		d.Releases, d.FailedReplica = nil, ""

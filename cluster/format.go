@@ -33,7 +33,7 @@ const (
 	FormatRelease5 uint32 = 15
 	// FormatRelease6 adds signing.RulesRelease6, the last writer of each volume and host path, and the backing of volumes.
 	FormatRelease6 uint32 = 16
-	// FormatRelease7 adds signing.RulesRelease7, and rollbacks that only a person can end.
+	// FormatRelease7 adds signing.RulesRelease7, rollbacks that only a person can end, and a Hold beside a rollback.
 	FormatRelease7 uint32 = 17
 	// FormatNewest is the newest format that this version can read.
 	FormatNewest = FormatRelease7

@@ -126,7 +126,7 @@ func (d DeploymentStatus) BlamedService() string {
 func (c *ApplyPlan) hasTypedReasons() bool {
 	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.ReasonCode != "" || s.Rollout.SlotMove != SlotMove{} }) ||
 		slices.ContainsFunc(c.Create, func(r Replica) bool { return r.ReasonCode != "" }) ||
-		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.FailedService != "" })
+		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.withHoldAsRollback().FailedService != "" })
 }
 
 // hasTypedReasons reports whether a report has a field that needs formatTypedReasons.

@@ -381,9 +381,8 @@ type DeploymentStatus struct {
 	Kept []KeptService
 	// Request identifies the last retry or rollback tag that took effect. It is written from FormatRelease3 on.
 	Request RunID
-	// Awaits lists the released Docker volumes and host paths because of which the newest revision is held;
-	// see Binding. It is written from FormatRelease5 on.
-	Awaits []string
+	// Hold is set while the newest revision must not start on its data.
+	Hold Hold
 
 	CreateIndex uint64
 	ModifyIndex uint64

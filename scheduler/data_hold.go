@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -10,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// dataHolds applies the verdicts of the verified.DataGate. A held revision is recorded as rolled back before any of it
+// dataHolds applies the verdicts of the verified.DataGate. A hold is recorded before any of its revision
 // starts, so the previous revision keeps running. If no revision can run in its place, its services wait.
 type dataHolds struct {
 	gate *verified.DataGate
@@ -20,6 +21,8 @@ type dataHolds struct {
 	sources map[string]string
 	// changed lists the statuses that the plan must write.
 	changed []cluster.DeploymentStatus
+	// begun holds the reason of each hold that begins with this plan, by deployment.
+	begun map[string]string
 }
 
 // DataGate returns the gate for the records and the view.
@@ -45,7 +48,12 @@ func (in *Input) holdState() verified.HoldState {
 // checkData runs the gate, and updates in.Deployments with the holds that begin or end. It also removes each removed
 // deployment from in.View, unless that deployment keeps running for a held deployment.
 func checkData(in *Input) *dataHolds {
-	h := &dataHolds{gate: in.DataGate(), byDeployment: map[string]*verified.DataHold{}, sources: map[string]string{}}
+	h := &dataHolds{
+		gate:         in.DataGate(),
+		byDeployment: map[string]*verified.DataHold{},
+		sources:      map[string]string{},
+		begun:        map[string]string{},
+	}
 	if in.readOnly { // the view may lack deployments, so only the recorded holds and the waits for host paths are reliable
 		for name := range in.View.Deployments {
 			if len(in.HostPaths) == 0 {
@@ -76,7 +84,7 @@ func checkData(in *Input) *dataHolds {
 	*in.View = *in.View.WithoutRemoved(func(name string) bool { return h.sources[name] != "" })
 	affected = slices.AppendSeq(affected, maps.Keys(h.sources))
 	for i := range in.Deployments {
-		if len(in.Deployments[i].Awaits) > 0 {
+		if hold := &in.Deployments[i].Hold; len(hold.Awaits) > 0 || !hold.Revision.IsZero() {
 			affected = append(affected, in.Deployments[i].Name)
 		}
 	}
@@ -110,10 +118,11 @@ func (h *dataHolds) mustStop(in *Input, name string) bool {
 	return false
 }
 
-// hasFailed reports whether a revision is rolled back for another reason than a recorded hold.
+// hasFailed reports whether a revision is rolled back for another reason than a recorded hold. A revision that only
+// awaits a person may still be held. A retry tag would otherwise end the rollback for a revision that cannot start.
 func hasFailed(a *verified.Accepted, s cluster.DeploymentStatus) bool {
 	state := a.State(s)
-	return state == verified.Failed || state == verified.Withdrawn
+	return state == verified.Failed || state == verified.Withdrawn && !a.AwaitsPerson(s)
 }
 
 // update records in the status of a deployment whether its newest revision is held.
@@ -122,26 +131,27 @@ func (h *dataHolds) update(in *Input, name string) {
 	if a == nil || a.Desired == nil {
 		return
 	}
-	status := was
 	why, awaits := h.reason(in, a, was)
+	hold, state := h.byDeployment[name], a.State(was)
 	// A hold that needs a commit outlasts its cause, because no plan has shown what would happen otherwise.
-	endsWithoutCommit := a.State(was) == verified.Held && was.FailedService == ""
-	// Clear the whole record of an ended hold. If only Awaits were cleared, Accepted.State could return Failed.
-	isObsolete := len(was.Awaits) > 0 && a.State(was) == verified.Current && !was.OnRequest
-	hold := h.byDeployment[name]
+	endsWithoutCommit := state == verified.Held && was.Hold.NeedsCommit == ""
+	status := was
 	switch {
 	case why != "" && canRollBack(in, a, was) && mustRecord(hold, in.Format, endsWithoutCommit):
-		status = verified.Retried(status)
-		status.RolledBack, status.Failure, status.OnRequest = a.Revision, why, false
-		status.FailedService = hold.NeedsCommit()
-	case why == "" && a.State(was) == verified.Held && !endsWithoutCommit:
-		awaits = was.Awaits
-	case endsWithoutCommit && !a.Removed, isObsolete: // a removed deployment never rolls forward
-		status = verified.Retried(status)
+		status.Hold = cluster.Hold{Revision: a.Revision, Reason: why, NeedsCommit: hold.NeedsCommit(), Awaits: awaits}
+		if state != verified.Held {
+			h.begun[name] = why
+		}
+	case state != verified.Held, endsWithoutCommit && !a.Removed: // a removed deployment never rolls forward
+		status.Hold = cluster.Hold{Awaits: awaits}
+	case why != "":
+		status.Hold.Awaits = awaits
 	}
-	status.Awaits = awaits
+	if state == verified.Failed { // a revert of the held revision takes the place of the revision that had failed
+		status.RolledBack = a.Revision
+	}
 	status = status.ForFormat(in.Format)
-	if status.RolledBack == was.RolledBack && status.Failure == was.Failure && slices.Equal(status.Awaits, was.Awaits) {
+	if status.RolledBack == was.RolledBack && reflect.DeepEqual(status.Hold, was.Hold) {
 		return
 	}
 	h.changed = append(h.changed, status)
@@ -153,7 +163,7 @@ func (h *dataHolds) update(in *Input, name string) {
 	}
 }
 
-// mustRecord reports whether to record a hold as a rollback. The hold is nil for a deployment that keeps running for another.
+// mustRecord reports whether to record the held revision, so that an earlier revision runs. The hold is nil for a deployment that keeps running for another.
 // A wait for host paths freezes the changed services instead if it is brief, or if the log could not show later that it may end.
 func mustRecord(hold *verified.DataHold, format uint32, isRecorded bool) bool {
 	if hold != nil && hold.NoFallback {
@@ -162,7 +172,7 @@ func mustRecord(hold *verified.DataHold, format uint32, isRecorded bool) bool {
 	return !hold.AwaitsHostPaths() || isRecorded || !hold.IsBrief() && format >= cluster.FormatRelease5
 }
 
-// reason returns why revision a is held, or "", and the value of DeploymentStatus.Awaits.
+// reason returns why revision a is held, or "", and the value of cluster.Hold.Awaits.
 func (h *dataHolds) reason(in *Input, a *verified.Accepted, s cluster.DeploymentStatus) (why string, awaits []string) {
 	if hold := h.byDeployment[a.Name]; hold != nil {
 		return hold.String(), hold.Awaits
@@ -185,11 +195,10 @@ func canRollBack(in *Input, a *verified.Accepted, s cluster.DeploymentStatus) bo
 func (h *dataHolds) record(rs *rollbacks) {
 	for _, status := range h.changed {
 		rs.out.status(status)
-		a := rs.accepted.Deployments[status.Name]
-		was := slices.IndexFunc(rs.recorded, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name && d.RolledBack == a.Revision })
-		if status.RolledBack == a.Revision && was < 0 {
+		if why := h.begun[status.Name]; why != "" {
+			a := rs.accepted.Deployments[status.Name]
 			rs.out.event(cluster.EventRolledBack, a, fmt.Sprintf("revision %s of %s is held, and revision %s keeps running: %s",
-				a.Revision.Short(), rs.accepted.DisplayName(a.Name), status.Converged.Short(), status.Failure))
+				a.Revision.Short(), rs.accepted.DisplayName(a.Name), status.Converged.Short(), why))
 		}
 	}
 }

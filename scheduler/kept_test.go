@@ -238,7 +238,7 @@ func TestDatabaseRollsBackWhenSafe(t *testing.T) {
 			held := m.commit(tt.engine, tt.db, frontend("v2"))
 			m.run()
 			m.wantRunning("v1-db:1 v1-web:1")
-			if st := m.statuses["shop"]; st.RolledBack != held || len(st.Kept) > 0 {
+			if st := m.statuses["shop"]; st.RolledBack != held && st.Hold.Revision != held || len(st.Kept) > 0 {
 				t.Errorf("recorded %+v", st)
 			}
 		})

@@ -47,7 +47,7 @@ func (m *sim) wantCopies(t *testing.T, want ...string) {
 func (m *sim) wantObstacle(t *testing.T, want string) {
 	t.Helper()
 	in := m.input()
-	if got := m.services["shop/db"].Reason + in.statusOf("shop").Failure; !strings.Contains(got, want) {
+	if got := m.services["shop/db"].Reason + in.statusOf("shop").Failure + in.statusOf("shop").Hold.Reason; !strings.Contains(got, want) {
 		t.Fatalf("the reason is %q, want %q in it\n%s", got, want, m.log.String())
 	}
 }

@@ -23,7 +23,10 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
 		switch {
-		case d.RolledBack == a.Revision:
+		case state == verified.Held && a.HasRequestedRollback(d):
+			parts = append(parts, fmt.Sprintf("The requested rollback of revision %s stays in force until a later revision starts. "+
+				"The withdrawn changes then return, unless you have undone them.", d.RolledBack.Short()))
+		case state != verified.Withdrawn, d.RolledBack == a.Revision:
 		case a.AwaitsPerson(d):
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because no person has signed its images or settings since the rollback.", a.Revision.Short()))
 		case a.IsOlderThanRollback(d):
@@ -33,21 +36,21 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		}
 		running := "Running now: revision " + back.Revision.Short() + changedImages(a.Desired, back.Desired)
 		p := &status.Problem{
-			Summary: fmt.Sprintf("revision %s is held", d.RolledBack.Short()), Details: parts,
+			Summary: fmt.Sprintf("revision %s is held", a.Revision.Short()), Details: parts,
 			Running: running + ", " + cluster.JoinReasons(string(h.State), h.Reason),
 		}
-		p.Blocked = state == verified.Held && d.FailedService == ""
+		p.Blocked = state == verified.Held && d.Hold.NeedsCommit == ""
 		if state != verified.Held { // otherwise the failure has the remedies
 			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
 		}
-		if state != verified.Held && !d.OnRequest && hasAllReplicas(h) {
+		if state == verified.Failed && hasAllReplicas(h) {
 			p.Summary = "the previous release is serving; " + p.Summary
 		}
 		lines := append([]string{p.Summary + ": " + parts[0], p.Running}, parts[1:]...)
 		for _, step := range p.Steps {
 			lines = append(lines, step.String())
 		}
-		if h.State == status.HealthHealthy && !d.OnRequest { // the problem is shown beside the deployment's health, which is Degraded
+		if h.State == status.HealthHealthy && state != verified.Withdrawn { // the problem is shown beside the deployment's health, which is Degraded
 			p.Running = cluster.JoinReasons(running, "all services have their replicas", h.Reason)
 		}
 		h.Reason, h.Problem = strings.Join(lines, "\n"), p
@@ -98,7 +101,7 @@ func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.Deploym
 // describeRollback describes why the given revision failed, and then lists the changes that the
 // rollback does not undo.
 func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) []string {
-	parts := []string{d.Failure}
+	parts := []string{a.StateReason(d)}
 	kept := a.RollbackTarget(d).Kept
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
 		why := "its previous version cannot run together with another service that is not rolled back"

@@ -124,11 +124,12 @@ func blamedServices(in Input) map[cluster.ServiceKey]string {
 	blamed := map[cluster.ServiceKey]string{}
 	for _, s := range in.Deployments {
 		a := in.View.Deployments[s.Name]
-		if !a.RunsEarlierRevision(s) || a.Desired == nil {
+		failed := a.Find(s.RolledBack) // an earlier revision, if revision a is held
+		if !a.RunsEarlierRevision(s) || failed == nil {
 			continue
 		}
 		name := s.BlamedService()
-		if spec := a.Desired.Service(name); spec != nil {
+		if spec := failed.Desired.Service(name); spec != nil {
 			blamed[cluster.ServiceKey{Deployment: s.Name, Service: name}] = spec.SpecHash
 		}
 	}

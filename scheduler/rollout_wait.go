@@ -5,7 +5,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// rolloutWait describes a hold that the log does not record as a rollback.
+// rolloutWait describes a hold whose revision is not in the state verified.Held.
 type rolloutWait struct {
 	code    status.Code
 	reason  string

@@ -155,7 +155,7 @@ func (h *history) observe(in Observation) {
 		return
 	}
 	sameOutcome := func(a, b cluster.DeploymentStatus) bool {
-		return a.Converged == b.Converged && a.RolledBack == b.RolledBack
+		return a.Converged == b.Converged && a.RolledBack == b.RolledBack && a.Hold.Revision == b.Hold.Revision
 	}
 	if in.View != h.lastView || !slices.EqualFunc(in.Statuses, h.lastStatuses, sameOutcome) {
 		h.lastView, h.lastStatuses = in.View, in.Statuses

@@ -154,7 +154,7 @@ func correctOutcomes(s *cluster.Snapshot, newest *verified.Accepted, all []entry
 		case e.commit == recorded.Converged:
 			e.outcome = Deployed
 		case isNewest && newest.State(recorded) == verified.Held:
-			e.outcome, e.reason = Held, recorded.Failure
+			e.outcome, e.reason = Held, recorded.Hold.Reason
 		case isNewest && newest.RunsEarlierRevision(recorded) && e.outcome != RolledBack:
 			e.outcome, e.reason = RolledBack, recorded.Failure
 		case e.outcome != RollingOut:

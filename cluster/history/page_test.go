@@ -144,7 +144,7 @@ func TestHeldRevisionIsNotRolledBack(t *testing.T) {
 	s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	good, held := s.deploy("good"), s.deploy("held", cluster.EventRolledBack)
 	s.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{
-		{Name: "shop", Converged: good, RolledBack: held, Failure: "would start empty", Awaits: []string{"jaco_shop_data"}},
+		{Name: "shop", Converged: good, Hold: cluster.Hold{Revision: held, Reason: "would start empty", Awaits: []string{"jaco_shop_data"}}},
 	}})
 	want := []string{"held: Held (would start empty) api:1>api:2", "good: Deployed () >api:1"}
 	if diff := cmp.Diff(want, summarize(s.page(Query{Limit: 5}))); diff != "" {

@@ -177,7 +177,7 @@ func retryState(in Input, q *cluster.TagRequest) (TagState, string) {
 	case verified.Overtaken(q, in.View) || recorded.Request != q.ID:
 		return TagDone, "a later commit or retry has followed"
 	case a.RunsEarlierRevision(recorded):
-		return TagFailed, "the revision was rolled back again: " + recorded.Failure
+		return TagFailed, "the revision was rolled back again: " + a.StateReason(recorded)
 	case verified.HasPausedRollout(in.Snapshot, a):
 		return TagFailed, "a rollout is paused again"
 	case recorded.Converged != q.Revision:

@@ -95,7 +95,7 @@ func healthProblem(in Input, d *Deployment) *Problem {
 		p = *health.Problem
 		p.Details, p.Steps = slices.Clone(p.Details), slices.Clone(p.Steps)
 		if recorded, _ := in.Snapshot.DeploymentStatus(d.Name); a.State(recorded) == verified.Held && len(d.DataWaits) > 0 {
-			p.Details = slices.DeleteFunc(p.Details, func(line string) bool { return line == recorded.Failure }) // it repeats the verdicts
+			p.Details = slices.DeleteFunc(p.Details, func(line string) bool { return line == recorded.Hold.Reason }) // it repeats the verdicts
 		}
 		p.addVerdicts(d.DataWaits)
 	case !failing || reason == "" || neverValid:

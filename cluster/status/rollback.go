@@ -55,10 +55,11 @@ func addRollbacks(in Input, deployments []Deployment) {
 		recorded, _ := in.Snapshot.DeploymentStatus(d.Name)
 		if a.RunsEarlierRevision(recorded) {
 			d.KeptServices = slices.Sorted(maps.Keys(a.RollbackTarget(recorded).Kept))
-			if d.RolledBackOnRequest = recorded.OnRequest; recorded.FailedReplica != "" {
+			d.RolledBackOnRequest = a.State(recorded) == verified.Withdrawn
+			if a.State(recorded) == verified.Failed && recorded.FailedReplica != "" {
 				d.FailedReplica = &FailedReplica{recorded.FailedService, recorded.FailedReplica}
 			}
-			if recorded.OnRequest && in.View.Rules >= signing.RulesRelease5 {
+			if d.RolledBackOnRequest && in.View.Rules >= signing.RulesRelease5 {
 				d.Withdrawn = recorded.RolledBack.String()
 				d.RollbackHold = recorded.RollbackHold
 				d.AwaitsPerson = a.AwaitsPerson(recorded)
@@ -169,7 +170,7 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 		return
 	}
 	newest := in.View.Deployments[q.Deployment]
-	holds := recorded.OnRequest && newest.RunsEarlierRevision(recorded)
+	holds := newest.HasRequestedRollback(recorded)
 	// A bot's commit does not overtake a tag with a hold, but a person's retry can deploy that commit.
 	isReplaced := verified.Overtaken(q, in.View) || q.RequestsHold() && newest.ClaimIndex > q.CreateIndex
 	switch health := in.Health[q.Deployment].Health; {
@@ -179,7 +180,7 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 		a.State, a.Reason = TagDone, "a later commit has ended the rollback"
 	case !holds:
 		a.State, a.Reason = TagFailed, fmt.Sprintf("revision %s may no longer run, so the rollback has ended", q.Revision.Short())
-	case health == HealthHealthy || health == HealthSuspended:
+	case health == HealthHealthy || health == HealthSuspended || newest.State(recorded) == verified.Held:
 		a.State, a.Reason = TagDone, fmt.Sprintf("revision %s runs until an approved change ends the rollback", q.Revision.Short())
 	default:
 		a.State, a.Reason = TagPending, fmt.Sprintf("revision %s is being rolled out", q.Revision.Short())

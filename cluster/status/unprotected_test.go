@@ -67,7 +67,7 @@ func TestUnprotectedPathDuringAHold(t *testing.T) {
 	state, err := cluster.NewMemoryState(cluster.Records{
 		Meta:        cluster.Meta{Format: cluster.FormatNewest},
 		Nodes:       []cluster.Node{{Name: "n1", State: cluster.NodeReady}},
-		Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: running.Revision, RolledBack: held.Revision, Awaits: []string{"/srv/db"}}},
+		Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: running.Revision, Hold: cluster.Hold{Revision: held.Revision, Awaits: []string{"/srv/db"}}}},
 		HostPaths: []cluster.HostPath{
 			{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Writers: []cluster.PathWriter{writer}},
 			{Node: "n1", Path: "/srv/new", Content: cluster.PathEmpty},

@@ -131,7 +131,7 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 	}
 	for _, c := range released {
 		hold.add(cause, c.DockerName)
-		isHeld := slices.Contains(g.status(c.Deployment).Awaits, c.DockerName)
+		isHeld := slices.Contains(g.status(c.Deployment).Hold.Awaits, c.DockerName)
 		if (c.sameChange || isHeld) && !c.undecided && c.Deployment != a.Name {
 			hold.Sources = append(hold.Sources, c.Deployment)
 		}
@@ -168,7 +168,7 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 		isCurrent := v.inUse || v.Binding.State == cluster.BindingCurrent
 		// The writer is unknown before cluster.FormatRelease6.
 		isKnown := v.Binding.Writer != cluster.Writer{} && a.Rules >= signing.RulesRelease6
-		isAwaited, resembles := slices.Contains(status.Awaits, v.DockerName), !isKnown || v.Binding.Writer.Resembles(writer)
+		isAwaited, resembles := slices.Contains(status.Hold.Awaits, v.DockerName), !isKnown || v.Binding.Writer.Resembles(writer)
 		switch {
 		case v.DockerName == m.DockerName || !g.isNewer(v, own, m):
 		case a.Rules >= signing.RulesRelease6 && g.bindsHostPath(v):
@@ -277,7 +277,7 @@ func (g *DataGate) releasedShortlyBefore(a *Accepted, released time.Time) bool {
 // For example, one commit removes a database and its volume from deployment shop, and adds the database to
 // deployment db. For db, the old volume is then part of the same change.
 func (g *DataGate) sameChange(a *Accepted, v *boundVolume) bool {
-	if slices.Contains(g.status(v.Deployment).Awaits, v.DockerName) && slices.Contains(g.status(a.Name).Awaits, v.DockerName) {
+	if slices.Contains(g.status(v.Deployment).Hold.Awaits, v.DockerName) && slices.Contains(g.status(a.Name).Hold.Awaits, v.DockerName) {
 		return true
 	}
 	if slices.ContainsFunc(g.view.LeftVolumes, func(l LeftVolume) bool {

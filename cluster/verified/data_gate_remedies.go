@@ -63,7 +63,7 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 // otherWaiting returns the first other deployment that is held because of a candidate, or "".
 func (g *DataGate) otherWaiting(deployment string, c candidate) (first string) {
 	for name, s := range g.statuses {
-		waits := name != deployment && name != c.Deployment && g.view.Deployments[name] != nil && slices.Contains(s.Awaits, c.DockerName)
+		waits := name != deployment && name != c.Deployment && g.view.Deployments[name] != nil && slices.Contains(s.Hold.Awaits, c.DockerName)
 		if waits && (first == "" || name < first) {
 			first = name
 		}

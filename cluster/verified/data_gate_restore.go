@@ -29,7 +29,11 @@ func (g *DataGate) restoreObjection(a *Accepted, v *desired.Volume, hidesWrites 
 			Remedies: []Remedy{cancel, {Purpose: "to confirm it, run " + restoreCommand(name, v) + ", and push the new line"}},
 		}
 	}
-	returning := g.returningServices(a, engine)
+	running, rolledBack := g.running(a.Name), a.rolledBackBefore(engine, g.status(a.Name))
+	if running == nil || rolledBack == nil {
+		return nil
+	}
+	returning := desired.ReturningServices(running, rolledBack.Desired, a.Desired)
 	if len(returning) == 0 {
 		return nil
 	}
@@ -54,27 +58,24 @@ func restoreCommand(deployment string, v *desired.Volume) string {
 	return command
 }
 
-// returningServices returns the services that revision a would start as a failed or withdrawn revision had them, although
-// only a has the restored Docker volume.
-func (g *DataGate) returningServices(a *Accepted, engine string) []string {
-	status, running := g.status(a.Name), g.running(a.Name)
-	// A hold replaces the record of the rollback. The revision before the restore then stands for the one that was rolled
-	// back. If the view no longer has it, the oldest held revision does.
-	wasHeld := slices.Contains(status.Awaits, engine)
-	var rolledBack *desired.Deployment
-	for earlier := a.Previous; earlier != nil && earlier.Revision != status.Converged; earlier = earlier.Previous {
-		isBeforeRestore := earlier.VolumeOf(engine) == nil
-		isRecorded := isBeforeRestore && earlier.Revision == status.RolledBack && len(status.Awaits) == 0
-		if earlier.Desired == nil || !isRecorded && !wasHeld {
-			continue
+// rolledBackBefore returns the revision that failed or was withdrawn before revision a added a restored Docker volume, or nil.
+func (a *Accepted) rolledBackBefore(engine string, s cluster.DeploymentStatus) *Accepted {
+	if r := a.withdrawn(s); r != nil && r.VolumeOf(engine) == nil {
+		return r
+	}
+	if !s.RolledBack.IsZero() || !slices.Contains(s.Hold.Awaits, engine) {
+		return nil
+	}
+	// A hold from before cluster.FormatRelease7 has overwritten the rollback. The revision before the restore then
+	// stands for the revision that was rolled back. If the view no longer has it, the oldest held revision does.
+	var oldest *Accepted
+	for r := a.Previous; r != nil && r.Desired != nil && r.Revision != s.Converged; r = r.Previous {
+		if r.Rules < signing.RulesRelease7 {
+			oldest = r
 		}
-		rolledBack = earlier.Desired
-		if isBeforeRestore {
+		if r.VolumeOf(engine) == nil {
 			break
 		}
 	}
-	if running == nil || rolledBack == nil {
-		return nil
-	}
-	return desired.ReturningServices(running, rolledBack, a.Desired)
+	return oldest
 }

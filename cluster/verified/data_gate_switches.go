@@ -183,8 +183,8 @@ func (g *DataGate) mayBeRenamed(a *Accepted, old *DataMount) bool {
 		return false
 	}
 	other := g.view.Deployments[old.Deployment]
-	runsForHold := other != nil && other.Leaving || len(g.status(old.Deployment).Awaits) > 0
-	isAwaited := slices.Contains(g.status(a.Name).Awaits, g.dataName(old))
+	runsForHold := other != nil && other.Leaving || len(g.status(old.Deployment).Hold.Awaits) > 0
+	isAwaited := slices.Contains(g.status(a.Name).Hold.Awaits, g.dataName(old))
 	return old.Deployment == a.Name || runsForHold || isAwaited || g.changesWith(a, old.Deployment)
 }
 
@@ -362,7 +362,7 @@ func (g *DataGate) changesWith(a *Accepted, deployment string) bool {
 	}
 	isTogether := status.Converged != other.Revision && g.hasOpenRevision(a, func(own *Accepted) bool { return own.Claim == other.Claim })
 	isPaired := slices.ContainsFunc(g.view.LeftVolumes, func(l LeftVolume) bool { return l.Deployment == a.Name && l.From == deployment })
-	isKeptRunning := slices.ContainsFunc(status.Awaits, func(name string) bool { return slices.Contains(g.status(a.Name).Awaits, name) })
+	isKeptRunning := slices.ContainsFunc(status.Hold.Awaits, func(name string) bool { return slices.Contains(g.status(a.Name).Hold.Awaits, name) })
 	return isTogether || isPaired || isKeptRunning
 }
 

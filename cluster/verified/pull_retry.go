@@ -35,7 +35,7 @@ func (v *View) RetriesPull(s cluster.DeploymentStatus) bool {
 		return false
 	}
 	a := v.Deployments[s.Name]
-	if !a.RunsEarlierRevision(s) || a.Desired == nil {
+	if a.State(s) != Failed || a.Desired == nil {
 		return false
 	}
 	spec := a.Desired.Service(s.FailedService)
@@ -60,8 +60,13 @@ func (v *View) WithRetries(statuses []cluster.DeploymentStatus, requested map[st
 	return statuses
 }
 
-// Retried returns the status with which a revision that was rolled back rolls out again.
+// Retried returns the status with which a revision that was rolled back rolls out again. The retry of a held revision
+// ends only the hold, because the DataGate may hold that revision again.
 func Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus {
+	if !s.Hold.Revision.IsZero() {
+		s.Hold = cluster.Hold{Awaits: s.Hold.Awaits}
+		return s
+	}
 	s.RolledBack, s.Failure, s.FailedService, s.FailedReplica, s.PullCredentials = signing.Hash{}, "", "", "", ""
 	return s
 }
@@ -76,7 +81,7 @@ func (a *Accepted) CanRetry(s cluster.DeploymentStatus) bool {
 	if running == nil || a.Outdated != nil {
 		return false
 	}
-	if s.OnRequest {
+	if s.OnRequest && !a.isHeld(s) {
 		return a.AwaitsPerson(s)
 	}
 	for _, old := range running.Desired.Volumes {

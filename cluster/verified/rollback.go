@@ -68,10 +68,21 @@ func (a *Accepted) checkReturn() error {
 
 // RunsEarlierRevision reports whether the RollbackTarget of revision a runs in its place. State gives the reason.
 func (a *Accepted) RunsEarlierRevision(s cluster.DeploymentStatus) bool {
-	if a == nil || s.RolledBack.IsZero() || !a.CanRollBack(s) {
+	switch {
+	case a == nil, s.RolledBack.IsZero() && !a.isHeld(s), !a.CanRollBack(s):
 		return false
+	case a.isHeld(s), s.RolledBack == a.Revision:
+		return true
+	case s.OnRequest:
+		return a.staysRolledBack(s)
 	}
-	return s.RolledBack == a.Revision || s.OnRequest && a.staysRolledBack(s)
+	return a.returnsToFailure(s)
+}
+
+// HasRequestedRollback reports whether a requested rollback is in force for the newest revision a. That revision is
+// then Withdrawn, or it is Held and has not ended the rollback yet.
+func (a *Accepted) HasRequestedRollback(s cluster.DeploymentStatus) bool {
+	return s.OnRequest && a.RunsEarlierRevision(s) && a.withdrawn(s) != nil
 }
 
 // Fallback returns the revision whose specs restart while the rollout of revision a is paused, or nil. That

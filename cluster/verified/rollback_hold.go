@@ -26,6 +26,16 @@ type SignatureTimes struct {
 	// Person is the date of the last signature by a person. It is zero if no person has signed the revision, if
 	// the revision runs the same as its predecessor, and before signing.RulesRelease7.
 	Person time.Time `json:"person,omitzero"`
+	// KeepsImages is set with Person if the revision replaces no image of its predecessor.
+	KeepsImages bool `json:"keeps_images,omitempty"`
+}
+
+// KeepsImages reports whether a revision replaces no image of the revision before it, which may be nil.
+func KeepsImages(before, after *desired.Deployment) bool {
+	return before != nil && !slices.ContainsFunc(after.Services, func(s desired.Service) bool {
+		old := before.Service(s.Name)
+		return old != nil && old.Container.Image != s.Container.Image
+	})
 }
 
 // ChangesOnlyImages reports whether two revisions differ only in their images. The first may be nil.
@@ -118,11 +128,16 @@ func (a *Accepted) staysRolledBack(s cluster.DeploymentStatus) bool {
 
 // personEndedRollback reports whether revision a or a predecessor ends the rollback, and a person has signed that revision
 // since the rollback. For example, a person commits a fix, and a bot adds a build before the fix has converged.
+//
+// A change that was undone does not count. For example, a person commits a restore that is held, and then reverts it.
+// Neither commit approves the build of a bot.
 func (a *Accepted) personEndedRollback(s cluster.DeploymentStatus) bool {
 	withdrawal, withdrawn := a.withdrawal(s), a.withdrawn(s)
-	for r := a; r != withdrawn; r = r.Previous {
+	hasNewSettings := true // in r and in each later revision
+	for r := a; r != withdrawn && r.Desired != nil && withdrawal.endsWithRevision(r, s); r = r.Previous {
+		hasNewSettings = hasNewSettings && differenceOf(withdrawn.Desired, r.Desired).settings
 		signedSince := !r.Signed.Person.IsZero() && !predatesRollback(r.Signed.Person, s)
-		if signedSince && r.Desired != nil && withdrawal.endsWithRevision(r, s) {
+		if signedSince && (hasNewSettings || !r.Signed.KeepsImages) {
 			return true
 		}
 	}

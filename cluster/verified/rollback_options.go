@@ -37,7 +37,7 @@ func (r *Rollbacks) Releases() []signing.Hash {
 	moving := slices.ContainsFunc(r.Volumes, func(c cluster.Volume) bool { return c.Deployment == a.Name && c.IsFollowing() })
 	return commitsOf(slices.DeleteFunc(a.releases(s), func(release *Accepted) bool {
 		isLast := release.Revision == s.Converged
-		requested, cancelsMove := isLast && s.OnRequest && a.RunsEarlierRevision(s), isLast && moving
+		requested, cancelsMove := isLast && a.HasRequestedRollback(s), isLast && moving
 		return release == a || requested || !cancelsMove && RunsTheSame(release.Desired, a.Desired)
 	}))
 }
@@ -65,7 +65,10 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 		at := slices.Index(commitsOf(all), release)
 		s.Converged, s.Releases, s.Kept = release, commitsOf(all[at+1:]), r.keptSince(target, all[:at])
 	}
-	s.RolledBack, s.OnRequest = a.Revision, true
+	// If a held revision replaced the withdrawn revision here, a revert of the held revision would end the rollback.
+	if !a.isHeld(s) || !a.HasRequestedRollback(r.Status) {
+		s.RolledBack, s.OnRequest, s.Hold = a.Revision, true, cluster.Hold{}
+	}
 	s.Failure, s.FailedService, s.FailedReplica, s.PullCredentials = "", "", "", ""
 	back := a.RollbackTarget(s)
 	switch {

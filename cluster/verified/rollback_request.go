@@ -70,7 +70,7 @@ func (v *View) RollbackSigners(q *cluster.TagRequest, all []cluster.TagRequest, 
 // RollbackHolds reports whether the rollback that q requests gets DeploymentStatus.RollbackHold. One waiting tag with
 // that choice is enough. A rollback to an even earlier release also keeps the hold that is in force in s.
 func (v *View) RollbackHolds(q *cluster.TagRequest, all []cluster.TagRequest, s cluster.DeploymentStatus, now time.Time) bool {
-	if s.RollbackHold && v.Deployments[q.Deployment].State(s) == Withdrawn {
+	if s.RollbackHold && v.Deployments[q.Deployment].HasRequestedRollback(s) {
 		return true
 	}
 	return slices.ContainsFunc(all, func(o cluster.TagRequest) bool { return o.RequestsHold() && v.joinsRollback(&o, q) && o.Waits(now) })

@@ -40,7 +40,7 @@ func (v *View) withRoutesOf(accepted *View) *View {
 func (v *View) withRoutesOfSources(s *cluster.Snapshot) *View {
 	var held []*cluster.DeploymentStatus
 	for d := range s.AllDeploymentStatuses() {
-		if a := v.Deployments[d.Name]; len(d.Awaits) > 0 && a != nil && a.Desired != nil {
+		if a := v.Deployments[d.Name]; len(d.Hold.Awaits) > 0 && a != nil && a.Desired != nil {
 			held = append(held, d)
 		}
 	}
@@ -55,7 +55,7 @@ func (v *View) withRoutesOfSources(s *cluster.Snapshot) *View {
 			continue
 		}
 		for _, other := range held {
-			if other == source || !slices.ContainsFunc(other.Awaits, func(name string) bool { return slices.Contains(source.Awaits, name) }) {
+			if other == source || !slices.ContainsFunc(other.Hold.Awaits, func(name string) bool { return slices.Contains(source.Hold.Awaits, name) }) {
 				continue
 			}
 			running := a.RollbackTarget(*source)

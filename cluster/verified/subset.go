@@ -58,7 +58,7 @@ func mayBeHeld(a *Accepted, status cluster.DeploymentStatus) bool {
 		return false
 	}
 	hasData := func(s desired.Service) bool { return len(DataMounts(a.Desired, &s)) > 0 }
-	return len(status.Awaits) > 0 || slices.ContainsFunc(a.Desired.Services, hasData)
+	return len(status.Hold.Awaits) > 0 || slices.ContainsFunc(a.Desired.Services, hasData)
 }
 
 // resources holds what any revision or replica of a deployment may share with other deployments.
@@ -76,7 +76,7 @@ func resourcesOf(s *cluster.Snapshot, v *View, name string) resources {
 		r.volumes[record.DockerName] = true
 	}
 	status, _ := s.DeploymentStatus(name)
-	for _, released := range status.Awaits {
+	for _, released := range status.Hold.Awaits {
 		if path.IsAbs(released) {
 			r.paths = append(r.paths, released)
 		} else {

@@ -20,6 +20,7 @@ func (e *Evaluation) signatureTimes(src signing.Source, unit signing.Unit, d, wa
 	isByBot := verified.ChangesOnlyImages(was, d) && e.hasImageBot(d.Name, unit)
 	if e.Rules >= signing.RulesRelease7 && !isByBot && (was == nil || !verified.RunsTheSame(was, d)) {
 		times.Person = e.lastSignatureByPerson(src, unit).UTC()
+		times.KeepsImages = !times.Person.IsZero() && verified.KeepsImages(was, d)
 	}
 	if earlier != nil && verified.ChangesOnlyImages(was, d) {
 		times.Settings = earlier.Signed.Settings

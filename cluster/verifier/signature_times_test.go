@@ -76,6 +76,12 @@ func TestSignaturesThatEndAHold(t *testing.T) {
 	b.commit(b.alice, map[string]string{"deployments/shop/NOTES.md": "more notes"})
 	b.push(b.deploy(bot, "shop", "shop:4.1"))
 	want("alice's notes and the bot's image in one push", true)
+	b.push(b.commit(b.alice, map[string]string{"deployments/shop/jaco.yaml": "routes: [{domain: shop.example.com, service: web, port: 80}]\n"}))
+	want("alice's route", false)
+	b.push(b.commit(b.alice, map[string]string{"deployments/shop/jaco.yaml": "routes: []\n"}))
+	want("the revert of that route", true)
+	b.push(b.deploy(bot, "shop", "shop:4.2"))
+	want("the bot's image after the revert", true)
 	b.push(b.floor("shop", "shop:5"))
 	want("alice's image", false)
 

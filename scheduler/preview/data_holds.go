@@ -33,9 +33,12 @@ func (p *planner) heldRevisions(w *simulation, view *verified.View) map[string]s
 		hold := gate.Check(name)
 		p.plan.addHold(name, hold)
 		recorded, _ := w.state.DeploymentStatus(name)
+		// Before cluster.FormatRelease5, the log cannot tell a hold from a failure.
+		isHeldAsFailed := recorded.RolledBack == p.Tree.Root && p.State.Format < cluster.FormatRelease5
 		switch {
-		case recorded.RolledBack == p.Tree.Root:
-			p.plan.Warnf(status.CodeDataHeld, "the new revision of %s would be held, and the previous revision would keep running: %s", p.displayName(name), recorded.Failure)
+		case recorded.Hold.Revision == p.Tree.Root, isHeldAsFailed:
+			p.plan.Warnf(status.CodeDataHeld, "the new revision of %s would be held, and the previous revision would keep running: %s",
+				p.displayName(name), view.Deployments[name].StateReason(recorded))
 		case hold != nil:
 			messages[name] = hold.String()
 			p.plan.Warnf(status.CodeDataHeld, "%s would wait: %s", p.displayName(name), hold)

@@ -68,7 +68,7 @@ func TestWaitNamesTheOtherClaimant(t *testing.T) {
 func TestEndedHoldLeavesNoRollback(t *testing.T) {
 	f := splitFleet(t)
 	f.submitTogether("shop", "shopdb")
-	if held, _ := f.state.Read().DeploymentStatus("shop"); held.RolledBack != f.head {
+	if held, _ := f.state.Read().DeploymentStatus("shop"); held.Hold.Revision != f.head {
 		t.Fatalf("shop is not held: %+v", held)
 	}
 	f.deploy("shopdb", "x-jaco-from: shop/data")
@@ -76,7 +76,7 @@ func TestEndedHoldLeavesNoRollback(t *testing.T) {
 	f.tag("shopdb")
 	f.claim(f.head)
 	f.apply(scheduler.Compute(*f.input()).Plan)
-	if got, _ := f.state.Read().DeploymentStatus("shop"); !got.RolledBack.IsZero() || got.Failure != "" {
-		t.Errorf("shop is recorded as rolled back: %q", got.Failure)
+	if got, _ := f.state.Read().DeploymentStatus("shop"); !got.RolledBack.IsZero() || !got.Hold.Revision.IsZero() {
+		t.Errorf("shop is recorded as held or rolled back: %+v", got)
 	}
 }

@@ -56,7 +56,7 @@ func (p *planner) inForce(name string) (_ *desired.Deployment, commit signing.Ha
 	return a.Desired, commit
 }
 
-// warnOfHold warns if the change of a deployment meets a requested rollback. It reports whether the rollback
+// warnOfHold warns if the change of a deployment meets a rollback. It reports whether the rollback
 // holds the change back.
 func (p *planner) warnOfHold(name string) (held bool) {
 	a := p.accepted(name)
@@ -68,14 +68,18 @@ func (p *planner) warnOfHold(name string) (held bool) {
 		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, because this change alters nothing that would run. "+
 			"`jaco status %[1]s` shows how to deploy the waiting revision.", p.displayName(name), s.Converged.Short())
 		return true
-	case next.RunsEarlierRevision(s):
+	case next.State(s) == verified.Failed:
+		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, because this change returns to revision %s, which has failed. "+
+			"`jaco status %[1]s` then shows how to retry it.", p.displayName(name), s.Converged.Short(), s.RolledBack.Short())
+		return true
+	case next.State(s) == verified.Withdrawn:
 		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
 		return true
-	case s.RollbackHold && a.State(s) == verified.Withdrawn:
+	case s.RollbackHold && a.HasRequestedRollback(s):
 		p.plan.Warnf(status.CodeRolledBackOnRequest, "if a person signs this change, it ends the requested rollback of %s, "+
 			"and the changes of revision %s return unless you have undone them. "+
 			"If only bots sign it, it is not deployed.", p.displayName(name), s.RolledBack.Short())
-	case s.OnRequest && a.RunsEarlierRevision(s):
+	case a.HasRequestedRollback(s):
 		p.plan.Warnf(status.CodeRolledBackOnRequest, "this ends the requested rollback of %s, so the changes of revision %s return unless you have undone them", p.displayName(name), s.RolledBack.Short())
 	}
 	return false
@@ -96,6 +100,7 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 		}
 		if !verified.RunsTheSame(old.Desired, d) {
 			a.Signed.Person = p.Now // warnOfHold states this assumption
+			a.Signed.KeepsImages = verified.KeepsImages(old.Desired, d)
 		}
 		a.Previous = new(*old)
 		a.Previous.Invalid, a.Previous.Leaving, a.Previous.Removed = nil, false, false

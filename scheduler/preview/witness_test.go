@@ -114,8 +114,8 @@ func TestRevertToUsedRestoreLineKeepsLiveData(t *testing.T) {
 	wantText(t, warnings, "to continue with the data in "+live)
 	c.push(backedUpDatabase(regexp.MustCompile("x-jaco-from: [^`]+").FindString(warnings)))
 	c.wantRunning(live)
-	if status := c.state.Read().DeploymentStatuses()[0]; len(status.Awaits) > 0 {
-		t.Errorf("the deployment is still held: %s", status.Failure)
+	if status := c.state.Read().DeploymentStatuses()[0]; len(status.Hold.Awaits) > 0 {
+		t.Errorf("the deployment is still held: %s", status.Hold.Reason)
 	}
 }
 

@@ -7553,12 +7553,15 @@ type DeploymentStatus struct {
 	FailedReplica string `protobuf:"bytes,14,opt,name=failed_replica,json=failedReplica,proto3" json:"failed_replica,omitempty"`
 	// From format 15 on: the releases before converged_before, newest first.
 	ConvergedEarlier [][]byte `protobuf:"bytes,15,rep,name=converged_earlier,json=convergedEarlier,proto3" json:"converged_earlier,omitempty"`
-	// From format 15 on: the released volumes because of which the newest revision is held.
+	// From format 15 on: the released volumes because of which the newest revision is held. Unless on_request
+	// is set, taken_back, failure and failed_service then describe that hold.
 	Awaits []string `protobuf:"bytes,16,rep,name=awaits,proto3" json:"awaits,omitempty"`
 	// From format 16 on: the date of the tag that requested the rollback of taken_back.
 	RollbackSignedAt *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=rollback_signed_at,json=rollbackSignedAt,proto3" json:"rollback_signed_at,omitempty"`
 	// From format 17 on: set if only a person's signature ends the requested rollback of taken_back.
-	RollbackHold  bool `protobuf:"varint,18,opt,name=rollback_hold,json=rollbackHold,proto3" json:"rollback_hold,omitempty"`
+	RollbackHold bool `protobuf:"varint,18,opt,name=rollback_hold,json=rollbackHold,proto3" json:"rollback_hold,omitempty"`
+	// From format 17 on: replaces awaits if the fields of a rollback cannot describe the hold, as when both exist.
+	Hold          *Hold `protobuf:"bytes,19,opt,name=hold,proto3" json:"hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7719,6 +7722,81 @@ func (x *DeploymentStatus) GetRollbackHold() bool {
 	return false
 }
 
+func (x *DeploymentStatus) GetHold() *Hold {
+	if x != nil {
+		return x.Hold
+	}
+	return nil
+}
+
+type Hold struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      []byte                 `protobuf:"bytes,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	NeedsCommit   string                 `protobuf:"bytes,3,opt,name=needs_commit,json=needsCommit,proto3" json:"needs_commit,omitempty"`
+	Awaits        []string               `protobuf:"bytes,4,rep,name=awaits,proto3" json:"awaits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hold) Reset() {
+	*x = Hold{}
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hold) ProtoMessage() {}
+
+func (x *Hold) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hold.ProtoReflect.Descriptor instead.
+func (*Hold) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *Hold) GetRevision() []byte {
+	if x != nil {
+		return x.Revision
+	}
+	return nil
+}
+
+func (x *Hold) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Hold) GetNeedsCommit() string {
+	if x != nil {
+		return x.NeedsCommit
+	}
+	return ""
+}
+
+func (x *Hold) GetAwaits() []string {
+	if x != nil {
+		return x.Awaits
+	}
+	return nil
+}
+
 type KeptService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -7730,7 +7808,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7742,7 +7820,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7755,7 +7833,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *KeptService) GetService() string {
@@ -7790,7 +7868,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7802,7 +7880,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7815,7 +7893,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -7865,7 +7943,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7877,7 +7955,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7890,7 +7968,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -8011,7 +8089,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8023,7 +8101,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8036,7 +8114,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Event) GetType() string {
@@ -8122,7 +8200,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8134,7 +8212,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8147,7 +8225,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -8183,7 +8261,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8195,7 +8273,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8208,7 +8286,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -8244,7 +8322,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8256,7 +8334,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8269,7 +8347,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SealedItem) GetName() string {
@@ -8319,7 +8397,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8331,7 +8409,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8344,7 +8422,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -8427,7 +8505,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8439,7 +8517,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8452,7 +8530,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -8511,7 +8589,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8523,7 +8601,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8536,7 +8614,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -8594,7 +8672,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +8684,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +8697,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -8648,7 +8726,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8738,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8751,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Inventory) GetNode() string {
@@ -8715,7 +8793,7 @@ type HostPath struct {
 
 func (x *HostPath) Reset() {
 	*x = HostPath{}
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8727,7 +8805,7 @@ func (x *HostPath) String() string {
 func (*HostPath) ProtoMessage() {}
 
 func (x *HostPath) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8740,7 +8818,7 @@ func (x *HostPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
 func (*HostPath) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *HostPath) GetNode() string {
@@ -8816,7 +8894,7 @@ type PathWriter struct {
 
 func (x *PathWriter) Reset() {
 	*x = PathWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8828,7 +8906,7 @@ func (x *PathWriter) String() string {
 func (*PathWriter) ProtoMessage() {}
 
 func (x *PathWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8841,7 +8919,7 @@ func (x *PathWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
 func (*PathWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PathWriter) GetDeployment() string {
@@ -8899,7 +8977,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8911,7 +8989,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8924,7 +9002,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -8975,7 +9053,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8987,7 +9065,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9000,7 +9078,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -9741,7 +9819,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xbd\x05\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xe0\x05\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -9763,7 +9841,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x11converged_earlier\x18\x0f \x03(\fR\x10convergedEarlier\x12\x16\n" +
 	"\x06awaits\x18\x10 \x03(\tR\x06awaits\x12H\n" +
 	"\x12rollback_signed_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x10rollbackSignedAt\x12#\n" +
-	"\rrollback_hold\x18\x12 \x01(\bR\frollbackHold\"]\n" +
+	"\rrollback_hold\x18\x12 \x01(\bR\frollbackHold\x12!\n" +
+	"\x04hold\x18\x13 \x01(\v2\r.jaco.v1.HoldR\x04hold\"u\n" +
+	"\x04Hold\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\fR\brevision\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12!\n" +
+	"\fneeds_commit\x18\x03 \x01(\tR\vneedsCommit\x12\x16\n" +
+	"\x06awaits\x18\x04 \x03(\tR\x06awaits\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
@@ -9940,7 +10024,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -10024,26 +10108,27 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*SlotMove)(nil),              // 79: jaco.v1.SlotMove
 	(*ServiceKey)(nil),            // 80: jaco.v1.ServiceKey
 	(*DeploymentStatus)(nil),      // 81: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 82: jaco.v1.KeptService
-	(*Expectation)(nil),           // 83: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 84: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 85: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 86: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 87: jaco.v1.Notification
-	(*SealedItem)(nil),            // 88: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 89: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 90: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 91: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 92: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 93: jaco.v1.Inventory
-	(*HostPath)(nil),              // 94: jaco.v1.HostPath
-	(*PathWriter)(nil),            // 95: jaco.v1.PathWriter
-	(*SnapshotHead)(nil),          // 96: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 97: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 98: google.protobuf.Timestamp
+	(*Hold)(nil),                  // 82: jaco.v1.Hold
+	(*KeptService)(nil),           // 83: jaco.v1.KeptService
+	(*Expectation)(nil),           // 84: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 85: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 86: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 87: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 88: jaco.v1.Notification
+	(*SealedItem)(nil),            // 89: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 90: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 91: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 92: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 93: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 94: jaco.v1.Inventory
+	(*HostPath)(nil),              // 95: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 96: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 97: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 98: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 99: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	98,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	99,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -10084,26 +10169,26 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	49,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	56,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	49,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	88,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	89,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	64,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	17,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
 	16,  // 44: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
-	98,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	98,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	99,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	99,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	55,  // 47: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
 	23,  // 48: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	89,  // 49: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	90,  // 49: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	23,  // 50: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	23,  // 51: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	23,  // 52: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	25,  // 53: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	90,  // 54: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	91,  // 54: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	38,  // 55: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	57,  // 56: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	59,  // 57: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	58,  // 58: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
 	58,  // 59: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	83,  // 60: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	84,  // 60: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	61,  // 61: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
 	75,  // 62: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
 	80,  // 63: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
@@ -10112,114 +10197,115 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	51,  // 66: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	32,  // 67: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	52,  // 68: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	94,  // 69: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
-	84,  // 70: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	85,  // 71: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	88,  // 72: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	95,  // 69: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	85,  // 70: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	86,  // 71: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	89,  // 72: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	37,  // 73: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 74: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 75: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	48,  // 76: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	98,  // 77: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	99,  // 77: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	40,  // 78: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	98,  // 79: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	99,  // 79: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
 	41,  // 80: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	41,  // 81: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	42,  // 82: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	43,  // 83: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	41,  // 84: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	88,  // 85: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	89,  // 85: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	42,  // 86: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	88,  // 87: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	98,  // 88: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	98,  // 89: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	98,  // 90: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	98,  // 91: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	98,  // 92: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	98,  // 93: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	98,  // 94: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	89,  // 87: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	99,  // 88: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	99,  // 89: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	99,  // 90: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	99,  // 91: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	99,  // 92: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	99,  // 93: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	99,  // 94: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
 	53,  // 95: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
 	55,  // 96: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
-	98,  // 97: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
-	98,  // 98: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	99,  // 97: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	99,  // 98: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
 	54,  // 99: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
-	98,  // 100: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	98,  // 101: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	98,  // 102: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	98,  // 103: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	98,  // 104: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	98,  // 105: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	99,  // 100: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	99,  // 101: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	99,  // 102: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	99,  // 103: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	99,  // 104: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	99,  // 105: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	58,  // 106: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
 	58,  // 107: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	98,  // 108: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	99,  // 108: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 109: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	98,  // 110: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	98,  // 111: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	98,  // 112: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	98,  // 113: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	99,  // 110: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	99,  // 111: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	99,  // 112: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	99,  // 113: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	63,  // 114: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
 	62,  // 115: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	98,  // 116: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	98,  // 117: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	98,  // 118: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	98,  // 119: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	98,  // 120: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	98,  // 121: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	99,  // 116: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	99,  // 117: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	99,  // 118: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	99,  // 119: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	99,  // 120: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	99,  // 121: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	65,  // 122: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	98,  // 123: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	99,  // 123: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
 	67,  // 124: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	98,  // 125: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	98,  // 126: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	99,  // 125: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	99,  // 126: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
 	69,  // 127: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	98,  // 128: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	98,  // 129: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	98,  // 130: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	98,  // 131: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	98,  // 132: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	99,  // 128: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	99,  // 129: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	99,  // 130: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	99,  // 131: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	99,  // 132: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
 	74,  // 133: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
 	73,  // 134: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
 	70,  // 135: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	98,  // 136: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	98,  // 137: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	99,  // 136: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	99,  // 137: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
 	74,  // 138: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
 	70,  // 139: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	98,  // 140: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	98,  // 141: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	98,  // 142: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	98,  // 143: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	99,  // 140: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	99,  // 141: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	99,  // 142: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	99,  // 143: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
 	78,  // 144: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	98,  // 145: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	99,  // 145: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
 	77,  // 146: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
 	76,  // 147: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	98,  // 148: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	98,  // 149: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	99,  // 148: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	99,  // 149: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
 	79,  // 150: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	98,  // 151: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	82,  // 152: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	98,  // 153: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	2,   // 154: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 155: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	98,  // 156: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	62,  // 157: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	86,  // 158: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	87,  // 159: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	98,  // 160: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	90,  // 161: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	98,  // 162: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	98,  // 163: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	98,  // 164: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	98,  // 165: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	98,  // 166: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	98,  // 167: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	95,  // 168: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	54,  // 169: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	98,  // 170: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	98,  // 171: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	172, // [172:172] is the sub-list for method output_type
-	172, // [172:172] is the sub-list for method input_type
-	172, // [172:172] is the sub-list for extension type_name
-	172, // [172:172] is the sub-list for extension extendee
-	0,   // [0:172] is the sub-list for field type_name
+	99,  // 151: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	83,  // 152: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	99,  // 153: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	82,  // 154: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	2,   // 155: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 156: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	99,  // 157: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	62,  // 158: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	87,  // 159: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	88,  // 160: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	99,  // 161: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	91,  // 162: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	99,  // 163: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	99,  // 164: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	99,  // 165: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	99,  // 166: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	99,  // 167: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	99,  // 168: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	96,  // 169: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	54,  // 170: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	99,  // 171: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	99,  // 172: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	173, // [173:173] is the sub-list for method output_type
+	173, // [173:173] is the sub-list for method input_type
+	173, // [173:173] is the sub-list for extension type_name
+	173, // [173:173] is the sub-list for extension extendee
+	0,   // [0:173] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -10269,7 +10355,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   95,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

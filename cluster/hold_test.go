@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/proto"
+
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// TestOldHoldKeepsItsBytes decodes each combination of the fields that held a hold before FormatRelease7. Snapshots
+// encode the result again, and must stay readable for older versions.
+func TestOldHoldKeepsItsBytes(t *testing.T) {
+	revision := signing.Hash{2}
+	fields := []func(*jacov1.DeploymentStatus){
+		func(m *jacov1.DeploymentStatus) { m.TakenBack = revision[:] },
+		func(m *jacov1.DeploymentStatus) { m.Failure = "would start empty" },
+		func(m *jacov1.DeploymentStatus) { m.FailedService = "db" },
+		func(m *jacov1.DeploymentStatus) { m.FailedReplica = "replica" },
+		func(m *jacov1.DeploymentStatus) { m.OnRequest = true },
+		func(m *jacov1.DeploymentStatus) { m.Awaits = []string{"jaco_shop_data"} },
+	}
+	for combination := range 1 << len(fields) {
+		stored := &jacov1.DeploymentStatus{Name: "shop"}
+		for i, set := range fields {
+			if combination>>i&1 == 1 {
+				set(stored)
+			}
+		}
+		decoded := (&decoder{}).deployment(stored)
+		if encoded := (&encoder{}).deployment(decoded); !proto.Equal(encoded, stored) {
+			t.Errorf("%v is encoded again as %v", stored, encoded)
+		}
+		wasHeld := len(stored.GetTakenBack()) > 0 && len(stored.GetAwaits()) > 0 && !stored.GetOnRequest()
+		if isHeld := decoded.Hold.Revision == revision && decoded.RolledBack.IsZero(); isHeld != wasHeld {
+			t.Errorf("%v is decoded as %+v", stored, decoded)
+		}
+	}
+}
+
+func TestHoldInEveryFormat(t *testing.T) {
+	failed, held := signing.Hash{2}, signing.Hash{3}
+	awaits := []string{"jaco_shop_data"}
+	hold := Hold{Revision: held, Reason: "db: would start empty", NeedsCommit: "db", Awaits: awaits}
+	both := DeploymentStatus{RolledBack: failed, Failure: "web: exited", FailedService: "web", FailedReplica: "replica", Hold: hold}
+	withdrawn := DeploymentStatus{RolledBack: failed, OnRequest: true, Hold: hold}
+	waiting := DeploymentStatus{RolledBack: failed, Hold: Hold{Awaits: awaits}}
+	for name, test := range map[string]struct {
+		format       uint32
+		status, want DeploymentStatus
+	}{
+		"after a failure":        {FormatRelease7, both, both},
+		"after a tag":            {FormatRelease7, withdrawn, withdrawn},
+		"without a revision":     {FormatRelease7, waiting, waiting},
+		"0.6.0, after a failure": {FormatRelease6, both, DeploymentStatus{Hold: hold}},
+		"0.6.0, after a tag":     {FormatRelease6, withdrawn, DeploymentStatus{Hold: hold}},
+		"0.4.0":                  {FormatRelease4, both, DeploymentStatus{RolledBack: held, Failure: hold.Reason, FailedService: "db"}},
+		"0.2.0":                  {FormatRelease2, both, DeploymentStatus{RolledBack: held, Failure: hold.Reason}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			converted := test.status.ForFormat(test.format)
+			if diff := cmp.Diff(test.want, converted); diff != "" {
+				t.Errorf("ForFormat (-want +got):\n%s", diff)
+			}
+			if needs := FormatOf(&ApplyPlan{Deployments: []DeploymentStatus{converted}}); needs > test.format {
+				t.Errorf("the record needs format %d", needs)
+			}
+			if diff := cmp.Diff(test.want, (&decoder{}).deployment((&encoder{}).deployment(converted))); diff != "" {
+				t.Errorf("the log returns (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
