@@ -95,6 +95,7 @@ func (s *Server) dialer(b *backend, protocol string) dialFunc {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
 		if err != nil && network == "tcp" {
 			s.unreached.suspect(address)
+			s.readiness.requestProbes()
 		}
 		if err == nil && b.https {
 			conn, err = startTLS(ctx, conn, hostName(host), protocol)

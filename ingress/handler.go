@@ -61,7 +61,7 @@ func (h *handler) Provision(ctx caddy.Context) error {
 // ServeHTTP implements caddyhttp.MiddlewareHandler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler) error {
 	restoreHeaders(r.Header)
-	if h.server.greet(w, r) {
+	if h.server.greet(w, r) || h.server.readiness.serve(w, r) {
 		return nil
 	}
 	if h.server.draining.Load() && r.ProtoMajor < 3 {

@@ -102,6 +102,8 @@ type Options struct {
 	// TrustedDashboard is the path of the Unix socket on which jacod serves the dashboard without asking
 	// for a token. Only requests that have passed the OIDC login may be sent there.
 	TrustedDashboard string
+	// Probe finds the nodes that do not answer; see Readiness. If it is nil, all nodes count as answering.
+	Probe ProbeFunc
 	// Metrics receives request metrics. It may be nil.
 	Metrics Collector
 	// AccessLog enables logging of every request, at level info.

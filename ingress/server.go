@@ -40,6 +40,7 @@ type Server struct {
 	caddyStorage     *caddyStorage
 	retries          *retries
 	unreached        *unreached
+	readiness        *Readiness
 	basic            *basicAuth
 	certificateLoads certificateLoads
 	draining         atomic.Bool   // close each connection after its next response
@@ -87,6 +88,7 @@ func New(options Options) (*Server, error) {
 	s.certificateLoads.pending = map[string]certificateLoad{}
 	s.caddyStorage, s.retries = newCaddyStorage(s), newRetries(s)
 	s.unreached = newUnreached(s)
+	s.readiness = newReadiness(s)
 	s.oidc = newOIDCLogin(s)
 	s.table.Store(newTable(Config{}, &table{}, nil, time.Time{}))
 	if err := s.register(); err != nil {
@@ -155,6 +157,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer retrying.Wait()
 	retrying.Go(func() { s.retries.run(ctx) })
 	retrying.Go(func() { s.unreached.run(ctx) })
+	retrying.Go(func() { s.readiness.run(ctx) })
 	retrying.Go(func() { s.basic.files.run(ctx) })
 	retrying.Go(func() { s.oidc.Run(ctx) })
 	stalledCheck := time.NewTicker(minCheckInterval)

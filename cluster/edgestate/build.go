@@ -122,6 +122,7 @@ func (b *builder) nodes() []Node {
 		out = append(out, Node{
 			Name: m.Name, PublicKey: slices.Clone(mesh.PublicKey[:]), Endpoint: endpointOf(m.Address, mesh.Port),
 			Address: mesh.Address(), Blocks: slices.Clone(mesh.Blocks), Down: m.Unreachable(), NotReady: m.State == cluster.NodeNotReady,
+			Drained: b.view.Cluster.Nodes[m.Name].Availability == desired.NodeDrain,
 		})
 	}
 	return out

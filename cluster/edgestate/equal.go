@@ -27,7 +27,7 @@ func sameElements[T any](a, b []T, same func(a, b *T) bool) bool {
 func sameNode(a, b *Node) bool {
 	return a.Name == b.Name && slices.Equal(a.PublicKey, b.PublicKey) && a.Endpoint == b.Endpoint && a.Address == b.Address &&
 		slices.Equal(a.Blocks, b.Blocks) && a.Ingress == b.Ingress && a.OldIngress == b.OldIngress && a.Down == b.Down &&
-		a.NotReady == b.NotReady
+		a.NotReady == b.NotReady && a.Drained == b.Drained
 }
 
 func sameNetwork(a, b *Network) bool {

@@ -67,6 +67,8 @@ type Node struct {
 	// NotReady is set if the node is in that state, for example because its edge has stopped. The
 	// other nodes then test its tunnel at once.
 	NotReady bool `json:"not_ready,omitempty"`
+	// Drained is set if cluster.yaml drains the node.
+	Drained bool `json:"drained,omitempty"`
 }
 
 // Network describes a network that has a slice (subnet) on this node.

@@ -98,6 +98,9 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 	if err := e.resume(ctx); err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	if inherited[lockName] == nil { // an upgrade hands over the lock, and misses no change
+		e.ingress.server.Readiness().MarkStale()
+	}
 	return e.serve(ctx, listener, config.Edge.Socket)
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/jaco-sh/jaco/ingress/storage"
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
 // nodeIngress combines the ingress server with its user-supplied certificates and its metrics.
@@ -48,6 +49,8 @@ func ingressOptions(config config.Config, certificates *storage.Storage, link *r
 		AccessLog: config.Ingress.AccessLog, Log: logger.With("component", "ingress"),
 		TrustedDashboard: config.TrustedDashboardSocket(),
 	}
+	probe := &nodeProbe{pings: wireguard.Prober{Interface: config.WireGuard.Interface}, logger: options.Log}
+	options.Probe = probe.silentNodes
 	if config.Ingress.ACMERoots != "" {
 		options.ACMERoots = []string{config.Ingress.ACMERoots}
 	}
@@ -98,7 +101,11 @@ func (e *nodeIngress) apply(ctx context.Context, state *edgestate.State) error {
 	defer e.mu.Unlock()
 	e.state = state
 	e.own.Want(state)
-	return e.setLocked(ctx)
+	if err := e.setLocked(ctx); err != nil {
+		return err
+	}
+	e.server.Readiness().Follow(state)
+	return nil
 }
 
 func (e *nodeIngress) setLocked(ctx context.Context) error {
