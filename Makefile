@@ -6,7 +6,7 @@
 FIRST    := push dns rollouts refusals
 SECOND   := month teams data upgrade chaos recover delivery mesh isolation updates cluster faults backups secrets ingress folders forged-leader approvals attacks
 SUITES   := $(FIRST) $(SECOND)
-MORE     := dashboard everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm postgres-ha monitoring host adoption reference forge commands
+MORE     := dashboard everyday rig engine stage rotation crash idle badinput idle-cluster balancer plan drift certificates swarm postgres-ha monitoring host adoption reference forge commands
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER, which has a newer engine and Docker Compose 2. It repeats them again in Debian
 # testing, with the containerd image store and the userland proxy.

@@ -82,6 +82,7 @@ need_test() {
   need knotd knot
   need shellcheck shellcheck
   need nginx nginx-light
+  need haproxy haproxy
   need rclone rclone
   need jq jq
   need busybox busybox-static # some test images contain only this file
@@ -192,6 +193,7 @@ disable_new() {
       prometheus | prometheus-node-exporter) units+=("$p.service") ;;
       knot) units+=(knot.service) ;;
       glewlwyd) units+=(glewlwyd.service) ;;
+      haproxy) units+=(haproxy.service) ;;
       nginx-light) units+=(nginx.service) ;;
       postgresql) units+=(postgresql.service) ;;
     esac

@@ -87,6 +87,7 @@ var figures = []figure{
 		parts: []string{"s-longest-wait", "answered"}, referenceParts: []string{"s-longest-wait", "answered"}},
 	{name: "canary", directory: "tests/bench/canary", ours: "Canary", budget: 1, unit: "wrong-outcomes", scale: 1, want: 0, suite: true, times: 1, once: true,
 		parts: []string{"s-until-rollback", "failed-per-rollback", "requests/s"}},
+	{name: "cut-off-node", directory: "tests/e2e/balancer", ours: "CutOff", budget: 15, unit: "s-failing", scale: 1, want: 1, suite: true, times: 1, once: true},
 	{name: "idle-cpu", directory: "tests/e2e/idle-cluster", ours: "Idle", budget: 1, unit: "%process", scale: 1, want: 1, suite: true, times: 1,
 		parts: []string{"%jacod-leader", "%edge-leader", "%jacod-follower", "%edge-follower"}},
 	{name: "leader-failover", directory: "cluster/consensus", ours: "Failover", budget: 1200, unit: "ms-p50", scale: 1, want: 1, times: 10},
