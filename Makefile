@@ -52,7 +52,7 @@ quick: ## Run the unit tests of the changed packages, then of their dependants; 
 # UNITS lists the packages with unit tests. The slowest come first, so that they start early.
 UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consensus ./mesh/firewall \
 	./agent/... ./cluster/... ./cmd/... ./desired/... ./examples/... ./gitsync/... ./ingress/... ./mesh/... ./proto/... ./scheduler/... ./signing/... \
-	./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer \
+	./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/outcomes \
 	$(addprefix ./tests/harness/rig/,cost gotest load packet runner sandbox stopwatch)
 
 # "make test" leaves the SLOW tests to "make test-more". They fill a limit, try every case, or need a

@@ -84,6 +84,8 @@ type NodeStatus struct {
 	EngineLost bool
 	// DiskFull is set while the engine's disk is full. The node can still stop replicas.
 	DiskFull bool
+	// DiskLow is set while that disk is full or nearly full.
+	DiskLow bool
 }
 
 // Config holds an agent's settings.

@@ -62,5 +62,11 @@ func (l *loop) setStaleReason(reason string) {
 
 // nodeStatus returns the node's status, assuming that the engine is reachable.
 func (l *loop) nodeStatus() NodeStatus {
-	return NodeStatus{Ready: l.staleReason == "", DiskFull: l.pressure.exhausted, Reason: cmp.Or(l.staleReason, l.pressure.reason), Info: l.info}
+	return NodeStatus{
+		Ready:    l.staleReason == "",
+		Reason:   cmp.Or(l.staleReason, l.pressure.reason),
+		Info:     l.info,
+		DiskFull: l.pressure.exhausted,
+		DiskLow:  l.pressure.reason != "",
+	}
 }

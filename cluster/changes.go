@@ -1,6 +1,6 @@
 package cluster
 
-// change is an element of the list of deployments whose replicas, services, volumes or status were
+// change is an element of the list of deployments whose replicas, services, volumes, faults or status were
 // written, newest first. Snapshots share the older part of the list. It is not stored.
 type change struct {
 	deployment string
@@ -20,7 +20,7 @@ func (t *tables) recordChange(deployment string) {
 	t.changes = next
 }
 
-// ChangedDeployments returns the deployments whose replicas, services, volumes or status may have changed
+// ChangedDeployments returns the deployments whose replicas, services, volumes, faults or status may have changed
 // since an earlier snapshot. Its cost depends only on the number of changes. It returns nil if that is not
 // known, for example because the other snapshot is too old or is not earlier.
 func (s *Snapshot) ChangedDeployments(earlier *Snapshot) map[string]bool {

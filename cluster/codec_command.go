@@ -181,6 +181,8 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 		return r.reportCopy(c.ReportCopy)
 	case *jacov1.Entry_ReportBackupList:
 		return r.reportBackupList(c.ReportBackupList)
+	case *jacov1.Entry_RecordServing:
+		return r.recordServing(c.RecordServing)
 	case *jacov1.Entry_ReportBackupChoice:
 		return r.reportBackupChoice(c.ReportBackupChoice)
 	case *jacov1.Entry_ReportBackup:

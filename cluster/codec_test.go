@@ -25,7 +25,7 @@ func allCommands() []Command {
 		&SetSync{}, &ApplyPlan{}, &ReportReplicas{}, &RecordEvents{}, &PutSealed{},
 		&PutToken{}, &RevokeToken{}, &AdmitNode{}, &RemoveNode{}, &ReportMesh{},
 		&WriteCertificates{}, &LockCertificates{}, &SetFormat{}, &ReportVolumes{}, &MoveRepo{}, &RetireEvidence{}, &RequestRun{}, &ReportBackup{}, &ReportCopy{}, &ReportFencing{},
-		&ReportBackupResult{}, &ReportBackupList{}, &ReportBackupChoice{}, &RotateCA{}, &ReportKeys{}, &RotateSecret{}, &ReportBackupKeyRead{},
+		&ReportBackupResult{}, &ReportBackupList{}, &ReportBackupChoice{}, &RecordServing{}, &RotateCA{}, &ReportKeys{}, &RotateSecret{}, &ReportBackupKeyRead{},
 	}
 }
 

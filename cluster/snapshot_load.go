@@ -176,6 +176,8 @@ func (l *loader) record(kind recordKind, body []byte) error {
 		return loadRecord(l, body, &jacov1.BackupResult{}, d.backupResult, backupResults())
 	case recordHostPath:
 		return loadRecord(l, body, &jacov1.HostPath{}, d.hostPath, hostPaths())
+	case recordServingFault:
+		return loadRecord(l, body, &jacov1.ServingFault{}, d.servingFault, servingFaults())
 	case recordSegment:
 		return l.segment(body)
 	case recordObject:

@@ -57,7 +57,9 @@ const (
 	recordBackupResult recordKind = 24
 	// From FormatRelease4 on.
 	recordHostPath recordKind = 25
-	recordEnd      recordKind = 255
+	// From FormatRelease7 on.
+	recordServingFault recordKind = 26
+	recordEnd          recordKind = 255
 )
 
 // MaxRecord limits the size of a record, so that a corrupt length cannot exhaust memory.
@@ -111,6 +113,7 @@ func (s *Snapshot) saveTables(rw *recordWriter) {
 	saveTable(s, rw, recordBackup, backups(), rw.encoder.backup)
 	saveTable(s, rw, recordBackupResult, backupResults(), rw.encoder.backupResult)
 	saveTable(s, rw, recordHostPath, hostPaths(), rw.encoder.hostPath)
+	saveTable(s, rw, recordServingFault, servingFaults(), rw.encoder.servingFault)
 }
 
 func saveTable[T any, M proto.Message](s *Snapshot, rw *recordWriter, kind recordKind, t table[T], convert func(T) M) {

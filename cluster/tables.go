@@ -38,6 +38,7 @@ type tables struct {
 	volumes            rows
 	inventories        rows
 	hostPaths          rows
+	servingFaults      rows
 	segments           [EvidenceSegment + 1]rows
 }
 

@@ -96,6 +96,7 @@ const (
 	NodeShutdown    NodeCause = "shutdown"    // NotReady: the machine is shutting down, and jacod stops its containers
 	NodeNoEngine    NodeCause = "no-engine"   // NotReady: Docker Engine is not responding
 	NodeDiskFull    NodeCause = "disk-full"   // Ready: the node takes no new replicas, but can stop them and send their volumes
+	NodeDiskLow     NodeCause = "disk-low"    // Ready: a disk is nearly full
 	NodeSilent      NodeCause = "silent"      // Suspect: its heartbeats stopped, and no other node is known to reach it
 	NodeUnreachable NodeCause = "unreachable" // Down: no node that was asked reaches it
 )

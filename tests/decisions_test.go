@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// decision is code that decides what a fleet contains or what is approved. Commands get these answers from cluster/fleet.
+// decision is code that decides what a fleet contains, what is approved, or how a release has ended.
 type decision struct {
 	// names lists qualified functions, methods with a leading dot, and composite literals with a trailing "{}".
 	names []string
@@ -50,6 +50,19 @@ var decisions = []decision{
 		// A promotion must stop at a refused commit, which fleet.Branch takes as approved.
 		except:  []string{"gitsync/images/replay_check.go"},
 		instead: "package cluster/fleet",
+	},
+	{
+		names: []string{
+			"status.AxisHeld", "status.CodeRolledBack", "status.CodeRolledBackOnRequest", "status.CodeDataHeld", "status.CodeRolloutPaused",
+			"cluster.RolloutPaused", ".RolledBackOnRequest", ".FailingRequests", "scheduler.Health", "status.HealthDegraded", "status.HealthMissing",
+		},
+		within: slices.Concat(commandCode, []string{"cluster/notify/", "cmd/jacod/", "scheduler/receipt/"}),
+		except: []string{
+			"cmd/jaco/show/render.go", "cmd/jacod/dashboard/deployment.go", // colours and labels
+			"cmd/jaco/restore/volumes.go", // asks whether a first start can still report a lost volume
+			"scheduler/receipt/period.go", // reads the past from the audit log
+		},
+		instead: "Deployment.Outcome, or a method in cluster/status/health.go",
 	},
 }
 
@@ -100,13 +113,14 @@ func f() {
 	trust.PositionOfTree(src, tree, nil)
 	desired.CompileWith(files, name, prefix, options)
 	_ = signing.Options{}
+	_ = d.Sync == status.AxisHeld || d.RolledBackOnRequest
 }
 `
 	file, err := parser.ParseFile(token.NewFileSet(), "p.go", text, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]int{"cmd/jaco/plan/p.go": 4, "cluster/fleet/p.go": 2} {
+	for path, want := range map[string]int{"cmd/jaco/plan/p.go": 6, "cluster/notify/p.go": 4, "cluster/fleet/p.go": 2} {
 		var found []use
 		for _, d := range decisions {
 			found = append(found, d.find(path, file)...)

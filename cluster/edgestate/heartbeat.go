@@ -62,6 +62,20 @@ func (m *MeshStatus) ForHeartbeat(known int64) *MeshStatus {
 	return &out
 }
 
+// HasFault reports whether the status, which may be nil, shows a fault that can keep clients from being served.
+func (m *MeshStatus) HasFault(now time.Time) bool {
+	if m == nil {
+		return false
+	}
+	isBroken := func(p PeerStatus) bool { return p.Unreachable || p.LosesLarge }
+	hasExpired := func(c ExpiringCertificate) bool { return !now.Before(c.NotAfter) }
+	return m.Firewall.NoForwarding || m.Ingress.hasFault() || slices.ContainsFunc(m.Peers, isBroken) || slices.ContainsFunc(m.Ending, hasExpired)
+}
+
+func (s *IngressStatus) hasFault() bool {
+	return s != nil && (!s.Ready || len(s.PasswordProblems)+len(s.LoginPageRoutes)+len(s.Unreached) > 0)
+}
+
 // KeepPeers restores the Peers that a heartbeat omitted because the leader already had them. It
 // copies Peers from the previous heartbeat if both heartbeats refer to the same probe round.
 func (m *MeshStatus) KeepPeers(old *MeshStatus) {
@@ -153,6 +167,8 @@ type TrafficStatus struct {
 	// Index is the raft index of the state that the node's DNS and routes reflect. The node sends
 	// no new traffic to replicas that were taken out of service at or before this index.
 	Index uint64 `json:"index"`
+	// Claim is the number of the newest claim that they reflect. It is 0 for versions that do not report it.
+	Claim uint64 `json:"claim,omitempty"`
 	// Named lists the replicas that are out of service, but whose address a client may have cached
 	// from this node's DNS. It is sorted.
 	Named []string `json:"named,omitempty"`

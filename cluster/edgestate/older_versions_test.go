@@ -131,7 +131,7 @@ func TestOldEdgeIsReported(t *testing.T) {
 	} {
 		tracker := NewTracker(time.Time{})
 		tracker.RecordReport(&Report{EnforcesLogins: test.enforces}, time.Time{})
-		tracker.SetDesired(test.state, test.state.Index, time.Time{})
+		tracker.SetDesired(test.state, test.state.Index, 1, time.Time{})
 		if got := tracker.Mesh().OldEdge; got != test.want {
 			t.Errorf("%s: OldEdge = %v", test.name, got)
 		}

@@ -24,7 +24,7 @@ func TestRedirectHasNoBackends(t *testing.T) {
 	redirect.Domain, redirect.Options = "www.example.com", &desired.RouteOptions{RedirectTo: redirect.Domain}
 	shop.Routes = append(shop.Routes, redirect)
 	routes := status.Build(status.Input{Snapshot: r.State.Read(), View: view}).Routes
-	if got := routes[len(routes)-1]; got.Domain != redirect.Domain || got.Endpoints != 0 || !got.Ready {
+	if got := routes[len(routes)-1]; got.Domain != redirect.Domain || got.Endpoints != 0 || got.Code == status.CodeNoEndpoint {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -34,6 +34,8 @@ type Tracker struct {
 	checkedIndex uint64
 	// trafficIndex is the newest raft index that the edge's DNS and routes are known to reflect.
 	trafficIndex uint64
+	// checkedClaim and trafficClaim are the numbers of the claims that correspond to those indexes.
+	checkedClaim, trafficClaim uint64
 	// networksIndex is the raft index at which the desired networks last changed. An edge report
 	// for an earlier index does not cover the current networks.
 	networksIndex uint64
@@ -111,7 +113,7 @@ func (t *Tracker) RecordDisconnect(reason string, now time.Time) (changed bool) 
 }
 
 // SetDesired sets the edge's desired configuration. The configuration must be the result of Build
-// for the cluster state at the given raft index or later.
+// for the cluster state at the given raft index or later, and for the view of the given claim or later.
 //
 // The edge may already have a newer configuration, from an earlier jacod process that had applied
 // more of the log. SetDesired then withholds the given configuration and returns true. There are
@@ -119,7 +121,7 @@ func (t *Tracker) RecordDisconnect(reason string, now time.Time) (changed bool) 
 //   - A configuration for another cluster is never withheld, because its indexes are unrelated.
 //   - Withholding stops after RestoredAfter, because a restored log may take very long to reach the
 //     old index.
-func (t *Tracker) SetDesired(next *State, index uint64, now time.Time) (withheld bool) {
+func (t *Tracker) SetDesired(next *State, index, claim uint64, now time.Time) (withheld bool) {
 	if t.desired == nil && t.shouldWithhold(next, now) {
 		return true
 	}
@@ -129,7 +131,7 @@ func (t *Tracker) SetDesired(next *State, index uint64, now time.Time) (withheld
 		}
 		t.desired = next
 	}
-	t.checkedIndex = index
+	t.checkedIndex, t.checkedClaim = index, claim
 	t.recompute(now)
 	return false
 }
@@ -163,7 +165,7 @@ func (t *Tracker) AwaitedIndex() uint64 {
 // configuration.
 func (t *Tracker) recompute(now time.Time) {
 	if t.report != nil && t.desired != nil && t.report.Names >= t.desired.Index {
-		t.trafficIndex = max(t.trafficIndex, t.checkedIndex)
+		t.trafficIndex, t.trafficClaim = max(t.trafficIndex, t.checkedIndex), t.checkedClaim
 	}
 	problem := t.disconnectReason
 	if t.report != nil {
@@ -221,7 +223,7 @@ func (t *Tracker) Mesh() *MeshStatus {
 
 // Traffic returns the status of the node's outgoing traffic for the heartbeat.
 func (t *Tracker) Traffic() *TrafficStatus {
-	status := &TrafficStatus{Index: t.trafficIndex}
+	status := &TrafficStatus{Index: t.trafficIndex, Claim: t.trafficClaim}
 	if t.report != nil {
 		status.Named, status.Busy = t.report.Named, t.report.Busy
 	}

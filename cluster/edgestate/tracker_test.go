@@ -47,7 +47,7 @@ func (r *trackerRig) changeState(change func(*State)) (held bool) {
 
 func (r *trackerRig) setDesired() (held bool) {
 	state := r.state
-	held = r.tracker.SetDesired(&state, state.Index, r.now)
+	held = r.tracker.SetDesired(&state, state.Index, 0, r.now)
 	r.applyDesired()
 	return held
 }

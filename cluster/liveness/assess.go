@@ -219,7 +219,7 @@ func (m *Monitor) lastSeen(tracked *trackedNode) time.Time {
 // applyHeartbeat returns n updated from the node's last heartbeat. It keeps the recorded CPU and
 // memory if the heartbeat omits them.
 func (tracked *trackedNode) applyHeartbeat(n cluster.Node) cluster.Node {
-	hb := &tracked.heartbeat
+	hb, wasLow := &tracked.heartbeat, n.Cause == cluster.NodeDiskLow
 	setState(&n, cluster.NodeReady, "", hb.Reason)
 	if !hb.Ready {
 		n.State = cluster.NodeNotReady
@@ -239,6 +239,10 @@ func (tracked *trackedNode) applyHeartbeat(n cluster.Node) cluster.Node {
 		n.Cause = cluster.NodeNoEngine
 	case hb.DiskFull && n.State == cluster.NodeReady:
 		n.Cause = cluster.NodeDiskFull
+	case hb.DiskLow && n.State == cluster.NodeReady:
+		n.Cause = cluster.NodeDiskLow
+	case isDataDiskLow(hb.DiskUsed, wasLow) && n.State == cluster.NodeReady:
+		n.Cause, n.Reason = cluster.NodeDiskLow, cluster.JoinReasons(reasonDataDiskLow, n.Reason)
 	}
 	n.Reason, n.ClockWarning = cluster.JoinReasons(n.Reason, tracked.clockWarning), tracked.clockWarning
 	n.Version = hb.Version
@@ -249,6 +253,15 @@ func (tracked *trackedNode) applyHeartbeat(n cluster.Node) cluster.Node {
 		n.Memory = hb.Memory
 	}
 	return n
+}
+
+const reasonDataDiskLow = "the disk that holds jacod's data directory is more than 90% full: free some space, or enlarge the disk"
+
+// isDataDiskLow reports whether a disk is nearly full. The limit is lower for a disk that already was, so that the state
+// does not flap. The usage is in percent, and may be nil.
+func isDataDiskLow(used *float64, wasLow bool) bool {
+	const enter, leave = 90, 85
+	return used != nil && (*used > enter || wasLow && *used > leave)
 }
 
 // recordState records when the node became Down, or clears that time.

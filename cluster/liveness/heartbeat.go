@@ -82,6 +82,8 @@ type Heartbeat struct {
 	Unreported []string `json:"unreported,omitempty"`
 	// DiskFull is set while the disk of Docker or of the data directory is full. Reason has the details.
 	DiskFull bool `json:"disk_full,omitempty"`
+	// DiskLow is set while Docker's disk is full or nearly full. Reason has the details.
+	DiskLow bool `json:"disk_low,omitempty"`
 	// Mesh is the status of the node's edge. It is nil if the node has no edge.
 	Mesh *edgestate.MeshStatus `json:"mesh,omitempty"`
 	// Traffic reports where the node sends requests. It is nil for versions that do not report it.
@@ -118,6 +120,11 @@ const FeatureCertificates = "certificates"
 
 // NewestFormat returns the newest log format that the node can read.
 func (h *Heartbeat) NewestFormat() uint32 { return max(h.Format, cluster.FormatRelease1) }
+
+// MayAffectRoutes reports whether the heartbeat shows a fault that can keep clients from being served.
+func (h *Heartbeat) MayAffectRoutes() bool {
+	return h.Fault != "" || len(h.Unreported) > 0 || h.Mesh.HasFault(h.SentAt)
+}
 
 // LeaderStatus is the leader's in-memory state, which is not in the raft log. It is unavailable
 // while the cluster has no leader.

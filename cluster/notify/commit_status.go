@@ -85,23 +85,23 @@ func forgeFacts(in input) []fact {
 		if d.Target == waiting[d.Name] || invalid != nil && d.Target == invalid.Revision.String() {
 			continue
 		}
-		switch {
-		case converged(&d):
+		switch o := &d.Outcome; {
+		case isServing(&d):
 			add(d.Name, d.Target, stateSuccess, "", "deployed and healthy")
-		case d.RolledBackOnRequest:
-			add(d.Name, d.Target, stateFailure, "rolled back", d.Reason)
-		case degraded(&d):
-			if f := add(d.Name, d.Target, stateFailure, "degraded", "degraded: "+d.Reason); f != nil {
+		case o.State == status.OutcomeWithdrawn:
+			add(d.Name, d.Target, stateFailure, "rolled back", o.Reason)
+		case d.IsFailing() && !in.status.Sync.Verifying:
+			if f := add(d.Name, d.Target, stateFailure, "degraded", "degraded: "+o.Reason); f != nil {
 				f.delay = degradedDelay
 			}
-		case d.Revision == d.Target: // already deployed, and recovering automatically
+		case d.Revision == d.Target, in.status.Sync.Verifying: // the state is about to change without help
 			if f := add(d.Name, d.Target, stateSuccess, "", ""); f != nil {
 				f.keepLast = true
 			}
 		default:
 			description := "deploying"
-			if d.Health == status.HealthProgressing && d.Reason != "" {
-				description += ": " + d.Reason
+			if d.Health == status.HealthProgressing && o.Reason != "" {
+				description += ": " + o.Reason
 			}
 			add(d.Name, d.Target, statePending, "", description)
 		}

@@ -23,6 +23,10 @@ const degradedDelay = 3 * time.Second
 // record of a new route may not point to the cluster yet.
 const certificateDelay = 5 * time.Minute
 
+// diskRecoveryDelay is how long a disk must have space before that is reported. A jacod that has just started has not
+// measured Docker's disk yet.
+const diskRecoveryDelay = time.Minute
+
 // fact is a statement about the current cluster state that can be sent to a receiver.
 type fact struct {
 	// subject identifies the object that the fact describes, and contains no spaces. The field
@@ -138,19 +142,20 @@ func channelFacts(in input) []fact {
 				Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.DisplayName(), short(d.Target), d.Sync, d.Reason),
 			})
 		}
-		if d.RolledBackOnRequest {
+		if d.Outcome.State == status.OutcomeWithdrawn {
 			add("rollback/"+d.Name, "requested "+d.Target, notice{
 				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s was rolled back on request: %s", d.DisplayName(), d.Reason),
+				Text: fmt.Sprintf("deployment %s was rolled back on request: %s", d.DisplayName(), d.Outcome.Reason),
 			})
 		}
 		switch {
-		case degraded(&d):
+		case in.status.Sync.Verifying: // the notifier asks again
+		case d.IsFailing():
 			add("deployment/"+d.Name, "degraded "+d.Target, notice{
 				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Reason),
+				Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Outcome.Reason),
 			}).delay = degradedDelay
-		case converged(&d):
+		case isServing(&d):
 			add("deployment/"+d.Name, "converged "+d.Target, notice{
 				Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
 				Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.DisplayName(), short(d.Target)),
@@ -210,15 +215,11 @@ func reapprovalCommand(s *status.Status, deployment string) string {
 	return ""
 }
 
-// nodeFacts returns the facts about nodes that are down, drained or upgraded.
+// nodeFacts returns the facts about nodes that are down, short of disk space, drained or upgraded.
 func nodeFacts(in *input) []fact {
 	var facts []fact
-	for _, n := range in.nodes {
-		if n.State == cluster.NodeDown {
-			facts = append(facts, fact{subject: "node/" + n.Name, value: "down " + n.Since.UTC().Format(time.RFC3339), notice: notice{
-				Kind: desired.NoticeNodeDown, Node: n.Name, Text: fmt.Sprintf("node %s is down: %s", n.Name, downReason(in.status, &n)),
-			}})
-		}
+	for i := range in.nodes {
+		facts = append(facts, livenessFact(in, &in.nodes[i]), diskFact(&in.nodes[i]))
 	}
 	for i := range in.status.Nodes {
 		if in.scope == nil { // a drain depends on all deployments
@@ -229,6 +230,41 @@ func nodeFacts(in *input) []fact {
 		}
 	}
 	return facts
+}
+
+// livenessFact returns the notification that a node is down, or that it is back.
+func livenessFact(in *input, n *cluster.Node) fact {
+	f := fact{subject: "node/" + n.Name, notice: notice{Kind: desired.NoticeNodeDown, Node: n.Name}}
+	switch n.State {
+	case cluster.NodeDown:
+		f.value = "down " + n.Since.UTC().Format(time.RFC3339)
+		f.notice.Text = fmt.Sprintf("node %s is down: %s", n.Name, downReason(in.status, n))
+		if in.view != nil && in.view.Cluster.IngressNode(n.Name) {
+			f.notice.Text += "\nIf clients can still reach it, take it out of DNS or the load balancer."
+		}
+	case cluster.NodeReady:
+		f.value, f.healthy, f.recoveryOnly = "ready", true, true
+		f.notice.Text = "node " + n.Name + " is back, and ready"
+	case cluster.NodeNotReady, cluster.NodeSuspect:
+		f.keepLast = true
+	}
+	return f
+}
+
+// diskFact returns the notification that a node's disk is nearly full or full, or that it has space again.
+func diskFact(n *cluster.Node) fact {
+	f := fact{subject: "disk/" + n.Name, notice: notice{Kind: desired.NoticeDegraded, Node: n.Name}}
+	switch {
+	case n.Cause == cluster.NodeDiskLow, n.Cause == cluster.NodeDiskFull:
+		f.value, f.notice.Text = string(n.Cause), fmt.Sprintf("node %s: %s", n.Name, n.Reason)
+	case n.State == cluster.NodeReady:
+		f.value, f.healthy, f.recoveryOnly = "ok", true, true
+		f.delay = diskRecoveryDelay
+		f.notice.Text = "the disks of node " + n.Name + " have free space again"
+	default:
+		f.keepLast = true
+	}
+	return f
 }
 
 // drainFact returns the notification that a node has been drained, or that it is active again.
@@ -318,16 +354,9 @@ func driftFact(events []cluster.RecordedEvent) fact {
 	return fact{subject: driftSubject, value: strconv.FormatUint(last.Number, 10), notice: n}
 }
 
-// converged reports whether a deployment runs its target revision and is healthy or suspended.
-func converged(d *status.Deployment) bool {
-	return d.Target != "" && d.Revision == d.Target && (d.Health == status.HealthHealthy || d.Health == status.HealthSuspended)
-}
-
-// degraded reports whether a deployment has a problem that is not expected to resolve
-// automatically. Its health is either HealthDegraded, or HealthMissing after it has reached its
-// target revision.
-func degraded(d *status.Deployment) bool {
-	return d.Health == status.HealthDegraded || d.Health == status.HealthMissing && d.Target != "" && d.Revision == d.Target
+// isServing reports whether a deployment's accepted revision is deployed and healthy.
+func isServing(d *status.Deployment) bool {
+	return d.Outcome.State == status.OutcomeDeployed && d.IsHealthy()
 }
 
 // describeApprovals describes the signatures that a pending change has and needs.

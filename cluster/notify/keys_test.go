@@ -51,16 +51,19 @@ func TestStoredKeys(t *testing.T) {
 			Volumes: []status.Volume{{Deployment: "a", Name: "data", State: cluster.VolumeSuperseded, RestoredFrom: &at}},
 		},
 		view:  &verified.View{Deployments: map[string]*verified.Accepted{"c": {Invalid: &verified.Invalid{Revision: signing.Hash{1}, Reason: text}}}},
-		nodes: []cluster.Node{{Name: "n4", State: cluster.NodeDown, Since: at, Reason: text}},
+		nodes: []cluster.Node{{Name: "n4", State: cluster.NodeDown, Since: at, Reason: text}, {Name: "n5", State: cluster.NodeReady, Cause: cluster.NodeDiskLow}},
 		drift: []cluster.RecordedEvent{{Number: 7}},
 	}
+	in.status.AddLegacyOutcomes()
 	facts := append(channelFacts(in), forgeFacts(in)...)
 	facts = append(facts, *replacedStatus("status/waits/p", "pending approval p"))
 	approved := fact{subject: "status/waits/q", value: "success", content: "p", status: commitStatus{revision: "q"}}
 	facts = append(facts, newTracker(deliveries{"status/waits/p": {value: "pending approval p"}}).keepOnPendingCommit(approved))
 	var got []string
 	for _, f := range facts {
-		got = append(got, f.subject+" "+f.value)
+		if !f.keepLast {
+			got = append(got, f.subject+" "+f.value)
+		}
 	}
 	want := `backup/a/bad failed
 backup/a/good ok
@@ -72,6 +75,7 @@ certificate/d valid
 certificate/e own
 deployment/a converged t
 deployment/b degraded t
+disk/n5 disk-low
 drain/n1 active
 drain/n2 active
 drain/n3 drained
@@ -81,6 +85,7 @@ invalid/c invalid 0100000000000000000000000000000000000000
 job/a/bad failed 2026-03-01T12:00:00Z
 job/a/good Complete
 node/n4 down 2026-03-01T12:00:00Z
+node/n5 ready
 pending/waits awaiting p
 policy/a Suspect t
 policy/b PolicyOutdated t

@@ -63,6 +63,9 @@ type Notifier struct {
 	// Only Run's goroutine uses the fields below.
 	receivers map[string]*activeReceiver
 	scoper    scoper
+	// provisional lists the deployments that the next evaluation must cover, and recheck delays that evaluation.
+	provisional []string
+	recheck     wait.Backoff
 }
 
 // activeReceiver is a receiver together with the state that Notifier keeps for it.
@@ -77,7 +80,12 @@ type activeReceiver struct {
 
 // New returns a Notifier. It does nothing until Run is called.
 func New(config Config) *Notifier {
-	return &Notifier{config: config, client: newClient(config.Transport, config.Secrets), receivers: map[string]*activeReceiver{}}
+	return &Notifier{
+		config:    config,
+		client:    newClient(config.Transport, config.Secrets),
+		receivers: map[string]*activeReceiver{},
+		recheck:   wait.Backoff{Min: evaluateInterval, Max: fullInterval},
+	}
 }
 
 // Run sends notifications until ctx is done. It always returns nil, because a failed notification
@@ -199,9 +207,9 @@ func (n *Notifier) evaluate() (next time.Time) {
 	for _, r := range n.receivers {
 		due = append(due, r.dueDeployments(now)...)
 	}
-	in.scope = n.scoper.next(snapshot, in.view, due, now)
+	in.scope = n.scoper.next(snapshot, in.view, append(due, n.provisional...), now)
 	in.status = n.scoper.status(n.config.Statuses, in.scope, now)
-	next = n.scoper.fullAt
+	next = n.scheduleRecheck(in.status, now)
 	for _, r := range n.receivers {
 		first := slices.IndexFunc(drift, func(e cluster.RecordedEvent) bool { return e.Number > r.scanned })
 		if in.drift = nil; first >= 0 {
@@ -216,6 +224,22 @@ func (n *Notifier) evaluate() (next time.Time) {
 		}
 	}
 	return next
+}
+
+// scheduleRecheck remembers the deployments whose facts can change without an entry in the log. It returns when they or
+// the whole cluster are due for an evaluation, or the zero time.
+func (n *Notifier) scheduleRecheck(st *status.Status, now time.Time) time.Time {
+	names, full := st.ProvisionalDeployments(), n.scoper.fullAt
+	if !slices.Equal(names, n.provisional) {
+		n.recheck.Reset()
+	}
+	if n.provisional = names; len(names) == 0 {
+		return full
+	}
+	if soon := now.Add(n.recheck.Next()); full.IsZero() || soon.Before(full) {
+		return soon
+	}
+	return full
 }
 
 // scanEvents reads the events that are new to at least one receiver. It returns the drift corrections, oldest first, and the

@@ -152,7 +152,12 @@ func TestNotices(t *testing.T) {
 		r.apply(&cluster.UpdateNode{Node: node("node-2", cluster.NodeDown)})
 		r.want("node down", "*node-down* [prod] node node-2 is down: no heartbeat since 2000-01-01T00:0")
 		r.apply(&cluster.UpdateNode{Node: node("node-2", cluster.NodeReady)})
-		r.want("node back")
+		r.want("node back", "*node-down* [prod] node node-2 is back")
+		low := node("node-2", cluster.NodeReady)
+		low.Cause, low.Reason = cluster.NodeDiskLow, "the disk is more than 90% full"
+		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+		r.apply(&cluster.UpdateNode{Node: low})
+		r.want("disk low", "*degraded* [prod] node node-2: the disk is more than 90% full")
 		r.apply(&cluster.UpdateNode{Node: node("node-2", cluster.NodeDown)})
 		r.want("node down again", "*node-down* [prod] node node-2 is down")
 		drift := cluster.Event{Type: cluster.EventDriftCorrected, Deployment: "shop", Service: "web", Node: "n1", Message: "the container was stopped by hand"}

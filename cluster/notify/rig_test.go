@@ -165,7 +165,14 @@ func (r *rig) Status() *status.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.asked = append(r.asked, "all")
-	return r.status
+	return withOutcomes(*r.status)
+}
+
+// withOutcomes returns a copy of a handwritten status, with the outcomes that its other fields imply.
+func withOutcomes(st status.Status) *status.Status {
+	st.Deployments = slices.Clone(st.Deployments)
+	st.AddLegacyOutcomes()
+	return &st
 }
 
 // StatusOf implements Statuses.
@@ -176,7 +183,7 @@ func (r *rig) StatusOf(deployments []string) *status.Status {
 	part := *r.status
 	part.Certificates, part.Backups = nil, nil
 	part.Deployments = slices.DeleteFunc(slices.Clone(part.Deployments), func(d status.Deployment) bool { return !slices.Contains(deployments, d.Name) })
-	return &part
+	return withOutcomes(part)
 }
 
 // View implements Views.

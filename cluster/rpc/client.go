@@ -137,6 +137,7 @@ func (c *Client) status(ctx context.Context, request *jacov1.StatusRequest, each
 				d.Ignored = []status.IgnoredField{}
 			}
 		}
+		s.AddLegacyOutcomes()
 		if c.OnStatus != nil {
 			c.OnStatus(s)
 		}

@@ -236,6 +236,12 @@ func parseOptionalJoinToken(text string) (Token, error) {
 // the leader, which a large cluster cannot afford for every log entry.
 const watchPausePerByte = 500 * time.Nanosecond
 
+// minRecheckDelay and maxRecheckDelay bound the backoff with which a watch repeats a status that depends on heartbeats.
+const (
+	minRecheckDelay = 20 * time.Millisecond
+	maxRecheckDelay = time.Second
+)
+
 // Status implements the Control service.
 func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingServer[jacov1.StatusResponse]) error {
 	member, err := s.attached()
@@ -243,9 +249,11 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 		return err
 	}
 	var last string
+	recheck := wait.Backoff{Min: minRecheckDelay, Max: maxRecheckDelay}
 	for {
 		state, view := member.Changed()
-		data, err := json.Marshal(statusFor(member, scopeOf(stream.Context()), in.GetDeployment()))
+		current := statusFor(member, scopeOf(stream.Context()), in.GetDeployment())
+		data, err := json.Marshal(current)
 		if err != nil {
 			return toStatus(fmt.Errorf("encode status: %w", err))
 		}
@@ -259,11 +267,18 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 			return nil
 		}
 		wait.Sleep(stream.Context(), time.Duration(len(data))*watchPausePerByte)
+		var again <-chan time.Time
+		if current != nil && len(current.ProvisionalDeployments()) > 0 {
+			again = time.After(recheck.Next())
+		}
 		select {
 		case <-stream.Context().Done():
 			return toStatus(stream.Context().Err()) // a watch always ends with an error
+		case <-again:
 		case <-state:
+			recheck.Reset()
 		case <-view:
+			recheck.Reset()
 		}
 	}
 }

@@ -105,11 +105,7 @@ type Soft struct {
 // never null in JSON.
 func Build(in Input) *Status {
 	in.View = in.View.WithoutRetired(in.Snapshot)
-	uses := newVolumeUses(VolumeInput{
-		Backups: in.Snapshot.Backups(), Era: in.Snapshot.Meta().Era(), Now: in.Now,
-		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),
-		Deployments: in.Snapshot.DeploymentStatuses(),
-	})
+	uses := volumeUsesOf(in)
 	nodes := nodeStatuses(in, uses)
 	status := &Status{
 		Nodes:       nodes,
@@ -135,8 +131,9 @@ func Build(in Input) *Status {
 		Voters:  len(voters(in, func(string) bool { return true })),
 		Nodes:   len(status.Nodes),
 	}
+	certificates := certificateStatuses(in)
 	if !in.partial {
-		status.Certificates, status.Backups, status.BackupRequests = certificateStatuses(in), backupStatuses(in), backupRequestStatuses(in)
+		status.Certificates, status.Backups, status.BackupRequests = certificates, backupStatuses(in), backupRequestStatuses(in)
 		status.Tokens, status.Keys, status.Cluster.Warnings = tokenStatuses(in), keysStatus(in), []string{}
 		status.Cluster.addWarnings(clusterWarnings(in, status.Nodes))
 		status.Expiries = expiries(in, status.Tokens)
@@ -152,13 +149,11 @@ func Build(in Input) *Status {
 	addDataWarnings(in, status)
 	addImageWarnings(in, status)
 	addLoginGaps(in, status)
-	addLoginFailures(in, status)
-	addOIDCFailures(in, status)
-	addIngressFailures(in, status)
-	addUnreported(in, status)
-	addUnchecked(in, status)
+	addAbsentIngress(in, status)
+	setHealth(in, status, findRouteFaults(in, status, certificates))
 	addProblems(in, status)
-	addRequests(in, status.Deployments)
+	addOutcomes(in, status)
+	addChangeReasons(in, status)
 	dropTraefikNotes(in.View, status.Deployments)
 	dropAssessments(in, status)
 	if own := in.Soft.AddressChange; own != nil && own.Superseded { // all other advice comes from an obsolete state
@@ -182,6 +177,14 @@ func Build(in Input) *Status {
 		}
 	}
 	return status
+}
+
+func volumeUsesOf(in Input) *volumeUses {
+	return newVolumeUses(VolumeInput{
+		Backups: in.Snapshot.Backups(), Era: in.Snapshot.Meta().Era(), Now: in.Now,
+		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),
+		Deployments: in.Snapshot.DeploymentStatuses(),
+	})
 }
 
 func syncStatus(in Input) Sync {
@@ -257,10 +260,10 @@ func deploymentStatuses(in Input) []Deployment {
 			names[name] = true
 		}
 	}
-	pending := map[string]*Pending{}
+	pending := map[string]bool{}
 	for _, p := range pendingChanges(in) {
 		if p.Unit != signing.ClusterUnit && p.Unit != signing.TrustUnit {
-			names[p.Unit], pending[p.Unit] = true, new(reviewedStatus(in.View, p))
+			names[p.Unit], pending[p.Unit] = true, true
 		}
 	}
 	replicas := map[string][]cluster.Replica{}
@@ -280,8 +283,8 @@ func deploymentStatuses(in Input) []Deployment {
 	return out
 }
 
-func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending *Pending) Deployment {
-	state := Deployment{Name: name, Signers: []string{}, Services: []Service{}, Ignored: []IgnoredField{}, Sync: AxisOutOfSync}
+func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPending bool) Deployment {
+	state := Deployment{Name: name, Signers: []string{}, Services: []Service{}, Ignored: []IgnoredField{}}
 	health := in.Health[name]
 	state.Health, state.Reason, state.Code = health.Health, health.Reason, codeIf(health.Reason, cmp.Or(health.Code, CodeOther))
 	if state.Health == "" {
@@ -329,41 +332,11 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 			state.Services[i].Note = cmp.Or(verified.SeparateData(accepted.Desired, s), verified.UnmergedData(accepted.Desired, s, replicas))
 		}
 	}
-	setSyncAxis(&state, accepted, pending)
-	switch held := accepted.RunsEarlierRevision(recorded) && !in.View.RetriesPull(recorded); {
-	case held && state.Sync == AxisOutOfSync:
-		state.Sync = AxisHeld
-	case held: // the reason is about a later commit or the trust policy, and must not hide the rollback
-		state.Reason += "\n" + health.Reason
+	state.Sync = syncAxis(in.View, accepted, recorded, isPending)
+	if accepted != nil && accepted.Removed {
+		state.Code, state.Reason = CodeDataHeld, "the deployment was removed, and keeps running while another deployment waits for its data"
 	}
 	return state
-}
-
-// setSyncAxis sets a deployment's Sync field. Problems with the repository's content or approvals
-// take precedence over an unfinished rollout.
-func setSyncAxis(state *Deployment, accepted *verified.Accepted, pending *Pending) {
-	if accepted != nil && accepted.Invalid != nil {
-		state.Sync, state.Code, state.Reason = AxisInvalid, CodeInvalid, accepted.Invalid.Reason
-		return
-	}
-	if pending != nil {
-		state.Sync, state.Code, state.Reason = AxisAwaitingApproval, CodeAwaitingApproval, approvalReason(*pending)
-		return
-	}
-	if accepted != nil && accepted.Outdated != nil {
-		state.Sync, state.Code, state.Reason = AxisPolicyOutdated, CodePolicyOutdated, accepted.Outdated.Reason
-		if accepted.Outdated.Suspect {
-			state.Sync, state.Code = AxisSuspect, CodeSuspect
-		}
-		return
-	}
-	if accepted != nil && accepted.Removed {
-		state.Sync, state.Code, state.Reason = AxisHeld, CodeDataHeld, "the deployment was removed, and keeps running while another deployment waits for its data"
-		return
-	}
-	if accepted != nil && state.Revision == state.Target {
-		state.Sync = AxisSynced
-	}
 }
 
 func serviceStatuses(in Input, deployment string, specs map[string]*desired.Service, replicas []cluster.Replica) []Service {

@@ -125,7 +125,7 @@ func TestStatusAxes(t *testing.T) {
 				t.Fatalf("status shows %+v", status.Deployments)
 			}
 			got := status.Deployments[0]
-			got.Services, got.Ignored, got.Problems = nil, nil, nil
+			got.Services, got.Ignored, got.Problems, got.Outcome = nil, nil, nil, Outcome{}
 			test.want.Name = "shop"
 			if diff := cmp.Diff(test.want, got); diff != "" {
 				t.Errorf("deployment (-want +got):\n%s", diff)

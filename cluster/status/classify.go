@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -159,4 +160,14 @@ var backupCodes = map[BackupState]Code{
 // addCause appends a cause to a deployment's reason.
 func (d *Deployment) addCause(code Code, reason string) {
 	d.Code, d.Reason = cmp.Or(d.Code, codeIf(reason, code)), cluster.JoinReasons(d.Reason, reason)
+}
+
+// addCause appends a cause to a route's reason.
+func (r *Route) addCause(code Code, reason string) {
+	r.Code, r.Reason = cmp.Or(r.Code, code), cluster.JoinReasons(r.Reason, reason)
+}
+
+// joinLines joins the lines that are not empty.
+func joinLines(lines ...string) string {
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n")
 }

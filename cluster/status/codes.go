@@ -2,6 +2,7 @@ package status
 
 import (
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -47,7 +48,7 @@ const (
 	CodeRemoving            Code = "removing"
 	CodeNoRelease           Code = "no-release"
 	CodeRollbackRefused     Code = "rollback-refused"
-	CodeFailingRequests     Code = "failing-requests"
+	CodeFailingRequests          = traffic.CodeFailing
 	CodeMixedImages         Code = "mixed-images"
 	CodeUnreported          Code = "unreported"
 )
@@ -99,6 +100,7 @@ const (
 	CodeNodeStopping = Code(cluster.NodeStopping)
 	CodeNoEngine     = Code(cluster.NodeNoEngine)
 	CodeDiskFull     = Code(cluster.NodeDiskFull)
+	CodeDiskLow      = Code(cluster.NodeDiskLow)
 	CodeNodeSilent   = Code(cluster.NodeSilent)
 
 	CodeNodeDown         Code = "node-down"
@@ -132,6 +134,7 @@ const (
 	CodeIngressNotReady     Code = "ingress-not-ready"
 	CodeNoEndpoint          Code = "no-endpoint"
 	CodeLoginFailed         Code = "login-failed"
+	CodeNoCertificate       Code = "no-certificate"
 	CodeOrderFailed         Code = "order-failed"
 	CodeACMEDisabled        Code = "acme-disabled"
 	CodeCertificateExpiring Code = "certificate-expiring"

@@ -35,8 +35,8 @@ func TestCodesAreDocumented(t *testing.T) {
 	declared := slices.Concat(
 		submatches(t, "codes.go", "", `Code = "(.*?)"`),
 		submatches(t, "../reason.go", "", `(?:Service|Replica)Reason = "(.*?)"`),
-		[]string{string(CodeNodeStopping), string(CodeNoEngine), string(CodeDiskFull), string(CodeNodeSilent)},
-		[]string{string(CodeDataLost), string(CodeDataNodeDown), string(CodeDataNodeRemoved)},
+		[]string{string(CodeNodeStopping), string(CodeNoEngine), string(CodeDiskFull), string(CodeDiskLow), string(CodeNodeSilent)},
+		[]string{string(CodeDataLost), string(CodeDataNodeDown), string(CodeDataNodeRemoved), string(CodeFailingRequests)},
 	)
 	documented := submatches(t, "../../docs/reference/states.md", "| Subject | Codes |", "`([a-z-]+)`(?:,| \\|)")
 	documented = slices.DeleteFunc(documented, func(code string) bool { return code == "kind" }) // in the text below the table

@@ -4,46 +4,20 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/liveness"
 )
-
-// failRoutes marks the routes for which "why" returns a reason as not ready, and their deployments as
-// degraded. The replicas of such a deployment may be healthy, but its clients get errors.
-func failRoutes(status *Status, code Code, why func(*Route) string) {
-	reasons := map[string]string{} // by deployment
-	for i := range status.Routes {
-		r := &status.Routes[i]
-		if reason := why(r); reason != "" {
-			if r.Ready = false; !strings.Contains(r.Reason, reason) {
-				r.Code, r.Reason = code, cluster.JoinReasons(reason, r.Reason)
-			}
-			if reasons[r.Deployment] == "" {
-				reasons[r.Deployment] = "route " + r.Domain + r.Path + r.Listen + ": " + reason
-			}
-		}
-	}
-	for i := range status.Deployments {
-		if d := &status.Deployments[i]; d.Health == HealthHealthy && reasons[d.Name] != "" {
-			d.Health = HealthDegraded
-			d.addCause(code, reasons[d.Name])
-		}
-	}
-}
 
 // lagTolerance is how long an ingress node without a known fault may lag behind a change.
 const lagTolerance = 5 * time.Second
 
 // addIngressFailures fails the routes that a live ingress node cannot serve, because it has missed their
-// latest change, cannot listen on their port, or reaches none of their replicas. It also reports the routes
-// that have no replica.
-func addIngressFailures(in Input, status *Status) {
-	if in.View == nil {
-		return
-	}
+// latest change, cannot listen on their port, or reaches none of their replicas. It also finds the nodes
+// that lag behind.
+func (f routeFaults) addIngressFailures(in Input, status *Status) {
 	var ingress []*Node
 	notForwarding := map[string]string{} // the reason, by node
 	for i := range status.Nodes {
@@ -59,17 +33,59 @@ func addIngressFailures(in Input, status *Status) {
 	for _, r := range edgestate.Routes(in.Snapshot, in.View, in.Soft.Node) {
 		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
 		changes := changesOf(in, &r)
+		f.addLagging(in, &r, ingress)
 		for i := 0; i < len(ingress) && reasons[key] == ""; i++ {
-			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r, notForwarding), unconfirmedReplicas(in, ingress[i], &r))
+			reasons[key] = cmp.Or(
+				missedChange(in, ingress[i].Name, changes),
+				unreachedReplicas(ingress[i], &r, notForwarding),
+				lossyReplica(ingress[i], &r),
+				unconfirmedReplicas(in, ingress[i], &r),
+			)
 			if reason, failed := unservedBy(ingress[i], ingressPort(&r.Route)); failed {
 				reasons[key] = reason
 			}
 		}
 	}
-	failRoutes(status, CodeIngressNotReady, func(r *Route) string {
+	f.failRoutes(status.Routes, CodeIngressNotReady, func(r *Route) string {
 		return reasons[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}]
 	})
-	addMissingEndpoints(in, status)
+}
+
+// addLagging adds the live nodes that are not known to have a route's revision and its ready replicas. Without a leader,
+// no change is on its way.
+func (f routeFaults) addLagging(in Input, r *edgestate.Route, ingress []*Node) {
+	a := in.View.Deployments[r.Deployment]
+	if a == nil || in.Soft.Leader == "" {
+		return
+	}
+	needed := edgestate.TrafficStatus{Claim: a.Claim}
+	if recorded, _ := in.Snapshot.DeploymentStatus(r.Deployment); a.RunsEarlierRevision(recorded) {
+		needed.Index = recorded.ModifyIndex
+	}
+	for _, b := range r.Backends {
+		if replica, _ := in.Snapshot.Replica(b.Replica); b.Ready {
+			needed.Index = max(needed.Index, replica.ModifyIndex)
+		}
+	}
+	for _, n := range ingress {
+		last, _ := lastHeartbeat(in, n.Name)
+		has := edgePosition(&last.Heartbeat)
+		isBehind := has.Claim < needed.Claim || has.Index < needed.Index
+		if isBehind && isLive(in, n) && !slices.Contains(f.lagging[r.Deployment], n.Name) {
+			f.lagging[r.Deployment] = append(f.lagging[r.Deployment], n.Name)
+		}
+	}
+}
+
+// edgePosition returns the claim and the log entry that a node's routes reflect. Older versions report less.
+func edgePosition(hb *liveness.Heartbeat) edgestate.TrafficStatus {
+	switch {
+	case hb.Traffic == nil:
+		return edgestate.TrafficStatus{Claim: hb.Claim, Index: hb.Index}
+	case hb.NewestFormat() < cluster.FormatRelease7:
+		return edgestate.TrafficStatus{Claim: hb.Claim, Index: hb.Traffic.Index}
+	}
+	return *hb.Traffic
 }
 
 // routeChange is a claim or a log entry that a node needs in order to serve a route.
@@ -104,10 +120,14 @@ func missedChange(in Input, node string, changes [2]routeChange) string {
 		return ""
 	}
 	last, heard := in.Soft.FromLeader.Nodes[node]
+	has := edgePosition(&last.Heartbeat)
+	if has.Index == 0 { // jacod has just started, and the edge keeps its earlier routes
+		has.Claim, has.Index = last.Claim, last.Index
+	}
 	for _, c := range changes {
 		overdue := !c.at.IsZero() && in.Now.Add(-last.Age).Sub(c.at) > lagTolerance && last.Index > 0
 		switch {
-		case !heard || last.Claim >= c.claim && last.Index >= c.index:
+		case !heard || has.Claim >= c.claim && has.Index >= c.index:
 		case last.Fault != "":
 			return fmt.Sprintf("ingress node %s has missed the latest change, so take it out of the load balancer or DNS until it is repaired: %s", node, last.Fault)
 		case overdue:
@@ -135,6 +155,17 @@ func unreachedReplicas(n *Node, r *edgestate.Route, notForwarding map[string]str
 		}
 	}
 	return reason
+}
+
+// lossyReplica returns why a part of a node's requests hang, or "". The ingress avoids a replica that it cannot reach, but
+// it can connect to a replica that only large packets do not reach.
+func lossyReplica(n *Node, r *edgestate.Route) string {
+	for _, p := range n.Peers {
+		if p.LosesLarge && slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Ready && b.Node == p.Node }) {
+			return fmt.Sprintf("requests from ingress node %s to the replicas on %s can hang: %s", n.Name, p.Node, connectionText(n.Name, p))
+		}
+	}
+	return ""
 }
 
 // unconfirmedReplicas returns why the answering node cannot know that a route works, or "". If a network fault

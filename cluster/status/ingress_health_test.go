@@ -166,7 +166,9 @@ func routedShop(r *clustertest.Rig) *verified.View {
 	shop := accepted(newCommit, spec("api", "1"))
 	shop.Desired.Services[0].Container.Networks = []desired.Attachment{{Network: "front"}}
 	shop.Desired.Networks = []desired.Network{{Name: "front", Engine: "front"}}
-	shop.Desired.Routes = []desired.Route{{Domain: "shop.example.com", Path: "/", Service: "api", Port: 80}}
+	shop.Desired.Routes = []desired.Route{{
+		Domain: "shop.example.com", Path: "/", Service: "api", Port: 80, TLS: desired.RouteTLS{Mode: desired.TLSSecret, Secret: "certificate"},
+	}}
 	return viewOf(shop)
 }
 

@@ -38,8 +38,11 @@ func addLoginGaps(in Input, status *Status) {
 	}
 	reason := cluster.JoinReasons(reasons...)
 	for i := range status.Deployments {
-		if d := &status.Deployments[i]; protected[d.Name] != nil && d.Sync == AxisSynced {
-			d.Sync, d.Code, d.Reason = AxisOutOfSync, CodeOldVersion, cluster.JoinReasons(reason, d.Reason)
+		if d := &status.Deployments[i]; protected[d.Name] != nil && d.Revision == d.Target {
+			d.Code, d.Reason = CodeOldVersion, cluster.JoinReasons(reason, d.Reason)
+			if d.Sync == AxisSynced {
+				d.Sync = AxisOutOfSync
+			}
 		}
 	}
 	for i := range status.Routes {

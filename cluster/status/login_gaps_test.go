@@ -24,7 +24,10 @@ func loginInput(t *testing.T, format uint32, version string, beat liveness.Heart
 	r.Must(&cluster.UpdateNode{Node: other})
 	r.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: signing.Hash{1}}}})
 	shop := shopRevision(1, nil, func(d *desired.Deployment) {
-		d.Routes = []desired.Route{{Domain: "shop.example.com", Path: "/", Service: "web", Port: 80, Auth: &desired.RouteAuth{Basic: "users"}}}
+		d.Routes = []desired.Route{{
+			Domain: "shop.example.com", Path: "/", Service: "web", Port: 80, Auth: &desired.RouteAuth{Basic: "users"},
+			TLS: desired.RouteTLS{Mode: desired.TLSSecret, Secret: "certificate"},
+		}}
 	})
 	leader := &liveness.LeaderStatus{Nodes: map[string]liveness.LastHeartbeat{
 		"node-1": {Heartbeat: liveness.Heartbeat{Version: "v2", Format: cluster.FormatNewest}}, "node-2": {Heartbeat: beat},

@@ -11,11 +11,8 @@ import (
 )
 
 // addOIDCFailures adds a warning for each cause that keeps users from logging in by OIDC, and marks
-// the routes with such a login as not ready.
-func addOIDCFailures(in Input, status *Status) {
-	if in.View == nil {
-		return
-	}
+// the routes with such a login as not ready. An outage of the issuer is no fault of the deployments, because sessions continue.
+func (f routeFaults) addOIDCFailures(in Input, status *Status) {
 	places := map[routePlace]bool{}
 	for _, a := range verified.RunningView(in.Snapshot, in.View).Deployments {
 		if a.Desired == nil {
@@ -28,7 +25,9 @@ func addOIDCFailures(in Input, status *Status) {
 		}
 	}
 	reasons := oidcReasons(status.Nodes)
-	if ingress := in.View.Cluster.Ingress; len(places) > 0 && (ingress == nil || ingress.OIDC == nil) {
+	ingress := in.View.Cluster.Ingress
+	isUnconfigured := len(places) > 0 && (ingress == nil || ingress.OIDC == nil)
+	if isUnconfigured {
 		reasons = []string{"routes with auth.oidc respond with 503, because cluster.yaml has no oidc section: add the issuer and the client there"}
 	}
 	if len(reasons) == 0 {
@@ -38,6 +37,9 @@ func addOIDCFailures(in Input, status *Status) {
 	for i := range status.Routes {
 		if r := &status.Routes[i]; places[routePlace{r.Domain, r.Path}] {
 			r.Ready, r.Code, r.Reason = false, CodeLoginFailed, cluster.JoinReasons(cluster.JoinReasons(reasons...), r.Reason)
+			if isUnconfigured {
+				f.add(r.Deployment, CodeLoginFailed, r.describe(reasons[0]))
+			}
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// addProblems sets Deployment.Problems. It must run after all other changes of the deployments.
+// addProblems puts the problems of a change and of the replicas before those of failing requests. It must run after setHealth.
 func addProblems(in Input, st *Status) {
 	if in.View == nil {
 		return
@@ -17,14 +17,14 @@ func addProblems(in Input, st *Status) {
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
 		change, health := changeProblem(in, &st.Sync, d), healthProblem(in, d)
+		if health != nil {
+			d.Problems = slices.Insert(d.Problems, 0, *health)
+		}
 		if change != nil {
 			if health == nil { // otherwise the second problem says what runs
 				change.Running += describeRunning(d)
 			}
-			d.Problems = append(d.Problems, *change)
-		}
-		if health != nil {
-			d.Problems = append(d.Problems, *health)
+			d.Problems = slices.Insert(d.Problems, 0, *change)
 		}
 	}
 }
@@ -80,12 +80,8 @@ func (p *Pending) steps() []Step {
 // progress without help.
 func healthProblem(in Input, d *Deployment) *Problem {
 	health := in.Health[d.Name]
-	reason := health.Reason
-	if d.Sync == AxisSynced || d.Sync == AxisOutOfSync || d.Sync == AxisHeld {
-		reason = d.Reason // includes the faults that the scheduler cannot see
-	}
 	a := in.View.Deployments[d.Name]
-	failing := d.Health == HealthDegraded || d.Health == HealthMissing
+	failing := d.Health == HealthDegraded && !d.FailingRequests || d.Health == HealthMissing
 	neverValid := a == nil || a.Desired == nil
 	var p Problem
 	switch {
@@ -98,7 +94,7 @@ func healthProblem(in Input, d *Deployment) *Problem {
 			p.Details = slices.DeleteFunc(p.Details, func(line string) bool { return line == recorded.Hold.Reason }) // it repeats the verdicts
 		}
 		p.addVerdicts(d.DataWaits)
-	case !failing || reason == "" || neverValid:
+	case !failing || d.Reason == "" || neverValid:
 		return nil
 	case pausedRollout(d) != nil:
 		p = pausedProblem(in, a, pausedRollout(d))
@@ -108,7 +104,7 @@ func healthProblem(in Input, d *Deployment) *Problem {
 		p.Blocked = slices.ContainsFunc(d.DataWaits, func(v verified.Verdict) bool { return v.Code != verified.DataNodeDown })
 		p.Details = withFailover(p.Details, d)
 	default:
-		p = plainProblem(reason)
+		p = plainProblem(d.Reason)
 		p.Steps = diagnosisSteps(in, d)
 		p.Blocked = awaitsUnverifiedBackup(in, d)
 	}

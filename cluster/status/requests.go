@@ -30,39 +30,41 @@ func (r *Requests) String() string {
 	return fmt.Sprintf("%s%d %s (%s)", text, r.Errors, cluster.OneOrMany(int(r.Errors), "error", "errors"), percent)
 }
 
-// IsRolledOut reports whether the deployment's replicas are in their desired state. Failing requests do not count,
-// because any client can cause them (guarantee G3).
-func (d *Deployment) IsRolledOut() bool {
-	return d.Health == HealthHealthy || d.Health == HealthSuspended || d.Health == HealthDegraded && d.FailingRequests
-}
-
-// addRequests sets Deployment.Requests, and marks a healthy deployment as degraded if its requests fail. It must run after
-// addProblems.
-func addRequests(in Input, deployments []Deployment) {
-	if in.Soft.FromLeader == nil {
-		return
-	}
+// requestSummaries returns the traffic of each deployment's services. Without the leader's counts, it returns the
+// recorded faults.
+func requestSummaries(in Input) map[string][]traffic.Summary {
 	byDeployment := map[string][]traffic.Summary{}
-	for _, s := range in.Soft.FromLeader.Traffic {
-		byDeployment[s.Deployment] = append(byDeployment[s.Deployment], s)
+	if in.Soft.FromLeader != nil {
+		for _, s := range in.Soft.FromLeader.Traffic {
+			byDeployment[s.Deployment] = append(byDeployment[s.Deployment], s)
+		}
+		return byDeployment
 	}
-	for i := range deployments {
-		d := &deployments[i]
-		var recent traffic.Counts
-		for _, s := range byDeployment[d.Name] {
-			recent.Add(s.Recent)
-			if s.Fault() != "" && (d.Health == HealthHealthy || d.FailingRequests) {
-				d.addFailingRequests(&s)
-			}
+	for _, f := range in.Snapshot.ServingFaults() {
+		if recorded, _ := in.Snapshot.DeploymentStatus(f.Deployment); f.Service != "" && f.Revision == recorded.Converged {
+			byDeployment[f.Deployment] = append(byDeployment[f.Deployment], traffic.SummaryOf(f))
 		}
-		if recent.Requests > 0 {
-			d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors, Unanswered: recent.Unanswered}
+	}
+	return byDeployment
+}
+
+// addRequests sets d.Requests, and degrades an otherwise healthy deployment if its requests fail.
+func (d *Deployment) addRequests(summaries []traffic.Summary) {
+	var recent traffic.Counts
+	for i := range summaries {
+		s := &summaries[i]
+		recent.Add(s.Recent)
+		if s.Fault() != "" && (d.Health == HealthHealthy || d.FailingRequests) {
+			d.failRequests(CodeFailingRequests, d.requestsProblem(s), s.Service+": "+s.Fault(), s.Unserved)
 		}
+	}
+	if recent.Requests > 0 {
+		d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors, Unanswered: recent.Unanswered}
 	}
 }
 
-// addFailingRequests adds the fault of one service.
-func (d *Deployment) addFailingRequests(s *traffic.Summary) {
+// requestsProblem describes the fault of one service.
+func (d *Deployment) requestsProblem(s *traffic.Summary) Problem {
 	p := Problem{
 		Summary: "requests to " + s.Service + " are failing",
 		Details: []string{s.Fault()},
@@ -71,17 +73,7 @@ func (d *Deployment) addFailingRequests(s *traffic.Summary) {
 	if step, found := d.rollbackFrom(s.Regression); found {
 		p.Steps = append(p.Steps, step)
 	}
-	reason := s.Service + ": " + s.Fault()
-	for _, step := range p.Steps {
-		reason += "\n" + step.String()
-	}
-	if d.Reason != "" {
-		reason = d.Reason + "\n" + reason
-	}
-	if d.Sync == AxisSynced || d.Code == "" {
-		d.Code = CodeFailingRequests
-	}
-	d.Health, d.FailingRequests, d.Reason, d.Problems = HealthDegraded, true, reason, append(d.Problems, p)
+	return p
 }
 
 // rollbackFrom returns the step that rolls back a regression. The regression may be nil.

@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -61,28 +60,19 @@ func isScaledToZero(s *desired.Service) bool {
 	return s != nil && s.Mode != desired.Global && s.Replicas == 0 && !s.Triggered()
 }
 
-// addMissingEndpoints marks a healthy deployment as degraded if one of its routes has no endpoint (guarantee G10). A
-// service that is scaled to 0 is no fault, so its route appears only in the deployment's reason.
-func addMissingEndpoints(in Input, status *Status) {
-	faults, paused := map[string]string{}, map[string]string{} // by deployment
-	for _, r := range slices.Backward(status.Routes) {         // the first route wins
+// missingEndpoints describes, by deployment, the first route that has no endpoint. A service that is scaled to 0 is no
+// fault, so its routes are listed separately.
+func missingEndpoints(in Input, routes []Route) (unserved, scaledToZero map[string]string) {
+	unserved, scaledToZero = map[string]string{}, map[string]string{}
+	for _, r := range slices.Backward(routes) {
 		if r.Endpoints > 0 || r.RedirectTo != "" {
 			continue
 		}
-		reasons := faults
+		reasons := unserved
 		if _, s := routedService(in.View, r.Deployment, r.Service); isScaledToZero(s) {
-			reasons = paused
+			reasons = scaledToZero
 		}
-		reasons[r.Deployment] = fmt.Sprintf("route %s%s%s: %s", r.Domain, r.Path, r.Listen, r.Reason)
+		reasons[r.Deployment] = r.describe(r.Reason)
 	}
-	for i := range status.Deployments {
-		switch d := &status.Deployments[i]; {
-		case d.Health != HealthHealthy:
-		case faults[d.Name] != "":
-			d.Health = HealthDegraded
-			d.addCause(CodeNoEndpoint, faults[d.Name])
-		default:
-			d.addCause(CodeNoEndpoint, paused[d.Name])
-		}
-	}
+	return unserved, scaledToZero
 }

@@ -14,8 +14,8 @@ import (
 
 // addLoginFailures marks the routes whose password file or auth service is unusable as failed.
 // It also adds one warning for each cause.
-func addLoginFailures(in Input, status *Status) {
-	if in.View == nil || len(protectedRoutes(in)) == 0 {
+func (f routeFaults) addLoginFailures(in Input, status *Status) {
+	if len(protectedRoutes(in)) == 0 {
 		return
 	}
 	routes := edgestate.Routes(in.Snapshot, in.View, in.Soft.Node)
@@ -36,7 +36,7 @@ func addLoginFailures(in Input, status *Status) {
 			affected[reason] = append(affected[reason], r.Route.Key())
 		}
 	}
-	failRoutes(status, CodeLoginFailed, func(r *Route) string { return reasons[routePlace{r.Domain, r.Path}] })
+	f.failRoutes(status.Routes, CodeLoginFailed, func(r *Route) string { return reasons[routePlace{r.Domain, r.Path}] })
 	status.Cluster.Warn(CodeLoginFailed, skippedUserWarnings(in, status.Nodes)...)
 	for _, reason := range slices.Sorted(maps.Keys(affected)) {
 		subject := "route " + affected[reason][0] + " responds"

@@ -195,6 +195,7 @@ type Deployment struct {
 	Health   HealthAxis `json:"health"`
 	Reason   string     `json:"reason"`
 	Code     Code       `json:"code,omitempty"`
+	Outcome  Outcome    `json:"outcome"`
 	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
 	// warnings about those files.
@@ -214,7 +215,7 @@ type Deployment struct {
 	KeptServices []string `json:"kept_services,omitempty"`
 	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
 	DataWaits []verified.Verdict `json:"data_waits,omitempty"`
-	// Warnings lists the warnings of the cluster that concern the deployment's data.
+	// Warnings lists the warnings that concern the deployment's data, images or ingress nodes.
 	Warnings []Warning `json:"warnings,omitempty"`
 	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
 	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
@@ -225,8 +226,10 @@ type Deployment struct {
 	Actions []Action `json:"actions,omitempty"`
 	// Requests is set if the leader has counted requests in the last two minutes.
 	Requests *Requests `json:"requests,omitempty"`
-	// FailingRequests is set if the deployment is Degraded only because its requests fail.
+	// FailingRequests is set if the deployment is Degraded only because its requests fail. That includes the requests to
+	// a route without a certificate. Unserved is also set if no request to a service or route succeeds.
 	FailingRequests bool `json:"failing_requests,omitempty"`
+	Unserved        bool `json:"unserved,omitempty"`
 	// Problems has the content of Reason in parts, if a user may have to act.
 	Problems []Problem `json:"problems,omitempty"`
 }
@@ -348,8 +351,8 @@ type Route struct {
 	// TLS is auto, internal, off or the name of a secret. It is "" for a port route.
 	TLS       string `json:"tls"`
 	Endpoints int    `json:"endpoints"` // number of replicas that can receive traffic
-	// Ready is true if the route has an endpoint, and every reachable ingress node listens on its
-	// port.
+	// Ready is true if the route has an endpoint and any certificate that it needs, and every reachable ingress node
+	// can serve it.
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason"` // why Ready is false
 	Code   Code   `json:"code,omitempty"`

@@ -17,10 +17,11 @@ func dropAssessments(in Input, status *Status) {
 		return
 	}
 	for i, d := range status.Deployments {
+		reason := fmt.Sprintf("node %s has not loaded the cluster state since jacod started, so the deployment's health is unknown", in.Soft.Node)
 		status.Deployments[i] = Deployment{
 			Name: d.Name, Folder: d.Folder, Environment: d.Environment, Target: d.Target, Signers: d.Signers, Sync: d.Sync, Ignored: d.Ignored,
-			Services: []Service{}, Health: HealthDegraded, Code: CodeNoLeader,
-			Reason: fmt.Sprintf("node %s has not loaded the cluster state since jacod started, so the deployment's health is unknown", in.Soft.Node),
+			Services: []Service{}, Health: HealthDegraded, Code: CodeNoLeader, Reason: reason,
+			Outcome: Outcome{State: OutcomeWaiting, Code: CodeNoLeader, Reason: reason},
 		}
 	}
 	status.Routes, status.Volumes, status.Jobs = []Route{}, []Volume{}, []Job{}

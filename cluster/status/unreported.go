@@ -7,15 +7,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 )
 
-// addUnreported marks a healthy deployment as degraded if a node cannot report a change of one of its serving
+// addUnreported records a fault of a deployment if a node cannot report a change of one of its serving
 // replicas, for example because the node's disk is full. It does the same if a node is silent, but the leader cannot
 // record that. The log then says that the replica is healthy, whatever it does.
-func addUnreported(in Input, status *Status) {
+func (f routeFaults) addUnreported(in Input, nodes []Node) {
 	reasons := map[string]string{} // by deployment
-	for i := range status.Nodes {
-		node := status.Nodes[i].Name
+	for i := range nodes {
+		node := nodes[i].Name
 		last, _ := lastHeartbeat(in, node)
-		if isSilent := last.Age > liveness.DefaultConfig().DownUnconfirmed && !last.Stopping; isSilent && status.Nodes[i].State == cluster.NodeReady {
+		if isSilent := last.Age > liveness.DefaultConfig().DownUnconfirmed && !last.Stopping; isSilent && nodes[i].State == cluster.NodeReady {
 			for _, r := range in.Snapshot.ReplicasOnNode(node) {
 				if r.Phase.Live() && !r.Stop {
 					reasons[r.Deployment] = fmt.Sprintf("%s: slot %d is not known to be running, because node %s does not respond", r.Service, r.Slot, node)
@@ -29,10 +29,7 @@ func addUnreported(in Input, status *Status) {
 			}
 		}
 	}
-	for i := range status.Deployments {
-		if d := &status.Deployments[i]; d.Health == HealthHealthy && reasons[d.Name] != "" {
-			d.Health = HealthDegraded
-			d.addCause(CodeUnreported, reasons[d.Name])
-		}
+	for deployment, reason := range reasons {
+		f.add(deployment, CodeUnreported, reason)
 	}
 }

@@ -76,7 +76,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	return out
 }
 
-// diskWarnings returns a warning for each live node whose disk is full or fails.
+// diskWarnings returns a warning for each live node whose disk is nearly full, is full or fails.
 func diskWarnings(in Input) (out causes) {
 	for _, n := range in.Snapshot.Nodes() {
 		code, problem := CodeDiskFault, ""
@@ -85,6 +85,8 @@ func diskWarnings(in Input) (out causes) {
 			problem = in.Soft.Fault
 		case n.Cause == cluster.NodeDiskFull, n.Cause == cluster.NodeNoEngine && in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[n.Name].DiskFull:
 			code, problem = CodeDiskFull, n.Reason
+		case n.Cause == cluster.NodeDiskLow:
+			code, problem = CodeDiskLow, n.Reason
 		case n.Name != in.Soft.Node && n.State.Alive() && in.Soft.FromLeader != nil:
 			problem = in.Soft.FromLeader.Nodes[n.Name].Fault
 		}

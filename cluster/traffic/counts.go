@@ -7,11 +7,13 @@
 //   - A release has a regression if a service responds clearly worse than before that release.
 //
 // Only the first rule affects the scheduler, because any client can cause errors. The totals exist only in the
-// leader's memory, so a new leader starts from zero. Missing samples never cause a failure (guarantee G5).
+// leader's memory, so a new leader starts from zero, and inherits only the recorded faults. Missing samples neither
+// cause a fault (guarantee G5) nor end one.
 package traffic
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -87,6 +89,14 @@ func (c Counts) Failures() int64 { return c.Errors + c.Unanswered }
 
 // unserved returns the number of failures and 404 responses.
 func (c Counts) unserved() int64 { return c.Failures() + c.NotFound }
+
+// served returns the number of requests that got any other response than an error or 404.
+func (c Counts) served() int64 { return c.Requests - c.unserved() }
+
+// failedPercent returns the share of the failures, rounded up.
+func (c Counts) failedPercent() uint32 {
+	return uint32(math.Ceil(100 * share{c.Failures(), c.Requests}.rate()))
+}
 
 // ErrorRate returns the share of the errors among the requests, from 0 to 1.
 func (c Counts) ErrorRate() float64 { return share{c.Errors, c.Requests}.rate() }

@@ -29,16 +29,27 @@ type Summary struct {
 	Regression *Regression `json:"regression,omitempty"`
 	// BadReplicas lists the replicas that fail on their own.
 	BadReplicas []BadReplica `json:"bad_replicas,omitempty"`
+	// Inherited is a fault that an earlier leader has recorded, and whose end this leader has not seen.
+	Inherited *cluster.ServingFault `json:"inherited,omitempty"`
+	// Unserved is set with a fault, if no request of the last Window with requests has got a 2xx response.
+	Unserved bool `json:"unserved,omitempty"`
 	// Canary is set during a rollout with x-jaco-canary, once a request has counted.
 	Canary *Canary `json:"canary,omitempty"`
+}
+
+func (s *Summary) key() cluster.ServiceKey {
+	return cluster.ServiceKey{Deployment: s.Deployment, Service: s.Service}
 }
 
 // Fault describes the failing requests, or returns "".
 func (s *Summary) Fault() string {
 	fault := s.serviceFault()
 	for _, r := range s.BadReplicas {
-		fault = cluster.JoinReasons(fault, fmt.Sprintf("replica %s.%d on node %s failed %d of %d requests in the last 2 minutes%s",
-			s.Service, r.Slot, r.Node, r.Recent.Failures(), r.Recent.Requests, r.Recent.unansweredNote()))
+		text := fmt.Sprintf("failed %d of %d requests in the last 2 minutes%s", r.Recent.Failures(), r.Recent.Requests, r.Recent.unansweredNote())
+		if r.Recent.Failures() == 0 {
+			text = "failed its last requests"
+		}
+		fault = cluster.JoinReasons(fault, fmt.Sprintf("replica %s.%d on node %s %s", s.Service, r.Slot, r.Node, text))
 	}
 	return fault
 }
@@ -50,6 +61,10 @@ func (s *Summary) serviceFault() string {
 	case r != nil:
 		return fmt.Sprintf("errors have risen since release %s: %d of %d requests failed (%s), and %s before",
 			r.Release.Short(), r.Since.Errors, r.Since.Requests, r.Since.Percent(), r.Before.Percent())
+	case s.Inherited != nil:
+		return fmt.Sprintf("requests have not shown a recovery since this report of %s: %s", s.Inherited.Since.UTC().Format("2006-01-02 15:04 UTC"), s.Inherited.Reason)
+	case s.Failing && s.Recent.Failures() == 0:
+		return "the last requests failed, and none has succeeded since"
 	case s.Failing:
 		return fmt.Sprintf("%d of %d requests failed in the last 2 minutes%s", s.Recent.Failures(), s.Recent.Requests, s.Recent.unansweredNote())
 	}
@@ -70,6 +85,8 @@ type serviceTraffic struct {
 	releases  releaseWatch
 	canary    *comparison // nil before the first request of a rollout has counted
 	announced bool        // the last event about the service reported a fault
+	inherited *inheritedFault
+	unserved  bool // the last window with requests had no 2xx response
 }
 
 // Record adds a node's sample, and reports whether it has failed a canary. The view must be as the leader has accepted it.
@@ -85,6 +102,9 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		s.follow(&status, &record, now)
 		s.window.add(in.Counts, now)
 		s.replicas.record(in, state, now)
+		if s.inherited != nil {
+			s.inherited.round.Add(in.Counts)
+		}
 		// An outage must not enter the baseline, where it would hide the next regression.
 		isOutage := (s.window.failing || in.isOutage()) && s.releases.suspect == nil && s.releases.revision == status.Converged
 		if view.Deployments[in.Deployment].Revision == status.Converged && !isOutage {
@@ -115,6 +135,7 @@ func (s *serviceTraffic) follow(status *cluster.DeploymentStatus, record *cluste
 			s.releases.excuse(status.Converged)
 		}
 		s.converged, s.window.failing, s.window.judgedFrom = status.Converged, false, now
+		s.inherited = nil
 	}
 	if s.canary != nil && (record.Rollout.State != cluster.RolloutProgressing || !s.canary.StartedAt.Equal(record.Rollout.StartedAt)) {
 		s.canary = nil
@@ -163,13 +184,8 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 		}
 		status, _ := state.DeploymentStatus(key.Deployment)
 		s.follow(&status, &record, now)
-		summary := Summary{Deployment: key.Deployment, Service: key.Service, Recent: s.window.advance(now)}
-		summary.Failing, summary.Regression = s.window.failing, s.releases.regression(status.Converged)
-		summary.BadReplicas = s.replicas.bad(summary.Recent, state, now)
-		if s.canary != nil {
-			summary.Canary = new(s.canary.Canary)
-		}
-		if summary.Recent.Requests > 0 || summary.Regression != nil || summary.Canary != nil || s.announced {
+		summary := s.summarize(key, state, now)
+		if summary.Recent.Requests > 0 || summary.Fault() != "" || summary.Canary != nil || s.announced {
 			all = append(all, summary)
 		}
 	}
@@ -177,6 +193,27 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 		return cmp.Or(cmp.Compare(a.Deployment, b.Deployment), cmp.Compare(a.Service, b.Service))
 	})
 	return all
+}
+
+// summarize applies the rules to the requests so far. Call follow first.
+func (s *serviceTraffic) summarize(key cluster.ServiceKey, state State, now time.Time) Summary {
+	summary := Summary{Deployment: key.Deployment, Service: key.Service, Recent: s.window.advance(now)}
+	summary.Failing, summary.Regression = s.window.failing, s.releases.regression(s.converged)
+	summary.BadReplicas = s.replicas.bad(summary.Recent, state, now)
+	if s.canary != nil {
+		summary.Canary = new(s.canary.Canary)
+	}
+	if s.inherited != nil && (summary.Fault() != "" || s.inherited.hasEnded(now)) {
+		s.inherited = nil
+	}
+	if s.inherited != nil {
+		summary.Inherited = new(s.inherited.ServingFault)
+	}
+	if summary.Recent.Requests > 0 {
+		s.unserved = summary.Recent.Successes == 0
+	}
+	summary.Unserved = s.unserved && summary.Fault() != ""
+	return summary
 }
 
 // Canaries returns the comparisons of the rollouts in progress. It is cheaper than Summaries.
@@ -195,7 +232,7 @@ func CanariesOf(summaries []Summary) map[cluster.ServiceKey]Canary {
 	all := map[cluster.ServiceKey]Canary{}
 	for _, s := range summaries {
 		if s.Canary != nil {
-			all[cluster.ServiceKey{Deployment: s.Deployment, Service: s.Service}] = *s.Canary
+			all[s.key()] = *s.Canary
 		}
 	}
 	return all
@@ -207,7 +244,7 @@ func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, ac
 	summaries := m.Summaries(state, now)
 	for i := range summaries {
 		summary := &summaries[i]
-		s, fault := m.services[cluster.ServiceKey{Deployment: summary.Deployment, Service: summary.Service}], summary.Fault()
+		s, fault := m.services[summary.key()], summary.Fault()
 		event := cluster.Event{Deployment: summary.Deployment, Service: summary.Service, Revision: s.converged}
 		switch {
 		case fault != "" && !s.announced:

@@ -43,9 +43,12 @@ func TestOutageIsReportedOnce(t *testing.T) {
 	s.wantEvents(t, "web: ", recovered, risenSinceSecond)
 }
 
-func TestFailureEndsWithoutRequests(t *testing.T) {
+func TestFailureEndsOnlyOnEvidence(t *testing.T) {
 	s := newShop()
 	s.serve(3*time.Minute, steady(1, 1))
+	s.serve(time.Hour, steady(0, 0))
+	s.wantEvents(t, "web: ")
+	s.record(counts(1, 0), nil)
 	s.serve(3*time.Minute, steady(0, 0))
 	s.wantEvents(t, "web: ", recovered)
 	if _, active := s.Events(s, s.now); active {

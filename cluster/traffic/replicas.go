@@ -34,12 +34,13 @@ func (w replicaWindows) record(in *ServiceSample, state State, now time.Time) {
 }
 
 // bad returns the bad replicas, sorted by slot. The parameter "all" holds the service's recent requests. It forgets the
-// replicas that have stopped, or that have no recent requests.
+// replicas that have stopped, or that have no recent failures while the service is in use.
 func (w replicaWindows) bad(all Counts, state State, now time.Time) (bad []BadReplica) {
 	for id, window := range w {
 		r, found := state.Replica(id)
 		recent := window.advance(now)
-		if !found || isLeaving(&r) || recent.Requests == 0 {
+		isQuiet := recent.Requests == 0 && (!window.isSingledOut || all.served() > 0)
+		if !found || isLeaving(&r) || isQuiet {
 			delete(w, id)
 			continue
 		}

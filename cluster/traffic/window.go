@@ -35,7 +35,7 @@ func (w *window) add(c Counts, now time.Time) {
 }
 
 // advance drops the expired buckets, updates w.failing, and returns the sum of the rest. A service starts to fail if
-// both minutes of the window are bad, and recovers once neither is.
+// both minutes of the window are bad. It recovers once neither is, and more requests were served than have failed.
 func (w *window) advance(now time.Time) Counts {
 	w.buckets = slices.DeleteFunc(w.buckets, func(b bucket) bool { return now.Sub(b.at) >= Window })
 	var all, earlier, later Counts
@@ -48,8 +48,11 @@ func (w *window) advance(now time.Time) Counts {
 			earlier.Add(b.Counts)
 		}
 	}
-	if earlier.isOutage() == later.isOutage() {
-		w.failing = later.isOutage()
+	switch isServed := earlier.served()+later.served() > earlier.Errors+later.Errors; {
+	case earlier.isOutage() && later.isOutage():
+		w.failing = true
+	case !earlier.isOutage() && !later.isOutage() && isServed:
+		w.failing = false
 	}
 	return all
 }

@@ -119,6 +119,9 @@ tests:
     input_series:
       - {series: 'jaco_deployment_healthy{job="jaco", node="a", deployment="shop"}', values: 0x90}
       - {series: 'jaco_deployment_healthy{job="jaco", node="a", deployment="blog"}', values: 1x90}
+      - {series: 'jaco_deployment_healthy{job="jaco", node="a", deployment="archive"}', values: 0x90}
+      - {series: 'jaco_deployment_suspended{job="jaco", node="a", deployment="archive"}', values: 1x90}
+      - {series: 'jaco_deployment_suspended{job="jaco", node="a", deployment="shop"}', values: 0x90}
     alert_rule_test:
       - {alertname: JacoDeploymentUnhealthy, eval_time: 9m}
       - alertname: JacoDeploymentUnhealthy

@@ -72,7 +72,7 @@ func waitReason(c *ClusterState, t Target) string {
 // checkNotWithdrawn returns an error if the cluster has approved a target's tags, but runs other tags and is not rolling these out.
 func checkNotWithdrawn(source *snapshot, t Target) error {
 	d := source.cluster.Deployment(t)
-	if d == nil || d.Revision == "" || d.Sync == status.AxisOutOfSync {
+	if d == nil || d.Revision == "" || d.Outcome.State == status.OutcomeRollingOut || d.Outcome.State == status.OutcomeWaiting {
 		return nil
 	}
 	approved, err := source.approved(t)

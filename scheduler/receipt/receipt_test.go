@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -116,8 +117,16 @@ func (s *soak) setNode(name string, state cluster.NodeState, cause cluster.NodeC
 	s.apply(&cluster.UpdateNode{Node: node})
 }
 
+// failClients records a fault, and after a period its end.
+func (s *soak) failClients(unserved bool, period time.Duration) {
+	faults := []cluster.ServingFault{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "web"}, Unserved: unserved}}
+	s.apply(&cluster.RecordServing{Begun: faults})
+	s.now = s.now.Add(period)
+	s.apply(&cluster.RecordServing{Ended: faults})
+}
+
 func (s *soak) draft() (*signing.Receipt, error) {
-	return Draft(s.state.Read(), s.view, "shop", s.now)
+	return Draft(status.Input{Snapshot: s.state.Read(), View: s.view, Now: s.now}, "shop")
 }
 
 func TestReceiptPeriod(t *testing.T) {
@@ -167,6 +176,8 @@ func TestReceiptPeriod(t *testing.T) {
 			s.now = s.now.Add(outage)
 			s.apply(&cluster.ApplyPlan{Services: []cluster.Service{healthy}})
 		}, true},
+		"unserved clients":       {func(s *soak, _ cluster.Replica) { s.failClients(true, outage) }, true},
+		"errors of some clients": {func(s *soak, _ cluster.Replica) { s.failClients(false, outage) }, false},
 		"crash of a replica that is gone": {func(s *soak, _ cluster.Replica) {
 			s.now = s.now.Add(outage)
 			s.apply(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventReplicaCrashed, Deployment: "shop", Service: "web"}}})

@@ -87,6 +87,7 @@ var commandAccess = []access{
 
 	// The leader's decisions.
 	{"init_cluster", ``, leaderInternal, "Nothing: the state machine refuses a second initialization, and each node has pinned the anchor."},
+	{"record_serving", ``, leaderInternal, "Shows false faults in status or hides real ones, and shortens the period of a receipt."},
 	{"update_node", ``, leaderInternal, "Marks nodes as down, or replaces their keys and addresses with its own."},
 	{"admit_node", ``, leaderInternal, "Adds machines of its own."},
 	{"remove_node", ``, leaderInternal, "Locks honest nodes out."},

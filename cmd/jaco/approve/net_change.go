@@ -34,7 +34,7 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 	}
 	omitServices(net, d.KeptServices)
 	for _, c := range net.Changes {
-		if d.RolledBackOnRequest && slices.Contains(undone.Changes, c) {
+		if d.Outcome.State == status.OutcomeWithdrawn && slices.Contains(undone.Changes, c) {
 			net.Dangers = append(net.Dangers, "this ends the rollback, and brings back "+c.Service+" "+c.String())
 		}
 	}
@@ -47,7 +47,7 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 		"This is what changes on the cluster.", terminal.ShortID(d.Revision))}
 	if d.RollbackHold {
 		section.notes = append(section.notes, "This change ends the requested rollback if a person signs it. If only bots sign it, it is not deployed.")
-	} else if d.RolledBackOnRequest {
+	} else if d.Outcome.State == status.OutcomeWithdrawn {
 		section.notes = append(section.notes, "This change ends the requested rollback.")
 	}
 	return section, false, nil

@@ -148,7 +148,7 @@ func (r *releaser) describe(d *releaseDraft, trust *signing.Trust, release *imag
 	switch running := r.cluster.Deployment(source); {
 	case current == nil || current.Text != release.Text:
 		first.Dangers = append(first.Dangers, fmt.Sprintf("%s runs other images now", source))
-	case running.Health != status.HealthHealthy || running.Sync != status.AxisSynced:
+	case running.Health != status.HealthHealthy || running.Outcome.State != status.OutcomeDeployed:
 		first.Dangers = append(first.Dangers, fmt.Sprintf("%s is %s and %s; see `jaco status %[1]s`", source, running.Sync, running.Health))
 	}
 	d.group.question = "Release this to %s?"

@@ -81,7 +81,6 @@ func (q *request) restart(st *status.Status, d *status.Deployment) (preparedRequ
 }
 
 func retry(d *status.Deployment) (preparedRequest, error) {
-	isPaused := slices.ContainsFunc(d.Services, func(s status.Service) bool { return s.Rollout == cluster.RolloutPaused })
 	name := d.DisplayName()
 	switch {
 	case d.AwaitsPerson:
@@ -91,9 +90,9 @@ func retry(d *status.Deployment) (preparedRequest, error) {
 			question: "End the rollback of " + name + "?",
 			tag:      reviewTag{message: "End the rollback of " + name},
 		}, nil
-	case d.RolledBackOnRequest:
+	case d.Outcome.State == status.OutcomeWithdrawn:
 		return preparedRequest{}, fmt.Errorf("%s was rolled back on request, which a retry cannot undo; see `jaco status %[1]s`", name)
-	case d.Revision == d.Target && !isPaused:
+	case d.Revision == d.Target && !d.Outcome.IsStuck():
 		return preparedRequest{}, fmt.Errorf("%s has no revision that was rolled back or paused", name)
 	}
 	p := preparedRequest{
@@ -126,7 +125,7 @@ func backup(st *status.Status, d *status.Deployment) (preparedRequest, error) {
 // exec needs a deployment that holds only the selected service.
 func (q *request) exec(d *status.Deployment) preparedRequest {
 	running := d.Target
-	if d.Sync == status.AxisHeld || d.RolledBackOnRequest { // only an older node omits Service.Revision
+	if d.Outcome.IsRolledBack() || d.Outcome.State == status.OutcomeHeld { // only an older node omits Service.Revision
 		running = d.Revision
 	}
 	p := commandRequest(q.subject(d), q.command, cmp.Or(d.Services[0].Revision, running))

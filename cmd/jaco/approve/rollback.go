@@ -42,7 +42,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 	}
 	notes := []string{"The rollback undoes the commits below, and holds until " + until + ". It restores no data, and undoes no migration."}
 	from := d.Target
-	switch rolledBack := d.RolledBackOnRequest || d.Sync == status.AxisHeld; {
+	switch rolledBack := d.Outcome.IsRolledBack() || d.Outcome.State == status.OutcomeHeld; {
 	case rolledBack && release.Revision == d.Revision:
 		notes = append(notes, "This release already runs after an automatic rollback. The tag keeps later commits from retrying the failed change.")
 	case rolledBack:
@@ -75,7 +75,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 func (r *clusterReviewer) chooseRelease(ctx context.Context, d *status.Deployment, to string) (status.Release, error) {
 	name := r.deploymentName()
 	switch {
-	case d.Revision != "" && d.Revision != d.Target && (d.Rollback == nil || d.RolledBackOnRequest && len(d.Rollback.Releases) == 0):
+	case d.Revision != "" && d.Revision != d.Target && (d.Rollback == nil || d.Outcome.State == status.OutcomeWithdrawn && len(d.Rollback.Releases) == 0):
 		return status.Release{}, fmt.Errorf("%s already runs its previous revision, %s; see `jaco status %[1]s`", name, terminal.ShortID(d.Revision))
 	case d.Rollback == nil:
 		return status.Release{}, fmt.Errorf("%s cannot be rolled back, because no earlier revision has run or some nodes need an upgrade; %s",

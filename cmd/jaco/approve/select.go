@@ -246,7 +246,7 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 func rollbacksElsewhere(st *status.Status, p *status.Pending) (warnings []string) {
 	folder, _ := signing.SplitUnitName(st.Cluster.Environments, p.Deployment)
 	for i := range st.Deployments {
-		if d := &st.Deployments[i]; d.Folder == folder && d.Name != p.Deployment && d.Target == p.Revision && d.Sync == status.AxisHeld {
+		if d := &st.Deployments[i]; d.Folder == folder && d.Name != p.Deployment && d.Target == p.Revision && d.Outcome.IsRolledBack() {
 			warnings = append(warnings, fmt.Sprintf("%s has rolled this commit back; see `jaco status %[1]s`", d.DisplayName()))
 		}
 	}

@@ -56,13 +56,8 @@ func compareRelease(ctx context.Context, dir string, st *status.Status, d *statu
 // hasFailed reports whether the newest revision of a deployment has failed or was withdrawn. A revision that only waits for
 // its data has not failed.
 func hasFailed(d *status.Deployment) bool {
-	if slices.ContainsFunc(d.DataWaits, func(v verified.Verdict) bool { return v.Code == verified.WouldRepeatRelease }) {
-		return true
-	}
-	isPaused := slices.ContainsFunc(d.Services, func(s status.Service) bool { return s.Rollout == cluster.RolloutPaused })
-	isHeldForFailure := d.Sync == status.AxisHeld && d.Code != status.CodeDataHeld
-	isRolledBack := d.RolledBackOnRequest || d.Code == status.CodeRolledBack || isHeldForFailure
-	return d.Target != d.Revision && (isPaused || isRolledBack)
+	repeatsRelease := slices.ContainsFunc(d.DataWaits, func(v verified.Verdict) bool { return v.Code == verified.WouldRepeatRelease })
+	return repeatsRelease || d.Target != d.Revision && d.Outcome.IsUnsuccessful()
 }
 
 // check returns an error if the commit of a restore would bring a release back.

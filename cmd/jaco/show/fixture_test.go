@@ -16,6 +16,7 @@ func convergedStatus() *status.Status {
 			Name: name, Revision: commitB, Target: commitB, Sync: status.AxisSynced, Health: status.HealthHealthy,
 		})
 	}
+	st.AddLegacyOutcomes()
 	return st
 }
 

@@ -18,8 +18,9 @@ func TestStatusPrintsApprovalCommands(t *testing.T) {
 				Sync: status.AxisSuspect, Pending: status.Pending{Deployment: "shop", Reason: "stolen key", Command: "git tag two"},
 			}},
 		},
-		Deployments: []status.Deployment{{Name: "shop", Target: "head", Sync: status.AxisSynced, Health: status.HealthHealthy}},
+		Deployments: []status.Deployment{{Name: "shop", Revision: "head", Target: "head", Sync: status.AxisSynced, Health: status.HealthHealthy}},
 	}
+	st.AddLegacyOutcomes()
 	var overview, sync strings.Builder
 	if err := renderStatus(&overview, st, false); err != nil {
 		t.Fatal(err)

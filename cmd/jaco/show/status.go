@@ -33,12 +33,14 @@ type statusFlags struct {
 
 // WaitHelp is the part of the help of "jaco status" that explains --wait.
 const WaitHelp = `With --wait, the cluster polls the repository, and the command waits until the
-branch head has converged. It also waits for requested job runs and backups.
+branch head has converged and every live ingress node serves it. It also waits
+for requested job runs and backups.
 Without a deployment, it waits for cluster.yaml, drains and upgrades too.
 
 The wait fails if the head or an allowed signer's tag is refused, a deployment
 has failed or is held for its data, or a rollout is paused. It also fails if a
-requested run, a requested backup or an upgrade fails.
+requested run, a requested backup or an upgrade fails. It reports failing
+requests and missing certificates, but only --exit-code fails for them.
 
 In CI, use --wait --revision $SHA, because --exit-code may report on the previous
 commit. If a later commit changes the same deployment, its result counts instead.

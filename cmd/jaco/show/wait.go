@@ -19,7 +19,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/plan"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // blockedDelay is how long a deployment must stay blocked before --wait fails. A node needs a few seconds to notice that
@@ -49,6 +48,9 @@ func waitConverged(ctx context.Context, client *rpc.Client, t cli.Target, flags 
 	}
 	if outcome.note != "" {
 		defer fmt.Fprintln(retry.Notes, outcome.note)
+	}
+	if showsWarnings := t.Deployment != "" && (flags.output == "table" || flags.output == "wide"); !showsWarnings {
+		defer printAbsentIngress(retry.Notes, last, t)
 	}
 	if flags.revision == "" {
 		if warning := cli.UnpushedWarning(ctx, ".", last.Sync.Branch); warning != "" {
@@ -133,10 +135,10 @@ func isAwaited(d *status.Deployment, t cli.Target) bool {
 	return t.Deployment == d.Name || t.Deployment == "" && d.Preview == nil
 }
 
-// hasFailedRoute reports whether an awaited deployment is degraded, and one of its routes is not ready
+// hasFailedRoute reports whether an awaited deployment is failing, and one of its routes is not ready
 // although it has endpoints.
 func hasFailedRoute(st *status.Status, d *status.Deployment, t cli.Target) bool {
-	return d.Health == status.HealthDegraded && isAwaited(d, t) &&
+	return d.IsFailing() && isAwaited(d, t) &&
 		slices.ContainsFunc(st.Routes, func(r status.Route) bool { return r.Deployment == d.Name && !r.Ready && r.Endpoints > 0 })
 }
 
@@ -235,7 +237,6 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 		return waitOutcome{done: true, message: st.Sync.Invalid.Reason, summary: "cluster.yaml is invalid"}
 	}
 	var pending awaitedWork
-	var blocked *status.Deployment
 	for _, p := range pendingSettings(&st.Sync) {
 		switch {
 		case t.Deployment != "":
@@ -250,31 +251,12 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 		if !isAwaited(d, t) {
 			continue
 		}
-		switch name, healthy := d.DisplayName(), d.IsRolledOut(); {
-		case d.Target == "" && d.Sync == status.AxisOutOfSync:
-			pending.add(name+" is being removed", name+" to be removed")
-		case d.Sync == status.AxisInvalid:
-			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", name, d.Reason), summary: "deployment " + name + " is invalid"}
-		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect:
-			summary := fmt.Sprintf("deployment %s is %s", name, d.Sync)
-			return waitOutcome{blocked: true, message: summary + ": " + d.Reason, summary: summary}
-		case awaitsRetry(d):
-			pending.add(name+" is being retried or rolled back", name+" to be retried or rolled back")
-		case d.Sync == status.AxisHeld && d.RolledBackOnRequest && healthy: // as requested
-		case d.Sync == status.AxisHeld && !d.RolledBackOnRequest:
-			outcome := heldOutcome(d)
-			if d.Blocker() != nil { // a node may be about to notice the content of a host path
-				outcome.done, outcome.blocked = false, true
-			}
+		switch outcome := checkDeployment(st, d); {
+		case outcome.converged:
+		case outcome.done, outcome.blocked:
 			return outcome
-		case pausedService(d) != "":
-			summary := "deployment " + name + ": the rollout is paused"
-			return waitOutcome{done: true, message: summary + ": " + pausedService(d), summary: summary}
-		case d.Sync != status.AxisSynced || !healthy:
-			pending.add(describeUnconverged(d), awaitedDeployment(st, d))
-			if d.Blocker() != nil && d.Sync == status.AxisOutOfSync {
-				blocked = d
-			}
+		default:
+			pending.addOutcome(outcome)
 		}
 	}
 	for _, n := range st.Nodes {
@@ -283,9 +265,6 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 		}
 	}
 	if outcome := pending.outcome(); !outcome.done {
-		if blocked != nil {
-			outcome.blocked, outcome.summary = true, "deployment "+blocked.DisplayName()+" is held"
-		}
 		return outcome
 	}
 	if t.Deployment != "" {
@@ -296,50 +275,17 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 	return waitOutcome{done: true, converged: true}
 }
 
-// heldOutcome returns the outcome for a deployment whose newest revision is rolled back.
-func heldOutcome(d *status.Deployment) waitOutcome {
-	outcome := waitOutcome{done: true, message: "deployment " + d.DisplayName() + ": " + d.Reason}
-	if count := len(d.Problems); count > 0 { // the rollback comes after a problem with a later commit
-		outcome.summary = "deployment " + d.DisplayName() + ": " + d.Problems[count-1].Summary
-	}
-	if d.AwaitsPerson {
-		outcome.summary = fmt.Sprintf("deployment %s stays rolled back until a person releases revision %s", d.DisplayName(), terminal.ShortID(d.Target))
-	}
-	return outcome
-}
-
-// pausedService returns the reason of a paused rollout, or "".
-func pausedService(d *status.Deployment) string {
-	for _, s := range d.Services {
-		if s.Rollout == cluster.RolloutPaused {
-			return s.Name + ": " + s.Reason
-		}
-	}
-	return ""
-}
-
-func describeUnconverged(d *status.Deployment) string {
-	s := fmt.Sprintf("%s is %s, %s", d.DisplayName(), d.Sync, d.Health)
-	if d.Reason != "" {
-		first, rest, _ := strings.Cut(d.Reason, "\n")
-		if s += " (" + first + ")"; rest != "" {
-			s += "\n" + rest + "\n"
-		}
-	}
-	return s
-}
-
 // convergedError implements --exit-code. It returns an error if sync is stalled. Otherwise it
-// checks the accepted commit with checkConvergence, so it returns nil only if that commit has
-// converged.
+// checks the accepted commit with checkConvergence, and also requires that each deployment is
+// deployed and healthy.
 func convergedError(st *status.Status, t cli.Target) error {
 	if st.Sync.State == cluster.SyncStalled {
 		return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: fmt.Errorf("sync is stalled: %s", st.Sync.Reason)}
 	}
 	outcome := checkConvergence(st, st.Sync.Accepted, t)
-	for i := range st.Deployments {
-		if d := &st.Deployments[i]; d.RolledBackOnRequest && isAwaited(d, t) {
-			outcome = heldOutcome(d)
+	for i := 0; i < len(st.Deployments) && outcome.converged; i++ {
+		if d := &st.Deployments[i]; isAwaited(d, t) && (d.Outcome.State != status.OutcomeDeployed || !d.IsHealthy()) {
+			outcome = waitOutcome{message: describeUnconverged(d)}
 		}
 	}
 	if !outcome.converged {
@@ -371,7 +317,7 @@ func (a *awaitedRevision) index(id string) int {
 func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t cli.Target) (outcome waitOutcome, accepted bool, err error) {
 	for i := range st.Deployments { // a hold also ends a wait that names no deployment
 		if d := &st.Deployments[i]; d.RollbackHold && isAwaited(d, t) && a.revision != "" && strings.HasPrefix(d.Target, a.revision) {
-			return heldOutcome(d), true, nil
+			return stoppedOutcome(d), true, nil
 		}
 	}
 	d, err := cli.SelectTarget(st, cli.Target{Deployment: t.Deployment})
@@ -388,17 +334,14 @@ func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t cli.Ta
 		return waitOutcome{}, false, nil
 	}
 	runs := a.index(d.Target)
-	if runs >= 0 && d.RolledBackOnRequest {
-		return heldOutcome(d), true, nil
+	switch {
+	case runs < 0 || d.Outcome.State == status.OutcomeNone:
+		outcome = checkConvergence(st, st.Sync.Accepted, t)
+	case d.Outcome.State == status.OutcomeWithdrawn:
+		return stoppedOutcome(d), true, nil
+	default: // a change that waits or is invalid is from a later commit
+		outcome = checkAcceptedRevision(d)
 	}
-	if runs >= 0 && d.Sync == status.AxisAwaitingApproval && d.Revision == d.Target {
-		// The revision is approved and rolled out, so the pending change is from a later commit.
-		d.Sync = status.AxisSynced
-		synced := *st
-		synced.Deployments = []status.Deployment{*d}
-		st = &synced
-	}
-	outcome = checkConvergence(st, st.Sync.Accepted, t)
 	for _, c := range a.commits[:runs+1] {
 		if c.Supersedes {
 			outcome.note = fmt.Sprintf("Superseded: commit %s (%q) replaced an image of commit %s. The result is for the newer image.",
@@ -434,14 +377,6 @@ func checkRequests(st *status.Status, t cli.Target) waitOutcome {
 		}
 	}
 	return pending.outcome()
-}
-
-// awaitsRetry reports whether a deployment is held or paused, but a retry or rollback tag is about to end that.
-func awaitsRetry(d *status.Deployment) bool {
-	return (d.Sync == status.AxisHeld || pausedService(d) != "") &&
-		slices.ContainsFunc(d.Actions, func(a status.Action) bool {
-			return (a.Action == signing.ActionRetry || a.Action == signing.ActionRollback && a.Approve == "") && a.State == status.TagPending
-		})
 }
 
 // upgradingNodes returns the nodes that have not completed the upgrade that cluster.yaml requests.

@@ -88,8 +88,11 @@ type awaitedWork struct {
 
 // add records unfinished work. The parameter awaited completes the phrase "Waiting for".
 func (w *awaitedWork) add(message, awaited string) {
-	awaited, _, _ = strings.Cut(awaited, "\n")
-	w.messages, w.lines = append(w.messages, message), append(w.lines, "Waiting for "+awaited)
+	w.addOutcome(waitOutcome{message: message, waiting: waitingLine(awaited)})
+}
+
+func (w *awaitedWork) addOutcome(o waitOutcome) {
+	w.messages, w.lines = append(w.messages, o.message), append(w.lines, o.waiting)
 }
 
 func (w *awaitedWork) outcome() waitOutcome {
@@ -99,6 +102,12 @@ func (w *awaitedWork) outcome() waitOutcome {
 	return waitOutcome{message: strings.Join(w.messages, "; "), waiting: strings.Join(w.lines, "\n")}
 }
 
+// waitingLine returns a line for waitProgress.
+func waitingLine(awaited string) string {
+	first, _, _ := strings.Cut(awaited, "\n")
+	return "Waiting for " + first
+}
+
 // awaitedApproval names the signers who can approve a change, and their command.
 func awaitedApproval(c *status.Cluster, p *status.Pending) string {
 	missing := p.Need - len(p.Have)
@@ -106,18 +115,4 @@ func awaitedApproval(c *status.Cluster, p *status.Pending) string {
 		return "an approval of " + c.DisplayName(p.Deployment) + ": " + p.Reason
 	}
 	return signing.AwaitedSigners(missing, p.Eligible) + ": " + p.NextStep()
-}
-
-// awaitedDeployment describes why a deployment has not converged.
-func awaitedDeployment(st *status.Status, d *status.Deployment) string {
-	if p := st.Sync.PendingOf(d.Name); p != nil && d.Sync == status.AxisAwaitingApproval {
-		return awaitedApproval(&st.Cluster, p)
-	}
-	if p := d.Blocker(); p != nil {
-		return d.DisplayName() + ": " + p.Summary
-	}
-	if d.Reason == "" {
-		return d.DisplayName() + " to roll out"
-	}
-	return d.DisplayName() + ": " + d.Reason
 }

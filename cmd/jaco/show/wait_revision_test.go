@@ -56,6 +56,7 @@ func TestAwaitedRevision(t *testing.T) {
 				{Name: "blog", Sync: status.AxisHeld},
 				{Name: "shop", Revision: test.revision, Target: test.target, Sync: test.sync, Health: status.HealthHealthy},
 			}}
+			st.AddLegacyOutcomes()
 			st.Sync.Accepted, st.Sync.Head = test.accepted, commitC
 			if test.accepted == commitB {
 				st.Sync.Refused = []status.Refusal{{Head: commitC, Revision: commitC}}

@@ -114,6 +114,9 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 			continue
 		}
 		kind := [...]string{"", "moving", "attention", "attention"}[max(rank(tone(string(state.Health))), rank(tone(string(state.Sync))))]
+		if state.IsFailing() {
+			kind = "attention"
+		}
 		counts[""]++
 		if kind != "" {
 			counts[kind]++

@@ -27,13 +27,16 @@ var (
 
 // Status implements rpc.Member.
 func (a controlService) Status() *status.Status {
-	return scheduler.Status(a.statusInput(liveness.StatusQuery{}))
+	return scheduler.Status(a.wholeInput())
 }
 
 // StatusOf implements rpc.Member.
 func (a controlService) StatusOf(deployments []string) *status.Status {
-	return scheduler.StatusOf(a.statusInput(liveness.StatusQuery{}), deployments)
+	return scheduler.StatusOf(a.wholeInput(), deployments)
 }
+
+// wholeInput is like statusInput, with all of the leader's soft state.
+func (a controlService) wholeInput() status.Input { return a.statusInput(liveness.StatusQuery{}) }
 
 // statusInput gathers this node's data and the selected parts of the leader's soft state.
 func (a controlService) statusInput(query liveness.StatusQuery) status.Input {

@@ -35,6 +35,12 @@ func (m *member) feedDeps() edgefeed.Deps {
 		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current, Alone: m.isolation.first,
 		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), guardedViews{m.guard}.Changed() },
 		Index:   func() uint64 { return m.state.Read().Index() },
+		Claim: func() uint64 {
+			if view := m.guard.views.View(); view != nil {
+				return view.Claim
+			}
+			return 0
+		},
 		Build: func(overlay []cluster.ReplicaReport, before *edgestate.State) (edgestate.State, bool) {
 			snapshot := m.state.Read()
 			if m.guard.problem(snapshot) != nil {

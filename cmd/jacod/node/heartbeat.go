@@ -254,7 +254,8 @@ func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 	hb.Reason = "the Docker engine has not been checked yet"
 	if status := m.engineStatus.Load(); status != nil {
 		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
-		hb.CPU, hb.Memory, hb.DiskFull = status.Info.CPU, status.Info.Memory, status.DiskFull
+		hb.CPU, hb.Memory = status.Info.CPU, status.Info.Memory
+		hb.DiskFull, hb.DiskLow = status.DiskFull, status.DiskLow
 		foreign := m.agent.ForeignWriter()
 		hb.ForeignWriter, hb.ForeignWriterOf = foreign.Warning, foreign.Deployment
 		hb.Unreported = m.agent.Unreported()

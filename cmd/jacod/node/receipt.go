@@ -45,7 +45,9 @@ func (m *member) signReceipt(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	draft, err := receipt.Draft(m.state.Read().Fetching(ctx), m.verifier.View(), deployment, m.clock())
+	in := controlService{m}.wholeInput()
+	in.Snapshot = in.Snapshot.Fetching(ctx)
+	draft, err := receipt.Draft(in, deployment)
 	if err != nil {
 		return "", err
 	}

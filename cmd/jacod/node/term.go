@@ -47,6 +47,7 @@ type term struct {
 	images    prefetchReports
 	addresses address.Reports
 	traffic   *trafficWatch
+	routes    *routeWatch
 	diverged  atomic.Pointer[liveness.Divergence] // see findDiverged
 
 	mu            sync.Mutex // guards the fields below
@@ -73,7 +74,15 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	}
 	t.traffic = &trafficWatch{
 		read: m.state.Read, view: m.verifier.View, clock: m.clock, record: m.raftLog.RecordAsLeader, logger: m.logger,
-		canaryFailed: t.images.changed, sampled: make(chan struct{}, 1),
+		propose: m.raftLog.ProposeAsLeader, canaryFailed: t.images.changed, sampled: make(chan struct{}, 1),
+	}
+	t.traffic.monitor.Inherit(m.state.Read().ServingFaults(), now)
+	t.routes = &routeWatch{
+		input:    controlService{m}.wholeInput,
+		changed:  controlService{m}.Changed,
+		propose:  m.raftLog.ProposeAsLeader,
+		logger:   m.logger,
+		troubled: make(chan struct{}, 1),
 	}
 	return t, nil
 }
@@ -100,7 +109,7 @@ func (m *member) lead(ctx context.Context) error {
 		group, ctx := errgroup.WithContext(ctx)
 		for _, part := range []func(context.Context) error{
 			t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained,
-			m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote, t.traffic.run,
+			m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote, t.traffic.run, t.routes.run,
 		} {
 			group.Go(func() error { return part(ctx) })
 		}
@@ -112,6 +121,9 @@ func (m *member) lead(ctx context.Context) error {
 func (t *term) handleHeartbeat(hb liveness.Heartbeat) {
 	t.images.update(hb.Node, hb.Images)
 	t.traffic.add(hb.Node, hb.Responses)
+	if hb.MayAffectRoutes() {
+		wait.Wake(t.routes.troubled)
+	}
 	hb.Responses = nil // the leader's status includes each node's last heartbeat
 	t.mu.Lock()
 	t.liveness.RecordHeartbeat(hb, t.member.clock())

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -14,11 +15,12 @@ import (
 
 // trafficWatch runs the leader's traffic.Monitor for one term. It is safe for concurrent use.
 type trafficWatch struct {
-	read   func() *cluster.Snapshot
-	view   func() *verified.View
-	clock  func() time.Time
-	record func(context.Context, []cluster.Event) (index uint64, err error)
-	logger *slog.Logger
+	read    func() *cluster.Snapshot
+	view    func() *verified.View
+	clock   func() time.Time
+	record  func(context.Context, []cluster.Event) (index uint64, err error)
+	propose func(context.Context, cluster.Command) error
+	logger  *slog.Logger
 	// canaryFailed is signalled when a canary fails, and sampled after each sample. Both need a capacity of 1.
 	canaryFailed, sampled chan struct{}
 
@@ -51,30 +53,36 @@ func (w *trafficWatch) canaries() map[cluster.ServiceKey]traffic.Canary {
 	return w.monitor.Canaries()
 }
 
-// run records an event whenever a service starts or stops failing, until ctx is done. The event also wakes the notifier and
+// run records an event and a fault whenever a service starts or stops failing, until ctx is done. That also wakes the notifier and
 // the status watches. Without traffic, run does no work.
 func (w *trafficWatch) run(ctx context.Context) error {
 	for {
+		for wait.Sleep(ctx, traffic.SampleInterval) && w.recordChanges(ctx) {
+		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-w.sampled:
 		}
-		for wait.Sleep(ctx, traffic.SampleInterval) && w.recordEvents(ctx) {
-		}
 	}
 }
 
-// recordEvents records the events that are due, and reports whether more may follow without a new sample.
-func (w *trafficWatch) recordEvents(ctx context.Context) (active bool) {
+// recordChanges records the events and faults that are due, and reports whether more may follow without a new sample.
+func (w *trafficWatch) recordChanges(ctx context.Context) (active bool) {
 	w.mu.Lock()
-	events, active := w.monitor.Events(w.read(), w.clock())
+	snapshot, now := w.read(), w.clock()
+	events, active := w.monitor.Events(snapshot, now)
+	faults := w.monitor.FaultChanges(snapshot, snapshot.ServingFaults(), now)
 	w.mu.Unlock()
-	if len(events) == 0 {
-		return active
+	var errEvents, errFaults error
+	if len(events) > 0 {
+		_, errEvents = w.record(ctx, events)
 	}
-	if _, err := w.record(ctx, events); err != nil && ctx.Err() == nil {
+	if !faults.IsEmpty() && snapshot.Format() >= cluster.FormatRelease7 {
+		errFaults = w.propose(ctx, faults)
+	}
+	if err := errors.Join(errEvents, errFaults); err != nil && ctx.Err() == nil {
 		w.logger.Warn("cannot record failing requests in the audit log", "error", err)
 	}
-	return active
+	return active || errFaults != nil
 }

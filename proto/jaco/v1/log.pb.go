@@ -272,6 +272,7 @@ type Entry struct {
 	//	*Entry_RetireEvidence
 	//	*Entry_ReportBackupList
 	//	*Entry_ReportBackupChoice
+	//	*Entry_RecordServing
 	//	*Entry_ObjectDigests
 	//	*Entry_CertificateDigests
 	Command       isEntry_Command `protobuf_oneof:"command"`
@@ -618,6 +619,15 @@ func (x *Entry) GetReportBackupChoice() *ReportBackupChoice {
 	return nil
 }
 
+func (x *Entry) GetRecordServing() *RecordServing {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_RecordServing); ok {
+			return x.RecordServing
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetObjectDigests() *ObjectDigests {
 	if x != nil {
 		if x, ok := x.Command.(*Entry_ObjectDigests); ok {
@@ -778,6 +788,11 @@ type Entry_ReportBackupChoice struct {
 	ReportBackupChoice *ReportBackupChoice `protobuf:"bytes,47,opt,name=report_backup_choice,json=reportBackupChoice,proto3,oneof"`
 }
 
+type Entry_RecordServing struct {
+	// From format 17 on.
+	RecordServing *RecordServing `protobuf:"bytes,48,opt,name=record_serving,json=recordServing,proto3,oneof"`
+}
+
 type Entry_ObjectDigests struct {
 	// Replaces put_objects in the audit log. It never appears in the raft log.
 	ObjectDigests *ObjectDigests `protobuf:"bytes,15,opt,name=object_digests,json=objectDigests,proto3,oneof"`
@@ -851,6 +866,8 @@ func (*Entry_RetireEvidence) isEntry_Command() {}
 func (*Entry_ReportBackupList) isEntry_Command() {}
 
 func (*Entry_ReportBackupChoice) isEntry_Command() {}
+
+func (*Entry_RecordServing) isEntry_Command() {}
 
 func (*Entry_ObjectDigests) isEntry_Command() {}
 
@@ -6725,6 +6742,163 @@ func (x *ReportBackupList) GetListing() *BackupListing {
 	return nil
 }
 
+// RecordServing ends and begins faults. From format 17 on.
+type RecordServing struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ended         []*ServingFault        `protobuf:"bytes,1,rep,name=ended,proto3" json:"ended,omitempty"`
+	Begun         []*ServingFault        `protobuf:"bytes,2,rep,name=begun,proto3" json:"begun,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordServing) Reset() {
+	*x = RecordServing{}
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordServing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordServing) ProtoMessage() {}
+
+func (x *RecordServing) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordServing.ProtoReflect.Descriptor instead.
+func (*RecordServing) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *RecordServing) GetEnded() []*ServingFault {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+func (x *RecordServing) GetBegun() []*ServingFault {
+	if x != nil {
+		return x.Begun
+	}
+	return nil
+}
+
+// ServingFault records that the clients of a deployment are not served.
+type ServingFault struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Deployment string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	// Absent for a fault between the clients and the replicas.
+	Service string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Code    string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`
+	Reason  string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Since   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
+	// Not set if some requests still succeed.
+	Unserved bool `protobuf:"varint,6,opt,name=unserved,proto3" json:"unserved,omitempty"`
+	// The converged revision whose requests fail.
+	Revision      []byte `protobuf:"bytes,7,opt,name=revision,proto3" json:"revision,omitempty"`
+	FailedPercent uint32 `protobuf:"varint,8,opt,name=failed_percent,json=failedPercent,proto3" json:"failed_percent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServingFault) Reset() {
+	*x = ServingFault{}
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServingFault) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServingFault) ProtoMessage() {}
+
+func (x *ServingFault) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServingFault.ProtoReflect.Descriptor instead.
+func (*ServingFault) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *ServingFault) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *ServingFault) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ServingFault) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *ServingFault) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ServingFault) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ServingFault) GetUnserved() bool {
+	if x != nil {
+		return x.Unserved
+	}
+	return false
+}
+
+func (x *ServingFault) GetRevision() []byte {
+	if x != nil {
+		return x.Revision
+	}
+	return nil
+}
+
+func (x *ServingFault) GetFailedPercent() uint32 {
+	if x != nil {
+		return x.FailedPercent
+	}
+	return 0
+}
+
 // ReportBackupChoice records the backup that a node is about to restore. From format 14 on.
 type ReportBackupChoice struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -6739,7 +6913,7 @@ type ReportBackupChoice struct {
 
 func (x *ReportBackupChoice) Reset() {
 	*x = ReportBackupChoice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6751,7 +6925,7 @@ func (x *ReportBackupChoice) String() string {
 func (*ReportBackupChoice) ProtoMessage() {}
 
 func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6764,7 +6938,7 @@ func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
 func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReportBackupChoice) GetNode() string {
@@ -6810,7 +6984,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6822,7 +6996,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6835,7 +7009,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -6896,7 +7070,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6908,7 +7082,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6921,7 +7095,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -7032,7 +7206,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7044,7 +7218,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7057,7 +7231,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Service) GetDeployment() string {
@@ -7196,7 +7370,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7208,7 +7382,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7221,7 +7395,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -7248,7 +7422,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7260,7 +7434,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7273,7 +7447,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -7307,7 +7481,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7319,7 +7493,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7332,7 +7506,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Rollout) GetState() string {
@@ -7405,7 +7579,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7417,7 +7591,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7430,7 +7604,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SlotMove) GetState() string {
@@ -7485,7 +7659,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7497,7 +7671,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7510,7 +7684,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -7568,7 +7742,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7580,7 +7754,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7593,7 +7767,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -7741,7 +7915,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +7927,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +7940,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Hold) GetRevision() []byte {
@@ -7808,7 +7982,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7820,7 +7994,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7833,7 +8007,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *KeptService) GetService() string {
@@ -7868,7 +8042,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7880,7 +8054,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7893,7 +8067,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -7943,7 +8117,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7955,7 +8129,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7968,7 +8142,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -8089,7 +8263,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8101,7 +8275,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8114,7 +8288,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Event) GetType() string {
@@ -8200,7 +8374,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8212,7 +8386,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8225,7 +8399,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -8261,7 +8435,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8447,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8460,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -8322,7 +8496,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8334,7 +8508,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8347,7 +8521,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SealedItem) GetName() string {
@@ -8397,7 +8571,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8409,7 +8583,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8422,7 +8596,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -8505,7 +8679,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8517,7 +8691,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8530,7 +8704,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -8589,7 +8763,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8601,7 +8775,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8614,7 +8788,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -8672,7 +8846,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8684,7 +8858,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8697,7 +8871,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -8726,7 +8900,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8738,7 +8912,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8751,7 +8925,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Inventory) GetNode() string {
@@ -8793,7 +8967,7 @@ type HostPath struct {
 
 func (x *HostPath) Reset() {
 	*x = HostPath{}
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8805,7 +8979,7 @@ func (x *HostPath) String() string {
 func (*HostPath) ProtoMessage() {}
 
 func (x *HostPath) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8818,7 +8992,7 @@ func (x *HostPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
 func (*HostPath) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *HostPath) GetNode() string {
@@ -8894,7 +9068,7 @@ type PathWriter struct {
 
 func (x *PathWriter) Reset() {
 	*x = PathWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8906,7 +9080,7 @@ func (x *PathWriter) String() string {
 func (*PathWriter) ProtoMessage() {}
 
 func (x *PathWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8919,7 +9093,7 @@ func (x *PathWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
 func (*PathWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PathWriter) GetDeployment() string {
@@ -8977,7 +9151,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8989,7 +9163,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9002,7 +9176,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -9053,7 +9227,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[95]
+	mi := &file_jaco_v1_log_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9065,7 +9239,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[95]
+	mi := &file_jaco_v1_log_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9078,7 +9252,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -9134,7 +9308,7 @@ var File_jaco_v1_log_proto protoreflect.FileDescriptor
 
 const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x11\n" +
+	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf6\x11\n" +
 	"\x05Entry\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12$\n" +
 	"\x05actor\x18\x02 \x01(\v2\x0e.jaco.v1.ActorR\x05actor\x129\n" +
@@ -9181,6 +9355,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0fretire_evidence\x18- \x01(\v2\x17.jaco.v1.RetireEvidenceH\x00R\x0eretireEvidence\x12I\n" +
 	"\x12report_backup_list\x18. \x01(\v2\x19.jaco.v1.ReportBackupListH\x00R\x10reportBackupList\x12O\n" +
 	"\x14report_backup_choice\x18/ \x01(\v2\x1b.jaco.v1.ReportBackupChoiceH\x00R\x12reportBackupChoice\x12?\n" +
+	"\x0erecord_serving\x180 \x01(\v2\x16.jaco.v1.RecordServingH\x00R\rrecordServing\x12?\n" +
 	"\x0eobject_digests\x18\x0f \x01(\v2\x16.jaco.v1.ObjectDigestsH\x00R\robjectDigests\x12N\n" +
 	"\x13certificate_digests\x18\x0e \x01(\v2\x1b.jaco.v1.CertificateDigestsH\x00R\x12certificateDigestsB\t\n" +
 	"\acommand\"/\n" +
@@ -9739,7 +9914,21 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06engine\x18\x04 \x01(\tR\x06engine\x12\x16\n" +
 	"\x06target\x18\x05 \x01(\tR\x06target\x12.\n" +
 	"\aentries\x18\x06 \x03(\v2\x14.jaco.v1.BackupEntryR\aentries\x120\n" +
-	"\alisting\x18\a \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"\x89\x01\n" +
+	"\alisting\x18\a \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"i\n" +
+	"\rRecordServing\x12+\n" +
+	"\x05ended\x18\x01 \x03(\v2\x15.jaco.v1.ServingFaultR\x05ended\x12+\n" +
+	"\x05begun\x18\x02 \x03(\v2\x15.jaco.v1.ServingFaultR\x05begun\"\x85\x02\n" +
+	"\fServingFault\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
+	"\x04code\x18\x03 \x01(\tR\x04code\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x120\n" +
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1a\n" +
+	"\bunserved\x18\x06 \x01(\bR\bunserved\x12\x1a\n" +
+	"\brevision\x18\a \x01(\fR\brevision\x12%\n" +
+	"\x0efailed_percent\x18\b \x01(\rR\rfailedPercent\"\x89\x01\n" +
 	"\x12ReportBackupChoice\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x16\n" +
@@ -10024,7 +10213,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -10098,37 +10287,39 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*Backup)(nil),                // 69: jaco.v1.Backup
 	(*BackupListing)(nil),         // 70: jaco.v1.BackupListing
 	(*ReportBackupList)(nil),      // 71: jaco.v1.ReportBackupList
-	(*ReportBackupChoice)(nil),    // 72: jaco.v1.ReportBackupChoice
-	(*BackupWarning)(nil),         // 73: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 74: jaco.v1.BackupEntry
-	(*Service)(nil),               // 75: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 76: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 77: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 78: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 79: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 80: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 81: jaco.v1.DeploymentStatus
-	(*Hold)(nil),                  // 82: jaco.v1.Hold
-	(*KeptService)(nil),           // 83: jaco.v1.KeptService
-	(*Expectation)(nil),           // 84: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 85: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 86: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 87: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 88: jaco.v1.Notification
-	(*SealedItem)(nil),            // 89: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 90: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 91: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 92: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 93: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 94: jaco.v1.Inventory
-	(*HostPath)(nil),              // 95: jaco.v1.HostPath
-	(*PathWriter)(nil),            // 96: jaco.v1.PathWriter
-	(*SnapshotHead)(nil),          // 97: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 98: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 99: google.protobuf.Timestamp
+	(*RecordServing)(nil),         // 72: jaco.v1.RecordServing
+	(*ServingFault)(nil),          // 73: jaco.v1.ServingFault
+	(*ReportBackupChoice)(nil),    // 74: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 75: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 76: jaco.v1.BackupEntry
+	(*Service)(nil),               // 77: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 78: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 79: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 80: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 81: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 82: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 83: jaco.v1.DeploymentStatus
+	(*Hold)(nil),                  // 84: jaco.v1.Hold
+	(*KeptService)(nil),           // 85: jaco.v1.KeptService
+	(*Expectation)(nil),           // 86: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 87: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 88: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 89: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 90: jaco.v1.Notification
+	(*SealedItem)(nil),            // 91: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 92: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 93: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 94: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 95: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 96: jaco.v1.Inventory
+	(*HostPath)(nil),              // 97: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 98: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 99: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 100: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 101: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	99,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	101, // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -10161,151 +10352,155 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
 	71,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
-	72,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
-	36,  // 34: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
-	24,  // 35: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	39,  // 36: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	49,  // 37: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	49,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	56,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	49,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	89,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	64,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
-	17,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	16,  // 44: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
-	99,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	99,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	55,  // 47: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
-	23,  // 48: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	90,  // 49: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	23,  // 50: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	23,  // 51: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	23,  // 52: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	25,  // 53: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	91,  // 54: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	38,  // 55: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	57,  // 56: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	59,  // 57: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	58,  // 58: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	58,  // 59: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	84,  // 60: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	61,  // 61: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	75,  // 62: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	80,  // 63: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	81,  // 64: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	31,  // 65: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	51,  // 66: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	32,  // 67: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	52,  // 68: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	95,  // 69: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
-	85,  // 70: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	86,  // 71: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	89,  // 72: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	37,  // 73: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 74: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 75: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	48,  // 76: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	99,  // 77: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	40,  // 78: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	99,  // 79: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	41,  // 80: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	41,  // 81: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	42,  // 82: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	43,  // 83: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	41,  // 84: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	89,  // 85: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	42,  // 86: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	89,  // 87: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	99,  // 88: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	99,  // 89: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	99,  // 90: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	99,  // 91: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	99,  // 92: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	99,  // 93: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	99,  // 94: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	53,  // 95: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
-	55,  // 96: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
-	99,  // 97: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
-	99,  // 98: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
-	54,  // 99: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
-	99,  // 100: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	99,  // 101: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	99,  // 102: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	99,  // 103: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	99,  // 104: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	99,  // 105: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	58,  // 106: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	58,  // 107: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	99,  // 108: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 109: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	99,  // 110: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	99,  // 111: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	99,  // 112: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	99,  // 113: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	63,  // 114: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	62,  // 115: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	99,  // 116: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	99,  // 117: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	99,  // 118: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	99,  // 119: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	99,  // 120: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	99,  // 121: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 122: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	99,  // 123: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	67,  // 124: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	99,  // 125: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	99,  // 126: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	69,  // 127: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	99,  // 128: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	99,  // 129: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	99,  // 130: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	99,  // 131: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	99,  // 132: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	74,  // 133: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	73,  // 134: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	70,  // 135: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	99,  // 136: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	99,  // 137: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	74,  // 138: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	70,  // 139: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	99,  // 140: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	99,  // 141: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	99,  // 142: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	99,  // 143: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	78,  // 144: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	99,  // 145: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	77,  // 146: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	76,  // 147: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	99,  // 148: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	99,  // 149: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	79,  // 150: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	99,  // 151: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	83,  // 152: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	99,  // 153: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	82,  // 154: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	2,   // 155: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 156: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	99,  // 157: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	62,  // 158: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	87,  // 159: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	88,  // 160: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	99,  // 161: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	91,  // 162: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	99,  // 163: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	99,  // 164: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	99,  // 165: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	99,  // 166: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	99,  // 167: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	99,  // 168: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	96,  // 169: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	54,  // 170: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	99,  // 171: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	99,  // 172: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	173, // [173:173] is the sub-list for method output_type
-	173, // [173:173] is the sub-list for method input_type
-	173, // [173:173] is the sub-list for extension type_name
-	173, // [173:173] is the sub-list for extension extendee
-	0,   // [0:173] is the sub-list for field type_name
+	74,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	72,  // 34: jaco.v1.Entry.record_serving:type_name -> jaco.v1.RecordServing
+	36,  // 35: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	24,  // 36: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
+	39,  // 37: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	49,  // 38: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	49,  // 39: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	56,  // 40: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	49,  // 41: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	91,  // 42: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	64,  // 43: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	17,  // 44: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
+	16,  // 45: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
+	101, // 46: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	101, // 47: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	55,  // 48: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
+	23,  // 49: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	92,  // 50: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	23,  // 51: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	23,  // 52: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	23,  // 53: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	25,  // 54: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	93,  // 55: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	38,  // 56: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	57,  // 57: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	59,  // 58: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	58,  // 59: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	58,  // 60: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	86,  // 61: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	61,  // 62: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	77,  // 63: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	82,  // 64: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	83,  // 65: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	31,  // 66: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	51,  // 67: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	32,  // 68: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	52,  // 69: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	97,  // 70: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	87,  // 71: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	88,  // 72: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	91,  // 73: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	37,  // 74: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 75: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 76: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	48,  // 77: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	101, // 78: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	40,  // 79: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	101, // 80: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	41,  // 81: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	41,  // 82: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	42,  // 83: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	43,  // 84: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	41,  // 85: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	91,  // 86: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	42,  // 87: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	91,  // 88: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	101, // 89: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	101, // 90: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	101, // 91: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	101, // 92: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	101, // 93: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	101, // 94: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	101, // 95: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	53,  // 96: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
+	55,  // 97: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
+	101, // 98: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	101, // 99: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	54,  // 100: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
+	101, // 101: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	101, // 102: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	101, // 103: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	101, // 104: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	101, // 105: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	101, // 106: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	58,  // 107: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	58,  // 108: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	101, // 109: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 110: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	101, // 111: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	101, // 112: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	101, // 113: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	101, // 114: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	63,  // 115: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	62,  // 116: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	101, // 117: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	101, // 118: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	101, // 119: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	101, // 120: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	101, // 121: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	101, // 122: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 123: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	101, // 124: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	67,  // 125: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	101, // 126: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	101, // 127: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	69,  // 128: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	101, // 129: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	101, // 130: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	101, // 131: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	101, // 132: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	101, // 133: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	76,  // 134: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	75,  // 135: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	70,  // 136: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	101, // 137: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	101, // 138: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	76,  // 139: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	70,  // 140: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	73,  // 141: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
+	73,  // 142: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
+	101, // 143: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
+	101, // 144: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	101, // 145: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	101, // 146: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	101, // 147: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	80,  // 148: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	101, // 149: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	79,  // 150: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	78,  // 151: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	101, // 152: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	101, // 153: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	81,  // 154: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	101, // 155: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	85,  // 156: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	101, // 157: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	84,  // 158: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	2,   // 159: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 160: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	101, // 161: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	62,  // 162: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	89,  // 163: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	90,  // 164: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	101, // 165: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	93,  // 166: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	101, // 167: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	101, // 168: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	101, // 169: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	101, // 170: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	101, // 171: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	101, // 172: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	98,  // 173: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	54,  // 174: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	101, // 175: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	101, // 176: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	177, // [177:177] is the sub-list for method output_type
+	177, // [177:177] is the sub-list for method input_type
+	177, // [177:177] is the sub-list for extension type_name
+	177, // [177:177] is the sub-list for extension extendee
+	0,   // [0:177] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -10346,6 +10541,7 @@ func file_jaco_v1_log_proto_init() {
 		(*Entry_RetireEvidence)(nil),
 		(*Entry_ReportBackupList)(nil),
 		(*Entry_ReportBackupChoice)(nil),
+		(*Entry_RecordServing)(nil),
 		(*Entry_ObjectDigests)(nil),
 		(*Entry_CertificateDigests)(nil),
 	}
@@ -10355,7 +10551,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   96,
+			NumMessages:   98,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler/receipt"
 )
 
@@ -14,7 +15,7 @@ func (w *world) checkReceipts() {
 	defer w.mu.Unlock()
 	snapshot, view := w.cluster.state.Read(), w.cluster.views[len(w.cluster.views)-1]
 	for name := range view.Deployments {
-		draft, err := receipt.Draft(snapshot, view, name, time.Now())
+		draft, err := receipt.Draft(status.Input{Snapshot: snapshot, View: view, Now: time.Now()}, name)
 		if err != nil {
 			continue // the deployment is not healthy
 		}

@@ -67,7 +67,8 @@ func (s *fakeState) read(read func()) {
 
 func (s *fakeState) deps(socket string) Deps {
 	return Deps{
-		Node: "n1", Version: "devel", Socket: socket, Dial: Dial, Current: s.current, Logger: slog.New(slog.DiscardHandler),
+		Claim: func() uint64 { return 1 },
+		Node:  "n1", Version: "devel", Socket: socket, Dial: Dial, Current: s.current, Logger: slog.New(slog.DiscardHandler),
 		Changed: func() (<-chan struct{}, <-chan struct{}) {
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -65,6 +65,8 @@ type Deps struct {
 	Changed func() (state, view <-chan struct{})
 	// Index returns the state's applied index.
 	Index func() uint64
+	// Claim returns the number of the newest claim in the view.
+	Claim func() uint64
 	// Build computes the edge state. The parameter overlay holds this node's replica reports that
 	// are not in the cluster state yet. The parameter before is the previous edge state. Build
 	// returns false if the edge state cannot be determined yet.
@@ -201,7 +203,7 @@ func (f *Feed) followState(ctx context.Context) error {
 // build computes the edge state once and offers it to the tracker. It reports whether the tracker
 // withheld the state because the edge has a newer one.
 func (f *Feed) build() (held bool) {
-	index := f.deps.Index() // read first, so that the result is at least this new
+	index, claim := f.deps.Index(), f.deps.Claim() // read first, so that the result is at least this new
 	var before *edgestate.State
 	f.read(func(t *edgestate.Tracker) { before = t.Previous() })
 	next, known := f.deps.Build(f.overlay.reports(), before)
@@ -211,7 +213,7 @@ func (f *Feed) build() (held bool) {
 	var heldBefore, heldAfter uint64
 	f.update(func(t *edgestate.Tracker, now time.Time) {
 		heldBefore = t.AwaitedIndex()
-		held = t.SetDesired(&next, index, now)
+		held = t.SetDesired(&next, index, claim, now)
 		heldAfter = t.AwaitedIndex()
 	})
 	switch {

@@ -131,14 +131,29 @@ func (f *Feed) record(ctx context.Context, of *edgestate.Report, fresh []edgesta
 	return nil
 }
 
+// stepsOfRouteChange is how many steps of the traffic index are reported at once after a change of the edge's state, because
+// "jaco status --wait" waits for them. The edge learns of a local replica before the log does, which takes a second step.
+const stepsOfRouteChange = 2
+
 // confirmTraffic triggers a heartbeat when the edge has applied a traffic change that the leader
 // may be waiting for (edgestate.TrafficStatus.ShowsProgress).
 func (f *Feed) confirmTraffic(ctx context.Context) error {
 	previous := new(edgestate.TrafficStatus)
+	var lastState *edgestate.State
+	awaitedSteps := 0
 	for {
 		var now *edgestate.TrafficStatus
-		changed := f.read(func(t *edgestate.Tracker) { now = t.Traffic() })
-		if now.ShowsProgress(previous, f.deps.LastRelease()) {
+		var state *edgestate.State
+		changed := f.read(func(t *edgestate.Tracker) { now, state = t.Traffic(), t.Desired() })
+		hasRoutes := state != nil && len(state.Routes) > 0
+		if state != lastState && hasRoutes {
+			lastState, awaitedSteps = state, stepsOfRouteChange
+		}
+		isAwaited := hasRoutes && (now.Claim > previous.Claim || now.Index > previous.Index && awaitedSteps > 0)
+		if isAwaited {
+			awaitedSteps--
+		}
+		if isAwaited || now.ShowsProgress(previous, f.deps.LastRelease()) {
 			f.deps.Beat()
 		}
 		previous = now

@@ -40,8 +40,9 @@ var (
 	descPending       = describe("verification_pending", "The number of deployments, plus cluster.yaml, with a change that awaits approval.")
 	descRefused       = describe("verification_refused", "The number of recorded branch heads that failed verification.")
 	descHeadRefused   = describe("verification_head_refused", "1 while the current head of the branch is refused.")
-	descSynced        = describe("deployment_synced", "1 if the deployment runs its accepted revision.", "deployment")
+	descSynced        = describe("deployment_synced", "1 if the deployment runs its accepted revision, and no later commit awaits approval or is invalid.", "deployment")
 	descHealthy       = describe("deployment_healthy", "1 if the deployment is Healthy.", "deployment")
+	descSuspended     = describe("deployment_suspended", "1 if no replica of the deployment is meant to run.", "deployment")
 	descRollout       = describe("rollout_state", "1 for the current state of the service's rollout.", "deployment", "service", "state")
 	descDesired       = describe("replicas_desired", "The desired number of replicas.", "deployment", "service")
 	descFirewall      = describe("firewall_ready", "1 if this node's firewall rules were read back and are correct.")
@@ -124,6 +125,7 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 		}
 		gauge(descSynced, boolValue(d.Sync == status.AxisSynced), d.Name)
 		gauge(descHealthy, boolValue(d.Health == status.HealthHealthy), d.Name)
+		gauge(descSuspended, boolValue(d.Health == status.HealthSuspended), d.Name)
 		for j := range d.Services {
 			service := &d.Services[j]
 			gauge(descDesired, float64(service.Desired), d.Name, service.Name)

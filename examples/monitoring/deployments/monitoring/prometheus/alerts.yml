@@ -69,7 +69,7 @@ groups:
   - name: deployments
     rules:
       - alert: JacoDeploymentUnhealthy
-        expr: min by (deployment) (jaco_deployment_healthy{job="jaco"}) == 0
+        expr: min by (deployment) (jaco_deployment_healthy{job="jaco"} unless jaco_deployment_suspended == 1) == 0
         for: 10m
         labels: {severity: critical}
         annotations:

@@ -1,0 +1,148 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+)
+
+// Outcome is the result of a deployment's accepted revision. A later commit that awaits approval or is invalid does
+// not affect it. It is independent of the health: a deployed revision can be Degraded.
+type Outcome struct {
+	State OutcomeState `json:"state"`
+	// Code and Reason explain the state and the health.
+	Code   Code   `json:"code,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	// LaggingNodes lists the live ingress nodes that are not known to have the deployment's current routes and replicas.
+	LaggingNodes []string `json:"lagging_nodes,omitempty"`
+}
+
+// OutcomeState says how far a revision has come.
+type OutcomeState string
+
+// The values of OutcomeState.
+const (
+	OutcomeNone       OutcomeState = "none" // no valid revision was accepted
+	OutcomeRollingOut OutcomeState = "rolling-out"
+	OutcomeWaiting    OutcomeState = "waiting" // the wait ends without a change of the deployment
+	OutcomeHeld       OutcomeState = "held"    // a person must decide about the data
+	OutcomePaused     OutcomeState = "paused"
+	OutcomeFailed     OutcomeState = "failed"    // rolled back after a failure
+	OutcomeWithdrawn  OutcomeState = "withdrawn" // rolled back on request
+	OutcomeDeployed   OutcomeState = "deployed"  // every live ingress node has the revision
+	OutcomeRemoving   OutcomeState = "removing"
+)
+
+// IsStuck reports whether the revision does not roll out until a person acts, although no person has withdrawn it.
+func (o *Outcome) IsStuck() bool {
+	return o.State == OutcomeHeld || o.State == OutcomePaused || o.State == OutcomeFailed
+}
+
+// IsRolledBack reports whether the revision has started, and an earlier revision runs again.
+func (o *Outcome) IsRolledBack() bool { return o.State == OutcomeFailed || o.State == OutcomeWithdrawn }
+
+// IsUnsuccessful reports whether the revision has failed or was withdrawn. A revision that is only held has not failed.
+func (o *Outcome) IsUnsuccessful() bool { return o.IsRolledBack() || o.State == OutcomePaused }
+
+// outcomeFacts holds the inputs of setOutcome that are not fields of a Deployment.
+type outcomeFacts struct {
+	state     verified.RevisionState
+	isValid   bool // the accepted revision compiles
+	isRemoved bool // the deployment runs only until another deployment takes its data
+	// verifier names the answering node while it is verifying a newer commit, and is otherwise "".
+	verifier string
+}
+
+// addOutcomes sets the outcome of each deployment. It must run after addProblems, and before addChangeReasons.
+func addOutcomes(in Input, status *Status) {
+	for i := range status.Deployments {
+		d := &status.Deployments[i]
+		var facts outcomeFacts
+		if status.Sync.Verifying {
+			facts.verifier = in.Soft.Node
+		}
+		if d.Target != "" {
+			a := in.View.Deployments[d.Name]
+			facts.isValid, facts.isRemoved = a.Desired != nil, a.Removed
+			if recorded, _ := in.Snapshot.DeploymentStatus(d.Name); !in.View.RetriesPull(recorded) {
+				facts.state = a.State(recorded)
+			}
+		}
+		d.setOutcome(facts)
+	}
+}
+
+// setOutcome is the only function that decides how a release has ended.
+func (d *Deployment) setOutcome(facts outcomeFacts) {
+	o := &d.Outcome
+	o.Code, o.Reason = d.Code, d.Reason
+	isConverged := d.Revision == d.Target
+	switch {
+	case facts.verifier != "":
+		o.State, o.Code, o.Reason = OutcomeRollingOut, CodeNodeLagging, "node "+facts.verifier+" is verifying the newest change"
+	case facts.isRemoved, d.Target == "" && d.Sync == AxisOutOfSync:
+		o.State = OutcomeRemoving
+	case !facts.isValid:
+		o.State = OutcomeNone
+	case facts.state == verified.Withdrawn:
+		o.State = OutcomeWithdrawn
+	case facts.state == verified.Failed:
+		o.State = OutcomeFailed
+	case facts.state == verified.Held:
+		o.State = OutcomeHeld
+	case pausedRollout(d) != nil:
+		o.State = OutcomePaused
+	case !isConverged && d.Blocker() != nil:
+		o.State = OutcomeHeld
+	case d.Code == CodeOldVersion, !isConverged && (d.Code == CodeDataHeld || d.Code == CodeAwaitingBackup):
+		o.State = OutcomeWaiting
+	case !isConverged:
+		o.State = OutcomeRollingOut
+	case len(o.LaggingNodes) > 0:
+		o.State = OutcomeRollingOut
+		if d.IsHealthy() {
+			o.Code, o.Reason = CodeNodeLagging, "waiting for the ingress on "+cluster.ListNames(o.LaggingNodes)
+		}
+	default:
+		o.State = OutcomeDeployed
+	}
+}
+
+// AddLegacyOutcomes derives the outcomes that a node of a released version does not send.
+func (s *Status) AddLegacyOutcomes() {
+	for i := range s.Deployments {
+		d := &s.Deployments[i]
+		if d.Outcome.State != "" {
+			continue
+		}
+		neverValid := d.Sync == AxisInvalid && d.Revision == "" && len(d.Services) == 0
+		facts := outcomeFacts{isValid: d.Target != "" && !neverValid}
+		hasFailedReplica := d.FailedReplica != nil && pausedRollout(d) == nil
+		switch {
+		case d.RolledBackOnRequest:
+			facts.state = verified.Withdrawn
+		case d.Code == CodeDataHeld && d.Sync == AxisHeld:
+			facts.state, facts.isRemoved = verified.Held, d.Revision == d.Target
+		case d.Sync == AxisHeld, d.Code == CodeRolledBack, hasFailedReplica:
+			facts.state = verified.Failed
+		}
+		d.setOutcome(facts)
+	}
+}
+
+// heartbeatCodes are the codes of the reasons that can end without an entry in the log.
+var heartbeatCodes = []Code{CodeNodeLagging, CodeIngressNotReady, CodeLoginFailed, CodeUnreported}
+
+// ProvisionalDeployments lists the deployments whose outcome or health can change without an entry in the log. A reader
+// that follows the log must ask for them again.
+func (s *Status) ProvisionalDeployments() (names []string) {
+	for i := range s.Deployments {
+		d := &s.Deployments[i]
+		awaitsOrder := d.Outcome.Code == CodeNoCertificate && d.Health == HealthProgressing
+		if len(d.Outcome.LaggingNodes) > 0 || slices.Contains(heartbeatCodes, d.Outcome.Code) || awaitsOrder {
+			names = append(names, d.Name)
+		}
+	}
+	return names
+}

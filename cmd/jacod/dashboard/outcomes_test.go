@@ -1,0 +1,22 @@
+package dashboard
+
+import (
+	"net/url"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
+)
+
+func TestOutcomes(t *testing.T) {
+	outcomes.Run(t, func(t *testing.T, w *outcomes.World, want outcomes.Want) {
+		page := newFleetPage(w.Status().Deployments, nil, url.Values{})
+		if isHealthy := page.Healthy == 1; isHealthy != (want.Health == status.HealthHealthy) {
+			t.Errorf("the page counts %d healthy deployments", page.Healthy)
+		}
+		needsAttention := want.Notice == "degraded" || want.HasLaterCommit
+		if got := page.Filters[1]; (got.Count == 1) != needsAttention {
+			t.Errorf("filter = %+v", got)
+		}
+	})
+}

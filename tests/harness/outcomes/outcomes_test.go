@@ -1,0 +1,89 @@
+package outcomes
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/scheduler/receipt"
+)
+
+func TestStatus(t *testing.T) {
+	Run(t, func(t *testing.T, w *World, want Want) {
+		for name, st := range map[string]*status.Status{"whole": w.Status(), "part": scheduler.StatusOf(w.Input(), []string{Deployment})} {
+			d := &st.Deployments[0]
+			if d.Outcome.State != want.Outcome || d.Health != want.Health {
+				t.Errorf("%s status: %s and %s (%s), want %s and %s", name, d.Outcome.State, d.Health, d.Reason, want.Outcome, want.Health)
+			}
+			if strings.Contains(d.Outcome.Reason, "approval") || strings.Contains(d.Outcome.Reason, "typo") {
+				t.Errorf("%s status: the outcome has the reason of a later commit: %s", name, d.Outcome.Reason)
+			}
+			problems := len(d.Explain())
+			if want.HasLaterCommit {
+				problems--
+			}
+			if d.IsFailing() && problems != 1 {
+				t.Errorf("%s status: %d problems explain the fault: %+v", name, problems, d.Explain())
+			}
+		}
+	})
+}
+
+// A node of a released version sends no outcome.
+func TestLegacyOutcome(t *testing.T) {
+	Run(t, func(t *testing.T, w *World, want Want) {
+		st := w.Status()
+		d := &st.Deployments[0]
+		switch {
+		case len(d.Outcome.LaggingNodes) > 0: // such a node does not compare the ingress nodes
+			want.Outcome = status.OutcomeDeployed
+		case want.Outcome == status.OutcomeHeld && want.HasLaterCommit: // its status does not show that hold
+			want.Outcome = status.OutcomeRollingOut
+		}
+		d.Outcome = status.Outcome{}
+		if st.AddLegacyOutcomes(); d.Outcome.State != want.Outcome {
+			t.Errorf("the outcome is %s, want %s", d.Outcome.State, want.Outcome)
+		}
+	})
+}
+
+func TestReceipt(t *testing.T) {
+	Run(t, func(t *testing.T, w *World, want Want) {
+		if _, err := receipt.Draft(w.Input(), Deployment); (err == nil) != want.Receipt {
+			t.Errorf("error = %v, want a receipt: %t", err, want.Receipt)
+		}
+	})
+}
+
+func TestRouteWithoutCertificateIsNotReady(t *testing.T) {
+	w := newWorld(t)
+	awaitCertificate(0)(w)
+	if r := w.Status().Routes[0]; r.Ready || r.Code != status.CodeNoCertificate {
+		t.Errorf("route = %+v", r)
+	}
+}
+
+func TestAbsentIngressIsNamed(t *testing.T) {
+	w := newWorld(t)
+	stopNode(w)
+	want := []status.Warning{{Code: status.CodeNodeDown, Message: status.AbsentIngressWarning("n2")}}
+	if got := w.Status().Deployments[0].Warnings; !slices.Equal(got, want) {
+		t.Errorf("warnings = %v, want %v", got, want)
+	}
+}
+
+// The heartbeats of all nodes are evidence that a recorded fault has ended.
+func TestRecordedFaultEndsOnEvidence(t *testing.T) {
+	w := newWorld(t)
+	recordFault("")(w)
+	loseHeartbeat(w)
+	if d := w.Status().Deployments[0]; d.Health != status.HealthDegraded {
+		t.Errorf("without a heartbeat of n2, the deployment is %s", d.Health)
+	}
+	w.adjust = func(*status.Soft) {}
+	if d := w.Status().Deployments[0]; d.Health != status.HealthHealthy {
+		t.Errorf("with all heartbeats, the deployment is %s: %s", d.Health, d.Reason)
+	}
+}
