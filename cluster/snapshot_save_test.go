@@ -41,9 +41,10 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		backup     Backup
 		result     BackupResult
 		path       HostPath
+		fault      ServingFault
 		writer     = certificateWriter{Node: "node-1", Requests: make([]byte, 32)}
 	)
-	for _, v := range []any{&meta, &sync, &node, &replica, &service, &deployment, &claim, &refusal, &sealed, &token, &place, &piece, &value, &lock, &volume, &inventory, &request, &backup, &result, &path} {
+	for _, v := range []any{&meta, &sync, &node, &replica, &service, &deployment, &claim, &refusal, &sealed, &token, &place, &piece, &value, &lock, &volume, &inventory, &request, &backup, &result, &path, &fault} {
 		fill(v)
 	}
 	tx := r.state.current().begin()
@@ -54,7 +55,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		meshNodes().put(tx, place), meshSlices().put(tx, piece),
 		certificates().put(tx, value), certificateLocks().put(tx, lock), certificateWriters().put(tx, writer),
 		volumes().put(tx, volume), inventories().put(tx, inventory), tagRequests().put(tx, request), backups().put(tx, backup), backupResults().put(tx, result),
-		hostPaths().put(tx, path),
+		hostPaths().put(tx, path), servingFaults().put(tx, fault),
 		knownObjects().put(tx, knownObject{ID: o.ID, Index: 77, Size: 4}), r.objects.Put([]StoredObject{o}),
 	} {
 		if err != nil {
@@ -77,14 +78,14 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		*certificates().get(s.tables, value.Key), *certificateLocks().get(s.tables, lock.Name), *certificateWriters().get(s.tables, writer.Node),
 		readCertificateTotals(s.tables), *volumes().get(s.tables, VolumeKey(volume.Node, volume.DockerName)), *inventories().get(s.tables, inventory.Node),
 		*tagRequests().get(s.tables, string(request.ID[:])), *backups().get(s.tables, backup.Deployment+"/"+backup.Volume), *backupResults().get(s.tables, result.key()), *positions().get(s.tables, single), *auditEntries().get(s.tables, numberKey(1)),
-		*hostPaths().get(s.tables, path.Key()),
+		*hostPaths().get(s.tables, path.Key()), *servingFaults().get(s.tables, serviceKey(fault.Deployment, fault.Service)),
 	}
 	before := r.state.Read()
 	want := []any{
 		meta, sync, node, replica, service, deployment, claim, refusal, sealed, token, knownObject{ID: o.ID, Index: 77, Size: 4},
 		place, piece,
 		value, lock, writer, certificateTotals{Values: 1, Bytes: int64(len(value.Ciphertext))}, volume, inventory,
-		request, backup, result, readPosition(before.tables), *auditEntries().get(before.tables, numberKey(1)), path,
+		request, backup, result, readPosition(before.tables), *auditEntries().get(before.tables, numberKey(1)), path, fault,
 	}
 	if diff := cmp.Diff(want, got, addresses); diff != "" {
 		t.Errorf("a field was lost (-want +got):\n%s", diff)

@@ -53,6 +53,7 @@ func setHealth(in Input, status *Status, faults routeFaults) {
 		d.addRequests(requests[d.Name])
 		if d.Health == HealthHealthy {
 			d.addCause(CodeNoEndpoint, scaledToZero[d.Name])
+			d.addCause(CodeNoCertificate, faults.uncertainCertificates[d.Name])
 		}
 		d.Outcome.LaggingNodes = faults.lagging[d.Name]
 	}

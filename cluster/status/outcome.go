@@ -93,6 +93,9 @@ func (d *Deployment) setOutcome(facts outcomeFacts) {
 		o.State = OutcomeHeld
 	case pausedRollout(d) != nil:
 		o.State = OutcomePaused
+		if s := pausedRollout(d); o.Code != CodeRolloutPaused { // the reason is about another service
+			o.Code, o.Reason = CodeRolloutPaused, joinLines(s.Name+": rollout paused: "+s.Reason, o.Reason)
+		}
 	case !isConverged && d.Blocker() != nil:
 		o.State = OutcomeHeld
 	case d.Code == CodeOldVersion, !isConverged && (d.Code == CodeDataHeld || d.Code == CodeAwaitingBackup):

@@ -18,6 +18,8 @@ func (f routeFaults) addMissingCertificates(in Input, routes []Route, certificat
 	for i := range certificates {
 		byDomain[certificates[i].Domain] = &certificates[i]
 	}
+	settings := in.View.Cluster.Ingress
+	hasProxy := settings != nil && len(settings.TrustedProxies) > 0
 	for i := range routes {
 		r := &routes[i]
 		c := byDomain[r.Domain]
@@ -29,10 +31,13 @@ func (f routeFaults) addMissingCertificates(in Input, routes []Route, certificat
 		reason := cluster.WithReason("the domain has no valid certificate", c.Reason)
 		recorded, _ := in.Snapshot.DeploymentStatus(r.Deployment)
 		isRecent := recorded.ConvergedAt.IsZero() || in.Now.Sub(recorded.ConvergedAt) < firstOrderTimeout
-		if c.State == CertificatePending && c.Reason == "" && isRecent {
+		switch {
+		case hasProxy:
+			f.uncertainCertificates[r.Deployment] = r.describe("clients are served only if a trusted proxy terminates TLS, because " + reason)
+		case c.State == CertificatePending && c.Reason == "" && isRecent:
 			reason = "its certificate is being ordered"
 			f.awaitedCertificates[r.Deployment] = r.describe(reason)
-		} else {
+		default:
 			f.add(r.Deployment, CodeNoCertificate, r.describe(reason))
 		}
 		r.Ready = false

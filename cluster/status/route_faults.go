@@ -14,12 +14,19 @@ type routeFaults struct {
 	failed map[string]Warning // the first fault that was found
 	// awaitedCertificates describes a route whose first certificate is being ordered.
 	awaitedCertificates map[string]string
-	lagging             map[string][]string // see Outcome.LaggingNodes
+	// uncertainCertificates describes a route without a certificate, which its clients may not need.
+	uncertainCertificates map[string]string
+	lagging               map[string][]string // see Outcome.LaggingNodes
 }
 
 // findRouteFaults marks the routes that clients cannot use as not ready. The status needs its nodes and routes.
 func findRouteFaults(in Input, status *Status, certificates []Certificate) routeFaults {
-	f := routeFaults{failed: map[string]Warning{}, awaitedCertificates: map[string]string{}, lagging: map[string][]string{}}
+	f := routeFaults{
+		failed:                map[string]Warning{},
+		awaitedCertificates:   map[string]string{},
+		uncertainCertificates: map[string]string{},
+		lagging:               map[string][]string{},
+	}
 	if in.View == nil {
 		return f
 	}

@@ -195,7 +195,7 @@ type Deployment struct {
 	Health   HealthAxis `json:"health"`
 	Reason   string     `json:"reason"`
 	Code     Code       `json:"code,omitempty"`
-	Outcome  Outcome    `json:"outcome"`
+	Outcome  Outcome    `json:"outcome,omitzero"`
 	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
 	// warnings about those files.

@@ -70,7 +70,7 @@ func TestRollbackChoosesARelease(t *testing.T) {
 func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:1', user: bad", "image: 'web:2', user: bad", "image: 'web:2', user: bad, init: true")
 	d := &r.status.Deployments[0]
-	d.Revision, d.Target, d.Withdrawn, d.RolledBackOnRequest = commits[0], commits[1], commits[1], true
+	d.Revision, d.Target, d.Withdrawn, d.Outcome.State = commits[0], commits[1], commits[1], status.OutcomeWithdrawn
 	for commit, want := range map[string][]string{commits[2]: {"stays rolled back", "!brings back"}, commits[3]: {"!stays rolled back", "brings back web user"}} {
 		g := rig.Must[reviewGroup](t)(r.change(t.Context(), &status.Pending{Deployment: "blog", Base: commits[1], Revision: commit}))
 		wantParts(t, strings.Join(append(g.sections[1].notes, g.sections[1].Dangers...), "\n"), want...)
@@ -93,7 +93,7 @@ func TestReviewDuringAHold(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'", "image: 'web:3'", "image: 'web:3'", "image: 'web:4'")
 	d := &r.status.Deployments[0]
 	d.Revision, d.Withdrawn, d.Target = commits[0], commits[1], commits[2]
-	d.RolledBackOnRequest, d.RollbackHold, d.AwaitsPerson = true, true, true
+	d.Outcome.State, d.RollbackHold, d.AwaitsPerson = status.OutcomeWithdrawn, true, true
 	for commit, want := range map[string]string{commits[3]: "stays rolled back", commits[4]: "ends the requested rollback if a person signs it"} {
 		g := rig.Must[reviewGroup](t)(r.change(t.Context(), &status.Pending{Deployment: "blog", Base: commits[2], Revision: commit}))
 		wantParts(t, strings.Join(g.sections[1].notes, "\n"), want)
@@ -112,6 +112,7 @@ func TestReviewWarnsOfRollbackInAnotherEnvironment(t *testing.T) {
 		{Name: "blog--staging", Folder: "blog", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
 		{Name: "shop--staging", Folder: "shop", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
 	}}
+	st.AddLegacyOutcomes()
 	want := []string{"shop@staging has rolled this commit back; see `jaco status shop@staging`"}
 	if got := rollbacksElsewhere(st, &status.Pending{Deployment: "shop", Revision: "bad"}); !slices.Equal(got, want) {
 		t.Errorf("the warnings are %q, want %q", got, want)

@@ -1,7 +1,7 @@
 // Package chaos breaks the machines of a three-node cluster, singly and in overlapping pairs, in an
 // order that a seed determines. The cluster runs a stateless web service that signed commits keep
 // updating, and a store with one replica and a volume. Package observer checks that acknowledged
-// writes survive, that the store has one writer, that Healthy means served, and that the cluster
+// writes survive, that the store has one writer, that every surface agrees with the clients, and that the cluster
 // recovers after each round of faults, with no help except a command that status prints.
 //
 // These environment variables control a run:
@@ -25,6 +25,7 @@
 //	read-only-disk     a data disk is read-only until the node reboots
 //	hung-dockerd       a dockerd is suspended
 //	paused-jacod       jacod is suspended on the store's node
+//	failing-requests   the store fails every write but stays healthy, and the leader's jacod is killed
 //	blocked-udp        UDP is dropped between one node and the others
 //	one-way-partition  packets from one node to another are dropped
 //	partition          one node cannot reach the others

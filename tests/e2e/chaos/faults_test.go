@@ -39,6 +39,7 @@ var faults = []*fault{
 	{name: "read-only-disk", target: restartableNode, inject: failDisk, expect: expectCause("read-only file system"), needsLoop: true},
 	{name: "hung-dockerd", target: anyNode, inject: pauseEngine, expect: expectCause("Docker Engine")},
 	{name: "paused-jacod", target: storeNode, inject: pauseDaemon, expect: expectStoreKeepsTraffic},
+	{name: "failing-requests", target: storeNode, inject: failRequests, expect: expectFailureOutlastsLeader},
 	{name: "blocked-udp", target: anyNode, inject: blockUDP, network: true, canBeSecond: true},
 	{name: "one-way-partition", target: anyNode, inject: blockOneWay, network: true, canBeSecond: true},
 	{name: "partition", target: anyNode, inject: partition, network: true, canBeSecond: true},

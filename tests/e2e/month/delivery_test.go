@@ -111,21 +111,10 @@ func (s *site) deploy(message string) {
 	s.waitForRollout()
 }
 
-// waitForRollout waits as a pipeline does. Each node must then serve the committed release as soon as it has verified it.
+// waitForRollout waits as a pipeline does. Each node must then serve the committed release.
 func (s *site) waitForRollout() {
 	s.m.t.Helper()
 	s.m.alice.Run("jaco status " + s.qualifiedName() + " --wait")
-	s.m.waitUntilVerified()
 	s.expected = s.committed
 	s.checkServed()
-}
-
-// waitUntilVerified waits until every running node has verified the newest claim of alice's node. A node serves a new
-// route only after verifying it, and "jaco status --wait" skips the nodes that run no replica.
-func (m *month) waitUntilVerified() {
-	m.t.Helper()
-	claim := m.Member(0).Status().Sync.Claim
-	m.Eventually(waitTimeout, fmt.Sprint("claim ", claim), func(st *status.Status) (bool, string) {
-		return st.Sync.Claim >= claim, stage.Summary(st)
-	})
 }

@@ -43,6 +43,8 @@ var steps = []step{
 	{"rollback-old-change", mergeOldChangeDuringRollback, after{"staging"}},
 	{"failing-orders", failOrders, after{"staging"}},
 	{"canary", catchWithCanary, after{"staging"}},
+	{"no-certificate", addDomainWithoutDNS, after{"staging"}},
+	{"stalled-node", addDomainWhileNodeStalls, after{"third-node", "staging"}},
 	{"host-name", keepHostName, after{"import"}},
 	{"rename-host", renameHost, after{"import"}},
 	{"no-leader", crashWithoutLeader, after{"third-node"}},

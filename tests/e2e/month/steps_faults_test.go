@@ -30,8 +30,6 @@ func crashWithoutLeader(m *month) {
 	checkOrders(m)
 	m.Start()
 	m.Settle(waitTimeout)
-	// The new leader replaces the crashed replica. A restarted node routes to the replacement only after its first heartbeat.
-	m.shop.waitUntilServed()
 }
 
 // hangWithoutData checks that JACO replaces a hung replica of the blog.

@@ -140,7 +140,6 @@ func promoteBuild(m *month) {
 	build := m.buildImage()
 	m.runBot(fmt.Sprintf("--set shop@staging/WEB_TAG=%s --order %d --print-revision >~/revision", build, m.builds))
 	m.ci.Run("jaco status shop@staging --wait --revision $(cat ~/revision)")
-	m.waitUntilVerified()
 	m.staging.committed.build = build
 	m.staging.expected = m.staging.committed
 	m.staging.checkServed()

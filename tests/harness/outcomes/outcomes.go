@@ -3,6 +3,7 @@
 package outcomes
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -78,6 +80,7 @@ var table = []struct {
 	{"the mesh is broken", breakMesh, deployed, degraded, Waits, Fails, false, "failure", "degraded"},
 	{"the certificate is being ordered", awaitCertificate(0), deployed, progressing, Waits, Fails, false, "", ""},
 	{"the certificate does not arrive", awaitCertificate(time.Hour), deployed, degraded, Succeeds, Fails, false, "failure", "degraded"},
+	{"a proxy may terminate TLS", addProxy, deployed, healthy, Succeeds, Succeeds, true, "success", "converged"},
 	{"failed", func(w *World) { w.push("web:1", "web:crash") }, status.OutcomeFailed, degraded, Fails, Fails, false, "failure", "degraded"},
 	{"paused", pause, status.OutcomePaused, degraded, Fails, Fails, false, "failure", "degraded"},
 	{"held for data", func(w *World) { w.push("data:", "files:") }, status.OutcomeHeld, degraded, Fails, Fails, false, "failure", "degraded"},
@@ -143,6 +146,11 @@ func awaitCertificate(elapsed time.Duration) func(*World) {
 		w.push(`tls: "off"`, "tls: auto")
 		w.now = w.now.Add(elapsed)
 	}
+}
+
+func addProxy(w *World) {
+	awaitCertificate(time.Hour)(w)
+	w.view.Cluster.Ingress = &desired.Ingress{TrustedProxies: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
 }
 
 // laterCommits lists what can follow the accepted revision, with the result of --wait for the branch head.

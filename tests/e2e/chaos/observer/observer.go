@@ -55,6 +55,7 @@ type Observer struct {
 	statuses   map[string]*Status // the latest status by node; nil after an error
 	traffic    map[route]*traffic
 	health     healthCheck
+	checked    map[string]int // see SurfaceChecks
 	writes     ledger
 	writers    writerCheck
 }
@@ -65,7 +66,7 @@ func New(client *http.Client, timeline io.Writer, nodes []Machine) *Observer {
 	return &Observer{
 		client: client, nodes: nodes, timeline: timeline, logged: map[string]string{}, moved: map[string]netip.Addr{},
 		statuses: map[string]*Status{}, traffic: map[route]*traffic{},
-		health: healthCheck{}, writes: ledger{}, writers: writerCheck{},
+		health: healthCheck{}, checked: map[string]int{}, writes: ledger{}, writers: writerCheck{},
 	}
 }
 
@@ -89,7 +90,7 @@ func (o *Observer) Watch(ctx context.Context) (stop func()) {
 	for _, m := range o.nodes {
 		polls = append(polls,
 			poll{m, requestInterval, o.requestWeb}, poll{m, requestInterval, o.writeRecord},
-			poll{m, statusInterval, o.pollStatus}, poll{m, engineInterval, o.pollEngine})
+			poll{m, statusInterval, o.pollStatus}, poll{m, engineInterval, o.pollEngine}, poll{m, surfaceInterval, o.pollSurfaces})
 	}
 	return startPolls(ctx, polls)
 }

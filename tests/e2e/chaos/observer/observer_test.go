@@ -61,6 +61,36 @@ func TestHealthyMeansServed(t *testing.T) {
 	}
 }
 
+func TestSurfacesAgreeWithClients(t *testing.T) {
+	for _, test := range []struct {
+		name, health, code, state string
+		servedOfThree             int
+		period                    time.Duration
+		commands, violations      int
+	}{
+		{"all fail", "Healthy", "", "Ready", 0, AgreementPeriod, 2, 1},
+		{"most fail", "Healthy", "", "Ready", 1, AgreementPeriod, 1, 1},
+		{"some fail", "Healthy", "", "Ready", 2, AgreementPeriod, 0, 0},
+		{"a short failure", "Healthy", "", "Ready", 0, 2 * time.Minute, 0, 0},
+		{"the ingress is Down", "Healthy", "", "Down", 0, AgreementPeriod, 0, 0},
+		{"a true alarm", "Degraded", "failing-requests", "Ready", 0, AgreementPeriod, 2, 0},
+		{"a false alarm", "Degraded", "failing-requests", "Ready", 3, AgreementPeriod, 0, 1},
+		{"a recent recovery", "Degraded", "failing-requests", "Ready", 3, 2 * time.Minute, 0, 0},
+	} {
+		counters, now := &traffic{}, time.Time{}
+		for i := range int(test.period / time.Second) {
+			now = now.Add(time.Second)
+			counters.recent.add(result{now, i%3 < test.servedOfThree})
+		}
+		d := Deployment{Name: Store, Health: test.health}
+		d.Outcome.Code = test.code
+		commands, violations := judge(&Status{Nodes: []Node{{Name: "n2", State: test.state}}}, d, map[route]*traffic{{"n2", Store}: counters}, now)
+		if len(commands) != test.commands || len(violations) != test.violations {
+			t.Errorf("%s: commands %q, violations %q", test.name, commands, violations)
+		}
+	}
+}
+
 func TestLedger(t *testing.T) {
 	l := ledger{}
 	if v := slices.Concat(l.add(0, "a"), l.add(2, "c"), l.add(3, "d")); len(v) != 0 {

@@ -23,7 +23,10 @@ type Status struct {
 type Node struct{ Name, Address, State, Reason, Accepted string }
 
 // Deployment is a deployment in a Status.
-type Deployment struct{ Name, Sync, Health, Reason string }
+type Deployment struct {
+	Name, Sync, Health, Reason string
+	Outcome                    struct{ Code string }
+}
 
 // Alive reports whether the cluster receives the node's heartbeats.
 func (n Node) Alive() bool { return n.State == "Ready" || n.State == "NotReady" }
@@ -36,6 +39,16 @@ func (s *Status) Node(name string) Node {
 		}
 	}
 	return Node{}
+}
+
+// Deployment returns the named deployment, or the zero value if the status does not list it.
+func (s *Status) Deployment(name string) Deployment {
+	for _, d := range s.Deployments {
+		if d.Name == name {
+			return d
+		}
+	}
+	return Deployment{}
 }
 
 func (s *Status) String() string {

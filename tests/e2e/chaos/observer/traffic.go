@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -23,6 +24,7 @@ type traffic struct {
 	// streak holds the start times of the requests that were served since the last failure.
 	streak    []time.Time
 	lastError error
+	recent    history
 }
 
 // send sends one request through a machine's ingress. It returns the rest of the response after
@@ -89,6 +91,13 @@ func (o *Observer) write(ctx context.Context, m Machine) error {
 	return nil
 }
 
+// SetStoreFailing makes the store fail all writes, or accept them again.
+func (o *Observer) SetStoreFailing(ctx context.Context, through string, fails bool) error {
+	m := o.nodes[slices.IndexFunc(o.nodes, func(m Machine) bool { return m.Name == through })]
+	_, err := o.send(ctx, m, Store, http.MethodPut, fmt.Sprint("/failing/", fails), "", "set")
+	return err
+}
+
 func (o *Observer) recordResult(r route, start time.Time, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -97,6 +106,7 @@ func (o *Observer) recordResult(r route, start time.Time, err error) {
 		t = &traffic{}
 		o.traffic[r] = t
 	}
+	t.recent.add(result{time.Now(), err == nil})
 	if err != nil {
 		t.failed++
 		t.streak, t.lastError = nil, err

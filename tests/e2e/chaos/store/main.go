@@ -1,8 +1,9 @@
 // Command store is the stateful workload of the chaos suite. It keeps a list of records in
 // /data/records, one per line, and serves it on port 8080:
 //
-//	POST /records  appends the body, syncs the file, and responds with "stored POSITION"
-//	GET  /records  responds with the line "records", followed by all records
+//	POST /records       appends the body, syncs the file, and responds with "stored POSITION"
+//	PUT  /failing/true  makes all writes fail, until the next PUT
+//	GET  /records       responds with the line "records", followed by all records
 //
 // Positions start at 0. The process counts them in memory, so two processes return the same position
 // for different records, even if they share the file.
@@ -19,6 +20,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -45,6 +47,10 @@ func run() error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /records", s.appendRecord)
 	mux.HandleFunc("GET /records", s.listRecords)
+	mux.HandleFunc("PUT /failing/{value}", func(w http.ResponseWriter, r *http.Request) {
+		s.failing.Store(r.PathValue("value") == "true")
+		fmt.Fprintln(w, "set")
+	})
 	server := &http.Server{Addr: ":8080", Handler: mux, ReadHeaderTimeout: time.Minute}
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
@@ -58,6 +64,8 @@ func run() error {
 
 // store is the open file of records.
 type store struct {
+	failing atomic.Bool
+
 	mu    sync.Mutex // guards the fields below
 	file  *os.File
 	count int   // number of complete records
@@ -83,6 +91,10 @@ func open() (*store, error) {
 }
 
 func (s *store) appendRecord(w http.ResponseWriter, r *http.Request) {
+	if s.failing.Load() {
+		http.Error(w, "the store is failing", http.StatusInternalServerError)
+		return
+	}
 	record, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRecordSize))
 	if err != nil || bytes.ContainsRune(record, '\n') {
 		http.Error(w, "the record must be one short line", http.StatusBadRequest)
