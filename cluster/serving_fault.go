@@ -34,14 +34,7 @@ func servingFaults() table[ServingFault] {
 }
 
 // ServingFaults lists the faults that have not ended.
-func (s *Snapshot) ServingFaults() []ServingFault {
-	return servingFaults().list(s.tables, allRecords())
-}
-
-// ServingFaultsOf lists the faults of a deployment that have not ended.
-func (s *Snapshot) ServingFaultsOf(deployment string) []ServingFault {
-	return servingFaults().list(s.tables, keyPrefix(serviceKey(deployment, "")))
-}
+func ServingFaults(s *Snapshot) []ServingFault { return servingFaults().list(s.tables, allRecords()) }
 
 // KindRecordServing is the kind of RecordServing.
 const KindRecordServing CommandKind = "serving-changed"

@@ -23,10 +23,6 @@ const degradedDelay = 3 * time.Second
 // record of a new route may not point to the cluster yet.
 const certificateDelay = 5 * time.Minute
 
-// diskRecoveryDelay is how long a disk must have space before that is reported. A jacod that has just started has not
-// measured Docker's disk yet.
-const diskRecoveryDelay = time.Minute
-
 // fact is a statement about the current cluster state that can be sent to a receiver.
 type fact struct {
 	// subject identifies the object that the fact describes, and contains no spaces. The field
@@ -99,9 +95,8 @@ func (in *input) pendingID(p status.Pending) string {
 // calls for, sorted by subject.
 func channelFacts(in input) []fact {
 	var facts []fact
-	add := func(subject, value string, n notice) *fact {
+	add := func(subject, value string, n notice) {
 		facts = append(facts, fact{subject: subject, value: value, notice: n})
-		return &facts[len(facts)-1]
 	}
 	if r := headRefusal(in.status); r != nil && in.status.Sync.Accepted != r.Head {
 		bad := badCommit(r)
@@ -129,38 +124,8 @@ func channelFacts(in input) []fact {
 			Text: fmt.Sprintf("cluster.yaml at %s is invalid, so the last valid version stays in effect: %s", short(invalid.Revision), invalid.Reason),
 		})
 	}
-	for _, d := range in.status.Deployments {
-		if invalid := invalidOf(in.view, d.Name); invalid != nil {
-			add("invalid/"+d.Name, "invalid "+invalid.Revision.String(), notice{
-				Kind: desired.NoticeRefused, Deployment: d.Name, Revision: invalid.Revision.String(),
-				Text: fmt.Sprintf("deployment %s at %s is invalid and was not deployed: %s", d.DisplayName(), invalid.Revision.Short(), invalid.Reason),
-			})
-		}
-		if d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect {
-			add("policy/"+d.Name, string(d.Sync)+" "+d.Target, notice{
-				Kind: desired.NoticeAwaiting, Deployment: d.Name, Revision: d.Target, Command: reapprovalCommand(in.status, d.Name),
-				Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.DisplayName(), short(d.Target), d.Sync, d.Reason),
-			})
-		}
-		if d.Outcome.State == status.OutcomeWithdrawn {
-			add("rollback/"+d.Name, "requested "+d.Target, notice{
-				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s was rolled back on request: %s", d.DisplayName(), d.Outcome.Reason),
-			})
-		}
-		switch {
-		case in.status.Sync.Verifying: // the notifier asks again
-		case d.IsFailing():
-			add("deployment/"+d.Name, "degraded "+d.Target, notice{
-				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Outcome.Reason),
-			}).delay = degradedDelay
-		case isServing(&d):
-			add("deployment/"+d.Name, "converged "+d.Target, notice{
-				Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
-				Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.DisplayName(), short(d.Target)),
-			}).healthy = true
-		}
+	for i := range in.status.Deployments {
+		facts = append(facts, deploymentFacts(&in, &in.status.Deployments[i])...)
 	}
 	if f, found := repositoryFact(in.status); found {
 		facts = append(facts, f)
@@ -199,6 +164,46 @@ func channelFacts(in input) []fact {
 	return facts
 }
 
+// deploymentFacts returns the notifications about one deployment.
+func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
+	add := func(subject, value string, n notice) *fact {
+		facts = append(facts, fact{subject: subject, value: value, notice: n})
+		return &facts[len(facts)-1]
+	}
+	if invalid := invalidOf(in.view, d.Name); invalid != nil {
+		add("invalid/"+d.Name, "invalid "+invalid.Revision.String(), notice{
+			Kind: desired.NoticeRefused, Deployment: d.Name, Revision: invalid.Revision.String(),
+			Text: fmt.Sprintf("deployment %s at %s is invalid and was not deployed: %s", d.DisplayName(), invalid.Revision.Short(), invalid.Reason),
+		})
+	}
+	if d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect {
+		add("policy/"+d.Name, string(d.Sync)+" "+d.Target, notice{
+			Kind: desired.NoticeAwaiting, Deployment: d.Name, Revision: d.Target, Command: reapprovalCommand(in.status, d.Name),
+			Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.DisplayName(), short(d.Target), d.Sync, d.Reason),
+		})
+	}
+	if d.Outcome.State == status.OutcomeWithdrawn {
+		add("rollback/"+d.Name, "requested "+d.Target, notice{
+			Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
+			Text: fmt.Sprintf("deployment %s was rolled back on request: %s", d.DisplayName(), d.Outcome.Reason),
+		})
+	}
+	switch {
+	case in.status.Sync.Verifying: // the notifier asks again
+	case d.IsFailing():
+		add("deployment/"+d.Name, "degraded "+d.Target, notice{
+			Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
+			Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Outcome.Reason),
+		}).delay = degradedDelay
+	case isServing(d):
+		add("deployment/"+d.Name, "converged "+d.Target, notice{
+			Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
+			Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.DisplayName(), short(d.Target)),
+		}).healthy = true
+	}
+	return facts
+}
+
 // concernsPreview reports whether a fact is about the state of a preview, which its pipeline reports.
 func (in input) concernsPreview(f fact) bool {
 	return f.notice.Kind != desired.NoticeAwaiting && in.view.IsPreview(f.notice.Deployment)
@@ -213,73 +218,6 @@ func reapprovalCommand(s *status.Status, deployment string) string {
 		}
 	}
 	return ""
-}
-
-// nodeFacts returns the facts about nodes that are down, short of disk space, drained or upgraded.
-func nodeFacts(in *input) []fact {
-	var facts []fact
-	for i := range in.nodes {
-		facts = append(facts, livenessFact(in, &in.nodes[i]), diskFact(&in.nodes[i]))
-	}
-	for i := range in.status.Nodes {
-		if in.scope == nil { // a drain depends on all deployments
-			facts = append(facts, drainFact(&in.status.Nodes[i]))
-		}
-		if f, found := upgradeFact(&in.status.Nodes[i]); found {
-			facts = append(facts, f)
-		}
-	}
-	return facts
-}
-
-// livenessFact returns the notification that a node is down, or that it is back.
-func livenessFact(in *input, n *cluster.Node) fact {
-	f := fact{subject: "node/" + n.Name, notice: notice{Kind: desired.NoticeNodeDown, Node: n.Name}}
-	switch n.State {
-	case cluster.NodeDown:
-		f.value = "down " + n.Since.UTC().Format(time.RFC3339)
-		f.notice.Text = fmt.Sprintf("node %s is down: %s", n.Name, downReason(in.status, n))
-		if in.view != nil && in.view.Cluster.IngressNode(n.Name) {
-			f.notice.Text += "\nIf clients can still reach it, take it out of DNS or the load balancer."
-		}
-	case cluster.NodeReady:
-		f.value, f.healthy, f.recoveryOnly = "ready", true, true
-		f.notice.Text = "node " + n.Name + " is back, and ready"
-	case cluster.NodeNotReady, cluster.NodeSuspect:
-		f.keepLast = true
-	}
-	return f
-}
-
-// diskFact returns the notification that a node's disk is nearly full or full, or that it has space again.
-func diskFact(n *cluster.Node) fact {
-	f := fact{subject: "disk/" + n.Name, notice: notice{Kind: desired.NoticeDegraded, Node: n.Name}}
-	switch {
-	case n.Cause == cluster.NodeDiskLow, n.Cause == cluster.NodeDiskFull:
-		f.value, f.notice.Text = string(n.Cause), fmt.Sprintf("node %s: %s", n.Name, n.Reason)
-	case n.State == cluster.NodeReady:
-		f.value, f.healthy, f.recoveryOnly = "ok", true, true
-		f.delay = diskRecoveryDelay
-		f.notice.Text = "the disks of node " + n.Name + " have free space again"
-	default:
-		f.keepLast = true
-	}
-	return f
-}
-
-// drainFact returns the notification that a node has been drained, or that it is active again.
-func drainFact(n *status.Node) fact {
-	f := fact{subject: "drain/" + n.Name, value: n.Availability, notice: notice{Kind: desired.NoticeDrained, Node: n.Name}}
-	switch {
-	case n.Drain != nil && n.Drain.Done:
-		f.value, f.notice.Text = "drained", "node "+n.Name+" is "+n.Drain.Summary()
-	case n.Availability == string(desired.NodeActive):
-		f.healthy, f.recoveryOnly = true, true
-		f.notice.Text = "node " + n.Name + " is active again and accepts replicas"
-	default:
-		f.keepLast = true
-	}
-	return f
 }
 
 // certificateFact returns the notification that a certificate cannot be obtained, is expiring, has
@@ -388,15 +326,6 @@ func unitName(unit string) string {
 		return "the reanchor request"
 	}
 	return "deployment " + unit
-}
-
-func downReason(s *status.Status, n *cluster.Node) string {
-	for i := range s.Nodes {
-		if s.Nodes[i].Name == n.Name && s.Nodes[i].Reason != "" {
-			return s.Nodes[i].ShortReason()
-		}
-	}
-	return "no heartbeat since " + n.Since.UTC().Format(time.RFC3339)
 }
 
 // invalidOf returns the reason why a deployment's newest revision is invalid, such as a compile

@@ -40,7 +40,7 @@ func requestSummaries(in Input) map[string][]traffic.Summary {
 		}
 		return byDeployment
 	}
-	for _, f := range in.Snapshot.ServingFaults() {
+	for _, f := range cluster.ServingFaults(in.Snapshot) {
 		if recorded, _ := in.Snapshot.DeploymentStatus(f.Deployment); f.Service != "" && f.Revision == recorded.Converged {
 			byDeployment[f.Deployment] = append(byDeployment[f.Deployment], traffic.SummaryOf(f))
 		}

@@ -82,7 +82,7 @@ func hasAllReports(in Input, nodes []Node) bool {
 
 // addRecorded adds the faults that a leader has recorded. It skips certificates, which every node finds in the log.
 func (f routeFaults) addRecorded(in Input, routes []Route) {
-	for _, r := range in.Snapshot.ServingFaults() {
+	for _, r := range cluster.ServingFaults(in.Snapshot) {
 		hasRoutes := slices.ContainsFunc(routes, func(route Route) bool { return route.Deployment == r.Deployment })
 		if r.Service == "" && r.Code != CodeNoCertificate && (hasRoutes || r.Code == CodeUnreported) {
 			f.add(r.Deployment, r.Code, r.Reason)

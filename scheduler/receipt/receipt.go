@@ -34,7 +34,7 @@ func Draft(in status.Input, name string) (*signing.Receipt, error) {
 	recorded, _ := snap.DeploymentStatus(name)
 	receipt := &signing.Receipt{Cluster: snap.Meta().ID, Revision: accepted.Revision, Until: now.UTC().Truncate(time.Second)}
 	period := newHealthyPeriod(name, recorded.ConvergedAt)
-	period.addFaults(snap.ServingFaultsOf(name), now)
+	period.addFaults(cluster.ServingFaults(snap), now)
 	replicas := snap.Replicas()
 	for i := range accepted.Desired.Services {
 		spec := &accepted.Desired.Services[i]

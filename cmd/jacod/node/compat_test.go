@@ -145,7 +145,7 @@ func TestDataOf813dd17(t *testing.T) {
 		// Newer versions add lists, the revision of each service, and the image of each replica.
 		codes := cmpopts.IgnoreTypes(status.Code(""))
 		added := cmp.Options{
-			cmpopts.EquateEmpty(), codes, cmpopts.IgnoreFields(status.Deployment{}, "Problems"),
+			cmpopts.EquateEmpty(), codes, cmpopts.IgnoreFields(status.Deployment{}, "Problems", "Outcome"),
 			cmpopts.IgnoreFields(status.Service{}, "Revision"), cmpopts.IgnoreFields(status.Replica{}, "Image", "Digest"),
 		}
 		for what, diff := range map[string]string{

@@ -63,7 +63,7 @@ func (w *routeWatch) record(ctx context.Context, in status.Input, faults map[str
 	if in.View == nil || in.Snapshot.Format() < cluster.FormatRelease7 {
 		return true
 	}
-	changes, isComplete := w.changes(in.Snapshot.ServingFaults(), faults, in.Now)
+	changes, isComplete := w.changes(cluster.ServingFaults(in.Snapshot), faults, in.Now)
 	if changes.IsEmpty() {
 		return isComplete
 	}

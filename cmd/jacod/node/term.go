@@ -76,7 +76,7 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 		read: m.state.Read, view: m.verifier.View, clock: m.clock, record: m.raftLog.RecordAsLeader, logger: m.logger,
 		propose: m.raftLog.ProposeAsLeader, canaryFailed: t.images.changed, sampled: make(chan struct{}, 1),
 	}
-	t.traffic.monitor.Inherit(m.state.Read().ServingFaults(), now)
+	t.traffic.monitor.Inherit(cluster.ServingFaults(m.state.Read()), now)
 	t.routes = &routeWatch{
 		input:    controlService{m}.wholeInput,
 		changed:  controlService{m}.Changed,

@@ -72,7 +72,7 @@ func (w *trafficWatch) recordChanges(ctx context.Context) (active bool) {
 	w.mu.Lock()
 	snapshot, now := w.read(), w.clock()
 	events, active := w.monitor.Events(snapshot, now)
-	faults := w.monitor.FaultChanges(snapshot, snapshot.ServingFaults(), now)
+	faults := w.monitor.FaultChanges(snapshot, cluster.ServingFaults(snapshot), now)
 	w.mu.Unlock()
 	var errEvents, errFaults error
 	if len(events) > 0 {

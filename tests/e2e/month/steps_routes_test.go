@@ -12,7 +12,7 @@ import (
 // addRoute adds a route to the blog, and returns a function that removes it.
 func addRoute(m *month, domain, tls string) (remove func()) {
 	file := m.blog.file("jaco.yaml")
-	m.edit(file, `(?m)^routes:\n( *)- `, "routes:\n${1}- {domain: "+domain+", service: web, port: 8080, tls: \""+tls+"\"}\n${1}- ")
+	m.edit(file, `(?m)^routes:.*\n( *)- `, "routes:\n${1}- {domain: "+domain+", service: web, port: 8080, tls: \""+tls+"\"}\n${1}- ")
 	m.blog.pushApproved("Add " + domain)
 	return func() {
 		m.edit(file, `(?m)^.*`+domain+`.*\n`, "")

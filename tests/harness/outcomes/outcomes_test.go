@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/scheduler/receipt"
@@ -71,6 +72,15 @@ func TestAbsentIngressIsNamed(t *testing.T) {
 	want := []status.Warning{{Code: status.CodeNodeDown, Message: status.AbsentIngressWarning("n2")}}
 	if got := w.Status().Deployments[0].Warnings; !slices.Equal(got, want) {
 		t.Errorf("warnings = %v, want %v", got, want)
+	}
+}
+
+func TestNearlyFullDiskWarns(t *testing.T) {
+	w, low := newWorld(t), node("n2", cluster.NodeReady)
+	low.Cause, low.Reason = cluster.NodeDiskLow, "the disk is more than 90% full"
+	w.apply(&cluster.UpdateNode{Node: low})
+	if got := w.Status().Cluster.WarningDetails; !slices.Contains(got, status.Warning{Code: status.CodeDiskLow, Message: "node n2: " + low.Reason}) {
+		t.Errorf("warnings = %v", got)
 	}
 }
 

@@ -151,6 +151,8 @@ jaco_certificate_problem{domain="c.example",state="failing"} 1
 jaco_data_unprotected{deployment="blog",host_path="",volume="data"} 1
 jaco_deployment_healthy{deployment="blog"} 1
 jaco_deployment_healthy{deployment="shop"} 0
+jaco_deployment_suspended{deployment="blog"} 0
+jaco_deployment_suspended{deployment="shop"} 0
 jaco_deployment_synced{deployment="blog"} 0
 jaco_deployment_synced{deployment="shop"} 1
 jaco_expires_timestamp_seconds{id="",kind="signer",name="alice"} 1.7987616e+09
