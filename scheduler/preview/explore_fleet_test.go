@@ -27,6 +27,7 @@ type app struct {
 	copiesData          bool // the user copies the rows to each new host path
 	from, restore, node string
 	leave               string
+	vendor              string // the first part of the image's name
 	absent, crashes     bool
 }
 
@@ -41,6 +42,7 @@ const (
 	appWeb
 	appAdded // starts absent, and is never removed
 	appCopy  // starts absent, and is then a copy of the database
+	appOther // an unrelated application, which comes and goes
 	appCount
 )
 
@@ -119,6 +121,24 @@ var mountEdits = slices.Concat(layoutEdits[:4], []edit{
 	{"add staging", func(l *layout) { l.copyTo(l[appDB].folder + "--staging") }},
 })
 
+// imageEdits change the database's image, and the applications around it. They combine with the edits that rename and move it.
+var imageEdits = slices.Concat(layoutEdits[:5], []edit{
+	{"another image", func(l *layout) { toggle(&l[appDB].vendor, "", "fork/") }},
+	{"an image with another path", func(l *layout) {
+		toggle(&l[appDB].vendor, "", "bitnami/")
+		l[appDB].changePath()
+	}},
+	{"change only the target", func(l *layout) { toggle(&l[appDB].target, "/wrong", l[appDB].path) }},
+	{"another host path", func(l *layout) { toggle(&l[appDB].hostPath, "/srv/b", "/srv/a") }},
+	{"remove or add the other application", func(l *layout) { l[appOther].absent = !l[appOther].absent }},
+	{"add an application", func(l *layout) { l.add("blog") }},
+	{"add a search engine", func(l *layout) {
+		if l[appAdded].absent {
+			l[appAdded] = app{folder: l[appOther].folder, service: "search", volume: "index", path: "/index", target: "/index"}
+		}
+	}},
+})
+
 // changePath lets the program write to another path, and moves the mount there.
 func (a *app) changePath() {
 	toggle(&a.path, "/data", "/srv")
@@ -193,8 +213,8 @@ func (l *layout) files() map[string]string {
 		if a.target != "" {
 			mount = source + ":" + a.target + map[bool]string{true: ":ro"}[a.readOnly]
 		}
-		services[a.folder] += fmt.Sprintf("  %s: {image: 'app%d:%t', environment: {APP: '%d', WRITES: %s}, volumes: [%s], x-jaco-leave-data: [%s]}\n",
-			a.service, i%appCopy, a.crashes, i, a.path, mount, a.leave)
+		services[a.folder] += fmt.Sprintf("  %s: {image: '%sapp%d:%t', environment: {APP: '%d', WRITES: %s}, volumes: [%s], x-jaco-leave-data: [%s]}\n",
+			a.service, a.vendor, programOf(i), a.crashes, i, a.path, mount, a.leave)
 		if a.hasReader {
 			services[a.folder] += fmt.Sprintf("  reader: {image: reader, volumes: ['%s:/in:ro']}\n", source)
 		}
@@ -206,6 +226,14 @@ func (l *layout) files() map[string]string {
 		}
 	}
 	return services
+}
+
+// programOf returns the app whose image an app runs.
+func programOf(index int) int {
+	if index == appCopy {
+		return appDB
+	}
+	return index
 }
 
 // appOf returns the app that a spec runs, or -1 for a reader, and whether it crashes.
@@ -271,7 +299,7 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 		view.Deployments[name], view.CurrentHolders = a, verified.NextHolders(view.CurrentHolders, d)
 	}
 	view.LeftVolumes = claimcheck.Renaming{
-		Before: before, After: after, Commit: view.Commit, Rules: signing.RulesChanges, Environments: view.Environments,
+		Before: before, After: after, Commit: view.Commit, Rules: cluster.RulesOf(w.fixed.Format), Environments: view.Environments,
 		Old: func(name string) *desired.Deployment { return was[name] }, New: func(name string) *desired.Deployment { return is[name] },
 	}.Left(old.LeftVolumes)
 	for _, l := range view.LeftVolumes {

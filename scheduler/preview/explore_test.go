@@ -21,54 +21,75 @@ import (
 //   - No volume or host path has two writers.
 //   - An app writes where its deployed files say.
 //   - While a commit is held, each app that ran keeps running.
+//   - A revision that was not held at its push is not held later.
 //   - The first remedy of each verdict ends the wait, and leads each app to its rows.
-//   - A commit does not wait if it selects the rows of each app, and leaves no rows behind. The gate cannot know where a
-//     program writes, so among the edits of mounts such waits are only counted.
+//   - No remedy that promises to keep the data loses a row, or gives an app the rows of another.
+//   - A commit does not wait if it selects the rows of each app, and leaves no rows behind. Among the edits of mounts and
+//     images, such waits are limited instead; see countNeedlessHold.
 //
 // A recovery returns to the state from before the last commit, because each switch of data starts a state backup.
 // TestDataSafety covers backups, the marks on disks, crashes and timing.
 func TestEveryShortHistory(t *testing.T) {
-	type bound struct {
-		commits, edits int
-		format         uint32
-		// mounts selects mountEdits, and the database's first storage.
-		mounts string
-	}
 	const newest = cluster.FormatNewest
-	bounds := []bound{{4, 1, newest, ""}, {2, 2, newest, ""}, {3, 1, cluster.FormatRelease4, ""}}
 	commits, pairs := 3, 2
 	if testing.Short() {
-		bounds = []bound{{3, 1, newest, ""}, {1, 2, newest, ""}, {2, 1, cluster.FormatRelease4, ""}}
 		commits, pairs = 2, 1
 	}
+	bounds := []bound{
+		{commits + 1, 1, newest, "names", "a volume"},
+		{pairs, 2, newest, "names", "a volume"},
+		{commits, 1, cluster.FormatRelease4, "names", "a volume"},
+	}
 	for _, storage := range []string{"a volume", "a host path", "driver_opts"} {
-		bounds = append(bounds, bound{commits, 1, newest, storage}, bound{pairs, 2, newest, storage})
+		bounds = append(bounds, bound{commits, 1, newest, "mounts", storage}, bound{pairs, 2, newest, "mounts", storage})
+	}
+	for _, storage := range []string{"a volume", "a host path"} {
+		bounds = append(bounds, bound{commits, 1, newest, "images", storage}, bound{pairs, 2, newest, "images", storage})
 	}
 	for _, b := range bounds {
-		t.Run(strings.TrimSpace(fmt.Sprintf("%d commits of %d edits in format %d %s", b.commits, b.edits, b.format, b.mounts)), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%d commits of %d edits of %s on %s in format %d", b.commits, b.edits, b.subject, b.storage, b.format), func(t *testing.T) {
 			t.Parallel()
-			e := &explorer{t: t, compiler: compiler{}, edits: combined(layoutEdits, b.edits), counts: map[string]int{}, editsMounts: b.mounts != ""}
-			if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename
-				e.edits = slices.DeleteFunc(e.edits, func(change edit) bool { return change.name == "from none" })
-			}
-			db := app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", driverOpts: b.mounts == "driver_opts"}
-			if e.editsMounts {
-				e.edits = combined(mountEdits, b.edits)
-			}
-			if e.editsMounts && b.mounts != "a volume" {
-				db.hostPath = "/srv/a"
-			}
-			root := e.start(b.format, db)
-			clear(e.counts)
-			e.walk(root, b.commits)
-			t.Log(e.counts)
-			for _, kind := range []string{"held", "requested switches"} {
-				if e.counts[kind] == 0 {
+			counts := b.explore(t)
+			t.Log(counts)
+			for _, kind := range []string{"held", "requested switches", "promises"} {
+				if counts[kind] == 0 {
 					t.Errorf("no history has %s", kind)
 				}
 			}
+			if needless := counts["needless holds"] + counts["ambiguous"]; 100*needless > maxNeedlessPercent*counts["histories"] {
+				t.Errorf("%d of %d histories wait without need", needless, counts["histories"])
+			}
 		})
 	}
+}
+
+// maxNeedlessPercent limits the share of the histories that end in a needless hold.
+const maxNeedlessPercent = 2
+
+// bound selects a set of histories.
+type bound struct {
+	commits, edits int
+	format         uint32
+	subject        string // of the edits
+	storage        string // on which the database starts
+}
+
+// explore checks each history, and returns how often each result occurred.
+func (b bound) explore(t *testing.T) map[string]int {
+	edits := map[string][]edit{"names": layoutEdits, "mounts": mountEdits, "images": imageEdits}[b.subject]
+	e := &explorer{t: t, compiler: compiler{}, edits: combined(edits, b.edits), counts: map[string]int{}}
+	e.editsMounts, e.hasOtherApp = b.subject != "names", b.subject == "images"
+	if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename
+		e.edits = slices.DeleteFunc(e.edits, func(change edit) bool { return change.name == "from none" })
+	}
+	db := app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", driverOpts: b.storage == "driver_opts"}
+	if b.storage != "a volume" {
+		db.hostPath = "/srv/a"
+	}
+	root := e.start(b.format, db)
+	clear(e.counts)
+	e.walk(root, b.commits)
+	return e.counts
 }
 
 // TestPausedRolloutSkipsHeldRevision follows two histories that are too long for the short form of TestEveryShortHistory. A
@@ -102,6 +123,7 @@ type explorer struct {
 	edits       []edit
 	counts      map[string]int
 	editsMounts bool
+	hasOtherApp bool
 }
 
 // rows is a set of rows, one bit for each.
@@ -112,7 +134,9 @@ type branch struct {
 	sim    simulation
 	view   *verified.View
 	layout layout
-	trace  []string
+	// previous is the layout before the last commit, and unheld the last layout without a hold.
+	previous, unheld layout
+	trace            []string
 	// forked is set if an app runs twice: on requested data, and in a deployment that keeps running for another hold. Both
 	// replicas then have rows of their own, so the history ends.
 	forked bool
@@ -123,6 +147,8 @@ type branch struct {
 	moves    map[string]uint64 // the generation of the last move to each copy
 	nextRow  rows
 	expected [appCount]rows
+	written  [appCount]rows   // by programOf
+	deployed [appCount]app    // as each app has last converged
 	lastUsed [appCount]string // the Docker name or host path
 	runs     [appCount]bool
 	asked    [appCount]bool // the app has a line that has not been deployed
@@ -147,11 +173,12 @@ func (e *explorer) start(format uint32, db app) branch {
 	first := b.layout
 	first[appDB] = db
 	first[appWeb] = app{folder: "shop", service: "web", volume: "uploads", path: "/uploads", target: "/uploads"}
+	first[appOther] = app{folder: "notes", service: "wiki", volume: "pages", path: "/data", target: "/data", absent: !e.hasOtherApp}
 	b, _ = e.push(b, "start", first)
 	if !b.runs[appDB] || !b.runs[appWeb] {
 		e.t.Fatalf("no start: %v", b.sim.reasons())
 	}
-	b.trace, b.earlier = nil, nil
+	b.trace, b.earlier, b.previous = nil, nil, first
 	return b
 }
 
@@ -165,7 +192,8 @@ func (e *explorer) walk(b branch, commits int) {
 		return
 	}
 	seen := map[layout]bool{b.layout: true}
-	for _, change := range e.edits {
+	revert := edit{"revert", func(l *layout) { *l = b.previous }}
+	for _, change := range append(slices.Clip(e.edits), revert) {
 		next := b.layout
 		if change.apply(&next); seen[next] || e.compiler.compile(&next) == nil {
 			continue
@@ -215,8 +243,23 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	b.copyRows(&next)
 	b.sim.now = b.sim.now.Add(time.Hour)
 	b.sim.store(cluster.Records{})
-	b.view, b.layout = e.compiler.accept(&b.sim, b.view, &b.layout, &next), next
-	return b, e.settle(&b)
+	b.view = e.compiler.accept(&b.sim, b.view, &b.layout, &next)
+	b.previous, b.layout = b.layout, next
+	atPush := b.holds()
+	if !e.settle(&b) {
+		return b, false
+	}
+	holds := b.holds()
+	if len(holds) == 0 {
+		b.unheld = next
+	}
+	for name, hold := range holds {
+		status, _ := b.sim.state.DeploymentStatus(name)
+		if atPush[name] == nil && b.view.Deployments[name].State(status) != verified.Failed {
+			return b, e.failf(&b, "late hold", "%v", hold)
+		}
+	}
+	return b, true
 }
 
 // upgrade switches to the newest log format, which must not replace a replica.
@@ -352,9 +395,11 @@ func (e *explorer) write(b *branch) bool {
 		}
 		if isConverged {
 			b.asked[i], b.mayLeave[i] = false, false
+			b.deployed[i] = wanted
 		}
 		if disk.isWritable {
 			b.disks[disk.key()] |= b.nextRow
+			b.written[programOf(i)] |= b.nextRow
 			b.nextRow <<= 1
 		}
 		b.expected[i], b.lastUsed[i], b.runs[i] = b.disks[disk.key()], disk.name, true
@@ -387,30 +432,28 @@ func (e *explorer) checkHolds(before, b *branch) bool {
 		return true
 	}
 	e.counts["held"]++
-	declared, keepsRows, takesOver := e.compiler.compile(&b.layout), !b.leftRows, false
+	declared, keepsRows := e.compiler.compile(&b.layout), !b.leftRows
 	for i, a := range b.layout {
 		selected := ""
 		if !a.absent {
 			selected = a.selects(declared)
 		}
 		keepsRows = keepsRows && (b.expected[i] == 0 && a.from == "" || selected == b.lastUsed[i])
-		takesOver = takesOver || a.from != "" && a.from != desired.FromNothing
 	}
 	if keepsRows && !e.editsMounts {
 		return e.failf(b, "needless wait", "%v", holds)
 	}
 	isShared := !b.layout[appCopy].absent && b.layout[appCopy].hostPath != "" && b.layout[appCopy].hostPath == b.layout[appDB].hostPath
-	if e.editsMounts && !isShared && (keepsRows || b.hasCopiedRows()) {
-		e.counts["held although no row was at risk"]++
+	if e.editsMounts && !isShared {
+		e.countNeedlessHold(b)
 	}
-	// The old revision cannot run once another deployment has one of its volumes.
 	for i, a := range b.layout {
-		// The nodes keep a removed folder running only if it is replaced by a new volume.
-		isReplaced := e.editsMounts && before.layout[i].folder != a.folder && declared[before.layout[i].folder] == nil
-		if b.sim.fixed.Format >= cluster.FormatRelease5 && !takesOver && !isReplaced && !isShared && before.runs[i] && !b.runs[i] && !a.absent && holds[a.folder] != nil {
+		isHeld := !a.absent && holds[a.folder] != nil && b.sim.fixed.Format >= cluster.FormatRelease5
+		if isHeld && !isShared && before.runs[i] && !b.runs[i] {
 			return e.failf(b, "stopped", "app %d does not run: %v", i, holds)
 		}
 	}
+	e.checkPromises(*b, holds)
 	if e.editsMounts {
 		return e.checkMountRemedies(*b)
 	}
