@@ -144,7 +144,7 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 // The revision is held until the node reports content in the path. The result ignores rollbacks, which a retry can end.
 func (c *pathChecker) awaitedPaths(view *verified.View, snapshot Snapshot) map[string]uint64 {
 	awaited := map[string]uint64{}
-	for _, s := range view.PathSwitches(snapshot.DeploymentStatuses(), snapshot.HostPaths()) {
+	for _, s := range view.PossiblePathSwitches(snapshot.DeploymentStatuses(), snapshot.HostPaths()) {
 		if s.Node == c.node {
 			awaited[s.Path] = max(awaited[s.Path], s.Claim)
 		}

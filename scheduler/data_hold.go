@@ -217,6 +217,17 @@ func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse
 	return hold.String()
 }
 
+// awaitsSuccessor reports whether a removed service must keep running, because a held revision would replace it. Usually the
+// service's whole revision keeps running, but not after another deployment has claimed one of its volumes.
+func (h *dataHolds) awaitsSuccessor(key cluster.ServiceKey) bool {
+	for _, hold := range h.byDeployment {
+		if slices.Contains(hold.Predecessors, key) {
+			return true
+		}
+	}
+	return false
+}
+
 // previousNeverRan reports whether the previous spec of s mounts a volume or a host path that it has never used, or omits
 // a mount of the current spec. Its revision may have been held, so a paused rollout must not fall back to it.
 func (h *dataHolds) previousNeverRan(s *service) bool {

@@ -116,9 +116,6 @@ func (p *pass) drainBlocker(s *service, r *cluster.Replica, d *status.Drain) str
 		return ""
 	case s.spec.Mode == desired.Global:
 		return s.globalDrainBlocker(r, d, p.nodes)
-	case sl.home != nil && failsOver(p.declaration(sl.home.DockerName)):
-		return fmt.Sprintf("volume %s is on this node, and a failover may replace it with its last backup while the node is off; "+
-			"to prevent that, remove x-jaco-failover until the node is back", sl.home.DockerName)
 	case sl.home != nil && verified.HasSeparateData(s.accepted.Desired, s.spec):
 		return fmt.Sprintf("its copy of volume %s is on this node, so the replica will be down while the node is off; to replace it, see %s",
 			sl.home.DockerName, verified.ReplaceMemberGuide)

@@ -384,13 +384,8 @@ func (h *hostPaths) rollbackSpecs(deployment string) (specs []verified.Spec) {
 	if good == nil || good.Desired == nil || newest.Desired == nil {
 		return nil
 	}
-	for i := range good.Desired.Services {
-		old := &good.Desired.Services[i]
-		continues := func(s desired.Service) bool {
-			hasSameImage := desired.ImageRepository(s.Container.Image) == desired.ImageRepository(old.Container.Image)
-			return s.Name == old.Name || hasSameImage && good.Desired.Service(s.Name) == nil
-		}
-		if old.Replicas > 0 && slices.ContainsFunc(newest.Desired.Services, continues) {
+	for _, old := range verified.ContinuedServices(good.Desired, newest.Desired) {
+		if old.Replicas > 0 {
 			specs = append(specs, verified.Spec{Deployment: good.Desired, Service: old})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 // ended. A running migration finishes first, and so do the removed services that may depend on s.
 func (p *pass) retire(s *service) {
 	witness, needed := p.rollbacks.rollbackCause(s), p.services.hasStoppingDependent(s, p.nodes)
+	needed = needed || p.holds.awaitsSuccessor(s.key)
 	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool {
 		return needed && r.Phase.Live() || r == witness || p.rollbacks.retainsRun(s, r) || p.migrations.migrationWait(r) != ""
 	})

@@ -29,10 +29,11 @@ func checkDataGate(state Snapshot, s *Start, volumes []Volume, now time.Time) er
 	}
 	witness := verified.NewWitness(state, s.View, now)
 	records := verified.HoldState{
-		Statuses: state.DeploymentStatuses(),
-		Replicas: state.ReplicasOf(s.Replica.Deployment),
-		Volumes:  witness.Volumes,
-		Now:      now,
+		Statuses:  state.DeploymentStatuses(),
+		Replicas:  state.ReplicasOf(s.Replica.Deployment),
+		Volumes:   witness.Volumes,
+		HostPaths: state.HostPaths(),
+		Now:       now,
 	}
 	hold := verified.NewDataGate(witness, records).Check(s.Replica.Deployment)
 	if slices.ContainsFunc(volumes, func(v Volume) bool { return hold.Holds(v.Name) }) {

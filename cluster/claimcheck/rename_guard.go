@@ -23,7 +23,9 @@ type Renaming struct {
 	// Old and New return a deployment's definition before and after the claim. They return nil if
 	// the deployment does not run or its definition is unknown.
 	Old, New func(deployment string) *desired.Deployment
-	Commit   signing.Hash
+	// Runs is verified.RunsOnData for the current state. It may be nil.
+	Runs   func(deployment string) bool
+	Commit signing.Hash
 	// Environments lists the cluster's environments.
 	Environments []string
 	// Rules is the version of the approval rules. Nodes that predate signing.RulesChanges cannot read
@@ -36,6 +38,8 @@ const maxLeftVolumes = 1000
 
 // Left returns the new value of View.LeftVolumes after the claim. The parameter known is the previous value.
 func (r Renaming) Left(known []verified.LeftVolume) (left []verified.LeftVolume) {
+	successors := r.successors(known)
+	known = withoutPairs(known)
 	type pair struct{ removed, successor string }
 	var pairs []pair
 	volumes, continued, taken := map[pair][]verified.LeftVolume{}, r.continued(), map[string]bool{}
@@ -56,6 +60,7 @@ func (r Renaming) Left(known []verified.LeftVolume) (left []verified.LeftVolume)
 	for _, at := range pairs {
 		left = append(left, r.undecided(volumes[at], taken)...)
 	}
+	left = append(successors, left...)
 	return append(left[max(0, len(left)-maxLeftVolumes):], r.spared(known)...)
 }
 
@@ -214,6 +219,7 @@ func (r Renaming) mayBeRenamed(known []verified.LeftVolume, deployment, volume s
 	if IsOnBranch(r.After[deployment]) {
 		return false
 	}
+	known = withoutPairs(known)
 	mayDeclare := func(name string) bool { return r.New(name) == nil || r.New(name).Volume(volume) != nil }
 	hasSuccessor := func(l verified.LeftVolume) bool {
 		if l.From != deployment || l.Deployment == "" {

@@ -11,7 +11,7 @@ type Problem struct {
 	Details []string `json:"details,omitempty"` // a list below the summary
 	Running string   `json:"running,omitempty"`
 	Steps   []Step   `json:"steps,omitempty"`
-	// Alternatives lists the remedies that hide or discard data. They are shown only on request.
+	// Alternatives lists the remedies that hide or discard data. They are shown after the steps.
 	Alternatives []Step `json:"alternatives,omitempty"`
 	// Blocked is set if the newest revision is held before its rollout, and waiting will not release it.
 	Blocked bool `json:"blocked,omitempty"`

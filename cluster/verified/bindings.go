@@ -236,7 +236,7 @@ func (b *Bindings) applyReplicas(replicas []cluster.Replica, records []cluster.V
 	})
 	for _, r := range started {
 		spec, a := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
-		if spec == nil {
+		if spec == nil || a.Desired.IsPreview() {
 			continue
 		}
 		for _, u := range VolumesOf(a.Desired, spec) {

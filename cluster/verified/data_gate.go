@@ -3,7 +3,6 @@ package verified
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -31,17 +30,17 @@ type DataGate struct {
 	state   HoldState
 
 	// The remaining fields are caches.
-	families map[string]bool    // the desired.BaseVolume of each declared volume
-	mounts   func() []DataMount // the data mounts of the branch
-	former   func() []formerMount
-	finder   func() *switchFinder
+	families   map[string]bool    // the desired.BaseVolume of each declared volume
+	mounts     func() []DataMount // the data mounts of the branch
+	allMatches func() []match
+	finder     func() *switchFinder
 }
 
 // NewDataGate returns the gate for the view of a Witness, which must be as the node accepted it.
 func NewDataGate(w *Witness, s HoldState) *DataGate {
 	g := &DataGate{Bindings: NewBindings(w.View, s), witness: w, state: s}
 	g.mounts = sync.OnceValue(w.View.dataMounts)
-	g.former = sync.OnceValue(g.findFormerMounts)
+	g.allMatches = sync.OnceValue(g.findAllMatches)
 	g.finder = sync.OnceValue(func() *switchFinder { return newSwitchFinder(w.View, s.Statuses, s.HostPaths) })
 	return g
 }
@@ -50,8 +49,7 @@ func NewDataGate(w *Witness, s HoldState) *DataGate {
 type candidate struct {
 	*boundVolume
 	sameChange bool
-	// moved is set if the volume's writer has moved to another deployment in the same change.
-	moved bool
+	writer     match // the result of writerMatch
 	// undecided is set if the volume is still declared, but the same commit changes its deployment, and that
 	// change is invalid or not approved yet.
 	undecided bool
@@ -85,6 +83,7 @@ func (g *DataGate) Check(deployment string) *DataHold {
 	if len(hold.Causes) == 0 {
 		return nil
 	}
+	g.keepPredecessors(hold, a)
 	hold.Awaits = slices.Compact(slices.Sorted(slices.Values(hold.Awaits)))
 	hold.Sources = slices.Compact(slices.Sorted(slices.Values(hold.Sources)))
 	return hold
@@ -109,13 +108,10 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 	}
 	left := slices.DeleteFunc(slices.Clone(switches), func(s Switch) bool { return s.To.Volume != m.DockerName || s.Covers })
 	released := g.released(a, m, own, left)
-	path := slices.IndexFunc(left, func(s Switch) bool {
-		return s.From.HostPath != "" && (s.From.Deployment == a.Name || !hasMoved(released))
-	})
+	path := slices.IndexFunc(left, func(s Switch) bool { return s.From.HostPath != "" })
 	if path >= 0 && own == nil && v.Engine == "" && v.From == "" {
 		cause.Verdict = g.pathVerdict(a, v, &left[path])
 		hold.add(cause, left[path].From.HostPath)
-		g.addSource(hold, a, left[path].From.Deployment)
 		return
 	}
 	if len(released) == 0 || g.isRequest(a, v, own, released) {
@@ -148,14 +144,11 @@ func (g *DataGate) status(deployment string) cluster.DeploymentStatus {
 // released returns the volumes that go out of use while revision a mounts m, the most likely predecessor first.
 // The parameter own is the data of m, or nil, and left lists the switches to m. These volumes count:
 //   - the volumes that m replaces, even if other services still write to them;
-//   - the volumes that any deployment releases in the same change;
-//   - the volumes whose last writer resembles the service of m, if the deployment has released them itself, or if another
-//     deployment has released them at most releasePeriod earlier.
+//   - the volumes of the services that the service of m may continue.
 func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left []Switch) (found []candidate) {
-	status, running := g.status(a.Name), g.running(a.Name)
-	writer := cluster.Writer{Image: desired.ImageRepository(a.Desired.Service(m.service).Container.Image), Target: m.Path}
+	matches := g.matches(a, a.Desired.Service(m.service))
 	for _, v := range g.all {
-		c := candidate{boundVolume: v}
+		c := candidate{boundVolume: v, writer: g.writerMatch(matches, v.DockerName)}
 		isReplaced := a.Rules >= signing.RulesRelease6 && slices.ContainsFunc(left, func(s Switch) bool { return s.From.Volume == v.DockerName })
 		if g.onBranch(v) {
 			c.undecided = own == nil && !isReplaced && g.mayBeReleased(a, m, v)
@@ -165,60 +158,49 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 			}
 			continue
 		}
-		isCurrent := v.inUse || v.Binding.State == cluster.BindingCurrent
-		// The writer is unknown before cluster.FormatRelease6.
-		isKnown := v.Binding.Writer != cluster.Writer{} && a.Rules >= signing.RulesRelease6
-		isAwaited, resembles := slices.Contains(status.Hold.Awaits, v.DockerName), !isKnown || v.Binding.Writer.Resembles(writer)
-		switch {
-		case v.DockerName == m.DockerName || !g.isNewer(v, own, m):
-		case a.Rules >= signing.RulesRelease6 && g.bindsHostPath(v):
-		case g.HasSuccessor(v.DockerName) && !sameFamily(v.DockerName, m.DockerName) && !g.declared[v.DockerName]: // another volume restores it
-		case v.isAt(m):
-			if isCurrent || v.Binding.State == cluster.BindingOrphan && !v.Found() {
-				found = append(found, candidate{boundVolume: v, sameChange: g.sameChange(a, v)})
-			}
-		case !isCurrent:
-		case v.Deployment == a.Name || !v.Unnamed() && v.DeclaredBy(running):
-			if resembles || isAwaited || writesVolume(running, &v.Volume) {
-				found = append(found, c)
-			}
-		case v.Unnamed() || !MayShareData(g.view.Environments, a.Name, v.Deployment):
-		default:
-			c.sameChange = g.sameChange(a, v)
-			isRecent := (isKnown || status.Converged.IsZero()) && g.releasedShortlyBefore(a, v.Binding.ReleasedAt)
-			if c.sameChange || isAwaited || resembles && isRecent {
-				found = append(found, c)
-			}
+		c.sameChange = g.sameChange(a, v)
+		if v.DockerName != m.DockerName && g.isNewer(v, own, m) && g.mayReplace(a, m, c) {
+			found = append(found, c)
 		}
-	}
-	for i := range found {
-		c := &found[i]
-		sameImage := c.Binding.Writer.Image == "" || c.Binding.Writer.Image == writer.Image
-		c.moved = c.sameChange && sameImage && (c.Service == m.service || c.Binding.Writer.Target == m.Path && c.Name == m.Name)
-	}
-	found = slices.DeleteFunc(found, func(c candidate) bool { return c.Service != m.service && g.isHeldForOwner(a, c) })
-	if hasMoved(found) { // what other deployments have released earlier is then unrelated
-		found = slices.DeleteFunc(found, func(c candidate) bool { return !c.sameChange && !c.undecided && c.Deployment != a.Name })
 	}
 	slices.SortStableFunc(found, func(x, y candidate) int { return g.compare(a, m, y, x) })
 	return found
 }
 
-// isHeldForOwner reports whether a candidate's own service has moved to revision a with the volume's name, but without a
-// request. That volume then has its own verdict.
-func (g *DataGate) isHeldForOwner(a *Accepted, c candidate) bool {
-	v := a.Desired.Volume(c.Name)
-	if v == nil || !c.sameChange || c.Deployment == a.Name || v.Engine != "" || v.From != "" || v.Restore != nil {
+// mayReplace reports whether the mount m of revision a may take the place of a volume to which no service writes any more.
+func (g *DataGate) mayReplace(a *Accepted, m *mountPoint, c candidate) bool {
+	isCurrent := c.inUse || c.Binding.State == cluster.BindingCurrent
+	isRestored := g.HasSuccessor(c.DockerName) && !sameFamily(c.DockerName, m.DockerName) && !g.declared[c.DockerName]
+	switch {
+	case isRestored, a.Rules >= signing.RulesRelease6 && g.bindsHostPath(c.boundVolume):
 		return false
+	case c.isAt(m):
+		return isCurrent || c.Binding.State == cluster.BindingOrphan && !c.Found()
+	case !isCurrent:
+		return false
+	case c.Binding.Writer != cluster.Writer{} && a.Rules >= signing.RulesRelease6:
+		other := mountAt(a.Desired.Service(m.service), g.targetOf(c))
+		hasOwnVerdict := other != nil && other.Volume != m.Name
+		return c.writer.evidence != unrelated && !hasOwnVerdict
 	}
-	isOwners := func(o mountPoint) bool {
-		return o.service == c.Service && o.Name == c.Name && g.byName[o.DockerName] == nil
+	// The writer is unknown before cluster.FormatRelease6, so any service may continue it.
+	status := g.status(a.Name)
+	if c.Deployment == a.Name || !c.Unnamed() && c.DeclaredBy(g.running(a.Name)) {
+		return true
 	}
-	return slices.ContainsFunc(mountPoints(a.Desired), isOwners)
+	isRecent := c.sameChange || status.Converged.IsZero() && g.releasedShortlyBefore(a, c.Binding.ReleasedAt)
+	isReachable := !c.Unnamed() && MayShareData(g.view.Environments, a.Name, c.Deployment)
+	return isReachable && (isRecent || slices.Contains(status.Hold.Awaits, c.DockerName))
 }
 
-func hasMoved(candidates []candidate) bool {
-	return slices.ContainsFunc(candidates, func(c candidate) bool { return c.moved })
+// targetOf returns the path at which a candidate was mounted.
+func (g *DataGate) targetOf(c candidate) string {
+	for _, m := range c.writer.old.mounts {
+		if g.dataName(&m) == c.DockerName {
+			return m.Target
+		}
+	}
+	return cmp.Or(c.Binding.Writer.Target, c.mountPath())
 }
 
 // bindsHostPath reports whether a volume only binds a host path, whose own record protects the data.
@@ -261,16 +243,20 @@ func MayShareData(environments []string, deployment, other string) bool {
 	return environment == otherEnvironment || folder == otherFolder || folder != deployment && otherFolder != other
 }
 
-// releasedShortlyBefore reports whether data was released at most releasePeriod before the first known revision of a that
-// has not converged.
+// releasedShortlyBefore reports whether data was released at most releasePeriod before revision a was pushed.
 func (g *DataGate) releasedShortlyBefore(a *Accepted, released time.Time) bool {
-	added := g.now
+	return released.After(g.pushedAt(a).Add(-releasePeriod))
+}
+
+// pushedAt returns the time of the first known revision of a that has not converged.
+func (g *DataGate) pushedAt(a *Accepted) time.Time {
+	first := g.now
 	for converged := g.status(a.Name).Converged; a != nil && a.Revision != converged; a = a.Previous {
-		if !a.RequestedAt.IsZero() && a.RequestedAt.Before(added) {
-			added = a.RequestedAt
+		if !a.RequestedAt.IsZero() && a.RequestedAt.Before(first) {
+			first = a.RequestedAt
 		}
 	}
-	return released.After(added.Add(-releasePeriod))
+	return first
 }
 
 // sameChange reports whether another deployment has released v together with a revision of a that has not converged.
@@ -306,61 +292,43 @@ func (g *DataGate) hasOpenRevision(a *Accepted, matches func(*Accepted) bool) bo
 }
 
 // mayBeReleased reports whether the commit that adds m may also remove v, in a change that this node cannot compile
-// yet. A missing approval must not hold unrelated deployments, so v has to look like m.
+// yet. A missing approval must not hold unrelated deployments, so the service of m has to match the writer of v.
 func (g *DataGate) mayBeReleased(a *Accepted, m *mountPoint, v *boundVolume) bool {
 	other := g.view.Deployments[v.Deployment]
-	looksAlike := v.Path == m.Path && v.Service == m.service
-	if other == nil || v.Deployment == a.Name || !looksAlike || !MayShareData(g.view.Environments, a.Name, v.Deployment) {
+	if other == nil || v.Deployment == a.Name || !MayShareData(g.view.Environments, a.Name, v.Deployment) {
 		return false
 	}
 	folder, _ := g.view.Locate(a.Name)
 	if otherFolder, _ := g.view.Locate(v.Deployment); folder == otherFolder { // a shared file changes all environments
 		return false
 	}
-	return g.hasOpenRevision(a, func(own *Accepted) bool {
+	isUndecided := g.hasOpenRevision(a, func(own *Accepted) bool {
 		return other.Invalid != nil && other.Invalid.Revision == own.Revision ||
 			slices.ContainsFunc(g.view.Pending, func(p signing.Pending) bool { return p.Unit == v.Deployment && p.Revision == own.Revision })
 	})
+	return isUndecided && v.Path == m.Path && g.MayNeed(a.Desired, m.service, v.DockerName)
 }
 
 // compare orders two candidates for the mount m of revision a. The more likely predecessor is greater. Among the
 // volumes that fit the mount, that is the volume that was in use last.
 func (g *DataGate) compare(a *Accepted, m *mountPoint, x, y candidate) int {
-	fits := func(c candidate) int {
-		return count(c.isAt(m) || c.mountPath() == m.Path || c.Service == m.service && c.Name == m.Name)
+	rank := func(c candidate) int {
+		fits := c.isAt(m) || c.mountPath() == m.Path || c.Service == m.service && c.Name == m.Name
+		isOfThisChange := c.sameChange || c.inUse && c.Deployment == a.Name
+		return rankOf(!c.undecided, fits, isOfThisChange)
 	}
-	isOfThisChange := func(c candidate) int { return count(c.sameChange || c.inUse && c.Deployment == a.Name) }
+	_, environment := g.view.Locate(a.Name)
+	names := func(c candidate) int {
+		_, itsEnvironment := g.view.Locate(c.Deployment)
+		return rankOf(c.isAt(m), itsEnvironment == environment, c.Service == m.service, c.Name == m.Name)
+	}
 	return cmp.Or(
-		cmp.Compare(count(!x.undecided), count(!y.undecided)),
-		cmp.Compare(fits(x), fits(y)),
-		cmp.Compare(isOfThisChange(x), isOfThisChange(y)),
+		cmp.Compare(rank(x), rank(y)),
 		g.lastUse(x.boundVolume).Compare(g.lastUse(y.boundVolume)),
-		cmp.Compare(g.resemblance(a, m, x), g.resemblance(a, m, y)),
+		cmp.Compare(x.writer.evidence, y.writer.evidence),
+		cmp.Compare(names(x), names(y)),
 		x.Binding.Since.Compare(y.Binding.Since),
 	)
-}
-
-// resemblance counts the names that a candidate has in common with the mount m of revision a.
-func (g *DataGate) resemblance(a *Accepted, m *mountPoint, c candidate) int {
-	folder, environment := g.view.Locate(a.Name)
-	itsFolder, itsEnvironment := g.view.Locate(c.Deployment)
-	sameImage := false
-	for d := range g.view.Deployments[c.Deployment].Revisions() {
-		s := d.Service(c.Service)
-		sameImage = sameImage || s != nil && s.Container.Image == a.Desired.Service(m.service).Container.Image
-	}
-	return count(c.isAt(m), c.Service == m.service, c.Name == m.Name, environment == itsEnvironment, sameImage,
-		strings.Contains(folder, itsFolder) || strings.Contains(itsFolder, folder))
-}
-
-// count returns the number of conditions that hold.
-func count(conditions ...bool) (n int) {
-	for _, holds := range conditions {
-		if holds {
-			n++
-		}
-	}
-	return n
 }
 
 // isRequest reports whether the lines of a volume ask to leave the released volumes. The parameter own is the

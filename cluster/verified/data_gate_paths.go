@@ -5,8 +5,25 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
+
+// PathSwitches lists the switches between host paths of all deployments, in a fixed order.
+func (g *DataGate) PathSwitches() (all []PathSwitch) {
+	for _, name := range g.finder().open {
+		all = append(all, g.pathSwitches(g.view.Deployments[name])...)
+	}
+	return all
+}
+
+func (g *DataGate) pathSwitches(a *Accepted) []PathSwitch {
+	return g.finder().switchesOf(a, func(s *desired.Service, old cluster.ServiceKey, path string) bool {
+		return slices.ContainsFunc(g.pathMatches(a, s), func(m match) bool {
+			return m.old.ServiceKey == old && (m.evidence > similar || !g.view.WritesPath(path))
+		})
+	})
+}
 
 // checkPathContent adds a cause for each service of revision a that would leave a host path with content for an empty path.
 // The cause ends when the node reports content in the new path.
@@ -15,12 +32,8 @@ func (g *DataGate) checkPathContent(hold *DataHold, a *Accepted) {
 		return
 	}
 	finder, known := g.finder(), len(hold.Causes)
-	for _, change := range finder.switchesOf(a) {
-		isArrival := change.Writer.Deployment != a.Name && change.Path != change.From.Path
+	for _, change := range g.pathSwitches(a) {
 		if g.predatesRecovery(a, change) { // the scheduler makes the service wait, because the old path may be outdated
-			continue
-		}
-		if isArrival && !change.Writer.ReleasedAt.IsZero() && !g.releasedShortlyBefore(a, change.Writer.ReleasedAt) {
 			continue
 		}
 		h := finder.record(change.Node, change.Path)
@@ -40,10 +53,9 @@ func (g *DataGate) checkPathContent(hold *DataHold, a *Accepted) {
 			continue
 		}
 		hold.add(cause, change.From.Path)
-		g.addSource(hold, a, change.Writer.Deployment)
 	}
 	hold.NoFallback = len(hold.Causes) > known && g.hasOpenRevision(a, func(r *Accepted) bool {
-		return r.Desired != nil && slices.ContainsFunc(finder.switchesOf(r), func(c PathSwitch) bool { return g.predatesRecovery(r, c) })
+		return r.Desired != nil && slices.ContainsFunc(g.pathSwitches(r), func(c PathSwitch) bool { return g.predatesRecovery(r, c) })
 	})
 }
 
@@ -64,7 +76,7 @@ func uncheckedPathVerdict(s PathSwitch) Verdict {
 // emptyPathVerdict describes why a service of revision a may not start on an empty host path.
 func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
 	data := fmt.Sprintf("its data is in %s on node %s", s.From.Path, s.From.Node)
-	undo := Remedy{Purpose: "to keep the data where it is, undo the change of the service's path or node"}
+	undo := revertRemedy()
 	verdict := Verdict{Code: WouldStartEmpty}
 	if s.Path != s.From.Path {
 		verdict.Source = g.sourceName(a, s.Writer.Deployment)
@@ -72,6 +84,7 @@ func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
 	if verdict.Source != "" {
 		data = fmt.Sprintf("%s/%s has left data in %s on node %s", verdict.Source, s.Writer.Service, s.From.Path, s.From.Node)
 		undo.Purpose = "to use that data, mount " + s.From.Path + " instead"
+		undo.Note = "do that only if this service continues " + verdict.Source + "/" + s.Writer.Service
 	}
 	if s.Node == "" {
 		verdict.Problem = fmt.Sprintf("service %s could start on an empty host path %s, but %s, which its placement excludes", s.Service, s.Path, data)

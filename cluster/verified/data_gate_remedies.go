@@ -2,6 +2,7 @@ package verified
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +15,42 @@ import (
 // maxSuggestions limits the released volumes that one verdict offers.
 const maxSuggestions = 3
 
-// otherDataNote is the note of a remedy that selects the data of a service which may be unrelated. A remedy with a note is
-// never the default of a patch.
-const otherDataNote = "do that only if this service continues %s/%s"
+// caution returns the note of a remedy that gives the service s the data of its match. It is "" only if the same container
+// has that data now. A remedy with a note is never the default of a patch.
+func (g *DataGate) caution(m match, s *desired.Service) string {
+	old := m.old.spec
+	isSame := old != nil && m.evidence >= renamed
+	switch {
+	case isSame && old.Container.Image != s.Container.Image:
+		return fmt.Sprintf("do that only if %s can read the files of %s", desired.ShortImage(s.Container.Image), desired.ShortImage(old.Container.Image))
+	case isSame && (m.evidence == sameService || maps.Equal(old.Container.Environment, s.Container.Environment)):
+		return ""
+	}
+	return fmt.Sprintf("do that only if this service continues %s/%s", g.view.DisplayName(m.old.Deployment), m.old.Service)
+}
+
+// candidateCaution is caution for the remedy that selects a candidate for the volume v of revision a.
+func (g *DataGate) candidateCaution(a *Accepted, v *desired.Volume, c candidate) string {
+	if sameFamily(c.DockerName, v.EngineName(a.Name)) || c.Deployment == a.Name && c.Name == v.Name {
+		return ""
+	}
+	for _, m := range mountPoints(a.Desired) {
+		if m.Name != v.Name || m.ReadOnly {
+			continue
+		}
+		s := a.Desired.Service(m.service)
+		matches := selectMatches(g.running(a.Name), a.Desired, s, g.allMatches)
+		if c.writer = g.writerMatch(matches, c.DockerName); m.Path != g.targetOf(c) {
+			continue
+		}
+		if c.Unnamed() && c.isAt(&m) && len(matches) == 1 { // the files do not list a volume of the image
+			c.writer = matches[0]
+		}
+		c.writer.old.ServiceKey = c.lastWriter().ServiceKey
+		return g.caution(c.writer, s)
+	}
+	return fmt.Sprintf("do that only if volume %s is meant to hold the files that %s/%s had in %s", v.Name, g.view.DisplayName(c.Deployment), c.Service, g.targetOf(c))
+}
 
 // verdict describes why the volume v of revision a is held. The parameter own is the volume's data, or nil.
 func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, released []candidate) Verdict {
@@ -37,9 +71,14 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 	}
 	verdict.Problem = fmt.Sprintf("volume %s %s, and %s", v.Name, verdict.Problem, g.describeRelease(released[0]))
 	for _, c := range released {
-		if len(verdict.Remedies) < maxSuggestions && !g.leadsProductionToTestData(a.Name, c.Deployment) {
-			verdict.Remedies = append(verdict.Remedies, g.continueWith(a, v, c))
+		if len(verdict.Remedies) == maxSuggestions || g.leadsProductionToTestData(a.Name, c.Deployment) {
+			continue
 		}
+		r := g.continueWith(a, v, c)
+		if r.Volume != "" && g.lastUse(released[0].boundVolume).After(g.lastUse(c.boundVolume)) {
+			r.Note = cluster.JoinReasons(r.Note, released[0].DockerName+" was used later")
+		}
+		verdict.Remedies = append(verdict.Remedies, r)
 	}
 	if len(verdict.Remedies) > 1 {
 		verdict.Problem += "; several volumes are released, so check which has this service's data"
@@ -121,11 +160,9 @@ func (g *DataGate) continueWith(a *Accepted, v *desired.Volume, c candidate) Rem
 	if _, its := g.view.Locate(c.Deployment); its != environment {
 		r.Note = "the data of another environment needs a privilege first, and " + a.Desired.VolumeGrantAdvice(a.Privileges, c.DockerName)
 	}
-	if source := g.sourceName(a, c.Deployment); source != "" && !c.moved && !sameFamily(c.DockerName, v.EngineName(a.Name)) {
-		r.Note = cluster.JoinReasons(r.Note, fmt.Sprintf(otherDataNote, source, c.Service))
-	}
+	r.Note = cluster.JoinReasons(r.Note, g.candidateCaution(a, v, c))
 	if g.declared[c.DockerName] && c.Deployment == a.Name {
-		return Remedy{Purpose: fmt.Sprintf("to continue with the data in %s, mount volume %s again", c.DockerName, c.Name)}
+		return revertRemedy()
 	}
 	if g.declared[c.DockerName] {
 		r.Note = fmt.Sprintf("in the same commit, move the other services of %s that mount the volume here too, or remove their mounts",

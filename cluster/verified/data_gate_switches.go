@@ -1,11 +1,8 @@
 package verified
 
 import (
-	"cmp"
-	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -33,159 +30,62 @@ func (v *View) hasService(key cluster.ServiceKey) bool {
 // Switches returns the switches by which the newest revision of a deployment leaves existing data. Unlike the function
 // Switches, it knows the volumes of images, and follows services from one deployment to another.
 func (g *DataGate) Switches(deployment string) (all []Switch) {
-	a, running := g.view.Deployments[deployment], g.running(deployment)
-	all = Switches(running, a.Desired)
-	for i := 0; i < len(a.Desired.Services) && a.Rules >= signing.RulesRelease6; i++ {
-		s := &a.Desired.Services[i]
-		if running != nil && running.Service(s.Name) != nil {
-			all = append(all, g.imageVolumeSwitches(running, a.Desired, s)...)
-		} else {
-			all = append(all, g.arrivalSwitches(a, s)...)
-		}
-	}
-	return slices.DeleteFunc(all, func(s Switch) bool { return g.dataName(&s.From) == "" || g.isContinuedElsewhere(a, &s) })
-}
-
-// isContinuedElsewhere reports whether the removed service of a switch has a better successor: another new service with
-// the same image repository and the same data.
-func (g *DataGate) isContinuedElsewhere(a *Accepted, s *Switch) bool {
-	key := cluster.ServiceKey{Deployment: a.Name, Service: s.Service.Name}
-	return key != s.From.ServiceKey && !g.isMoved(a, s) && slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
-		if m.ServiceKey == key || m.Storage != s.From.Storage || m.Image != s.From.Image {
-			return false
-		}
-		running := g.running(m.Deployment)
-		return running == nil || running.Service(m.Service) == nil
-	})
-}
-
-// isMoved reports whether the service of a switch continues a removed service with the same image repository, even if other
-// deployments declare its data. It must mount that data elsewhere, have been renamed within its deployment, or have kept its
-// name in a move.
-func (g *DataGate) isMoved(a *Accepted, s *Switch) bool {
-	switch {
-	case s.From.Image != desired.ImageRepository(s.Service.Container.Image):
-		return false
-	case slices.ContainsFunc(DataMounts(a.Desired, s.Service), s.From.hasStorageOf):
-		return true
-	case s.From.Deployment == a.Name:
-		return !a.writes(s.From.Storage)
-	}
-	return s.From.Service == s.Service.Name && g.changesWith(a, s.From.Deployment)
-}
-
-func (m *DataMount) hasStorageOf(other DataMount) bool { return m.Storage == other.Storage }
-
-// imageVolumeSwitches returns the switches by which a service of d mounts other storage in place of a VOLUME of its image.
-func (g *DataGate) imageVolumeSwitches(running, d *desired.Deployment, s *desired.Service) (found []Switch) {
-	old, key := running.Service(s.Name), cluster.ServiceKey{Deployment: d.Name, Service: s.Name}
-	for _, v := range g.all {
-		isOwn := v.Unnamed() && v.Deployment == key.Deployment && v.Service == key.Service
-		if !isOwn || mountAt(old, v.Target) != nil || mountAt(s, v.Target) == nil {
-			continue
-		}
-		change, differs := switchAt(newDataMount(running, old, v.Target, Storage{UnnamedOf: key}), d, s)
-		if differs && change.To.Volume != v.DockerName {
-			found = append(found, change)
-		}
-	}
-	return found
-}
-
-// formerMount is a data mount of a service that the branch no longer has, or that has returned and does not run yet.
-type formerMount struct {
-	DataMount
-	releasedAt time.Time
-}
-
-// findFormerMounts lists the former mounts, from the revisions that still run and from the records.
-func (g *DataGate) findFormerMounts() (all []formerMount) {
-	seen := map[DataMount]bool{}
-	add := func(m DataMount, releasedAt time.Time) {
-		if m.Image != "" && !seen[m] && (!g.view.hasService(m.ServiceKey) || g.hasReturned(m.ServiceKey)) {
-			seen[m] = true
-			all = append(all, formerMount{m, cmp.Or(releasedAt, g.now)})
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(g.view.Deployments)) {
-		d := g.running(name)
-		for i := 0; d != nil && i < len(d.Services); i++ {
-			for _, m := range DataMounts(d, &d.Services[i]) {
-				add(m, g.now)
+	a := g.view.Deployments[deployment]
+	for i := range a.Desired.Services {
+		matches := g.pathMatches(a, &a.Desired.Services[i])
+		for _, m := range matches {
+			found := m.switches(a.Desired)
+			if m.evidence == sameService && a.Rules >= signing.RulesRelease6 {
+				found = append(found, g.imageVolumeSwitches(m, a.Desired)...)
 			}
-		}
-	}
-	for _, v := range g.all {
-		m := DataMount{cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}, v.Binding.Writer, Storage{Volume: v.DockerName}}
-		if v.Unnamed() {
-			m.Storage = Storage{UnnamedOf: m.ServiceKey}
-		}
-		isAddedAgain := g.hasReturned(m.ServiceKey) || g.view.Deployments[v.Deployment] != nil && g.running(v.Deployment) == nil
-		if v.Binding.State == cluster.BindingCurrent && v.Backing.Device == "" && (!g.onBranch(v) || isAddedAgain) {
-			add(m, v.Binding.ReleasedAt)
-		}
-	}
-	for _, h := range g.state.HostPaths {
-		for _, w := range h.Writers {
-			add(DataMount{w.ServiceKey, w.Writer, Storage{HostPath: h.Path}}, w.ReleasedAt)
+			all = append(all, slices.DeleteFunc(found, func(s Switch) bool { return !g.leavesData(&s, matches) })...)
 		}
 	}
 	return all
 }
 
-// hasReturned reports whether the branch has a service that the running revision of its deployment lacks.
-func (g *DataGate) hasReturned(key cluster.ServiceKey) bool {
-	running := g.running(key.Deployment)
-	return g.view.hasService(key) && (running == nil || running.Service(key.Service) == nil)
+// pathMatches returns the matches whose paths are compared with the service s of revision a. Once the service has been
+// placed, it has passed the gate. Neither the records of its own rollout nor a later removal can then hold it.
+func (g *DataGate) pathMatches(a *Accepted, s *desired.Service) []match {
+	isPlaced := func(r cluster.Replica) bool {
+		return r.Deployment == a.Name && r.Service == s.Name && r.SpecHash == s.SpecHash && !r.Phase.Final()
+	}
+	_, environment := signing.SplitUnitName(g.view.Environments, a.Name)
+	return slices.DeleteFunc(g.matches(a, s), func(m match) bool {
+		_, itsEnvironment := signing.SplitUnitName(g.view.Environments, m.old.Deployment)
+		return itsEnvironment != environment || !m.isLocalUpdate() && slices.ContainsFunc(g.state.Replicas, isPlaced)
+	})
 }
 
-// arrivalSwitches compares a service that is new to revision a with the removed services that it may continue.
-//
-// A removed service with the same image repository is treated as the same service, if it had the same name or may have been
-// renamed. All its paths are compared. A service that only resembles s matches if s would use other storage at any of those paths.
-func (g *DataGate) arrivalSwitches(a *Accepted, s *desired.Service) (found []Switch) {
-	key := cluster.ServiceKey{Deployment: a.Name, Service: s.Name}
-	image := desired.ImageRepository(s.Container.Image)
-	_, environment := signing.SplitUnitName(g.view.Environments, a.Name)
-	for _, old := range g.former() {
-		_, itsEnvironment := signing.SplitUnitName(g.view.Environments, old.Deployment)
-		isOwn := old.Deployment == a.Name
-		if old.ServiceKey != key && g.view.hasService(old.ServiceKey) {
+// leavesData reports whether a switch leaves existing data that may be the service's. The matches are those of that service.
+func (g *DataGate) leavesData(s *Switch, matches []match) bool {
+	switch {
+	case g.dataName(&s.From) == "":
+		return false
+	case s.MovedTo != "" || s.OnlyReadOnly():
+		return true
+	case s.match.evidence < renamed && g.isWritten(s.From.Storage):
+		return false
+	}
+	own := DataMount{s.match.next.ServiceKey, s.From.Writer, s.To}
+	hasOwnData := g.dataName(&own) != "" || s.To.HostPath != "" && g.writerMatch(matches, s.To.HostPath).evidence == sameStorage
+	return s.match.isLocalUpdate() || !hasOwnData
+}
+
+// imageVolumeSwitches returns the switches by which a service of d mounts other storage in place of a VOLUME of its image.
+func (g *DataGate) imageVolumeSwitches(m match, d *desired.Deployment) (found []Switch) {
+	old, s, key := m.old.spec, d.Service(m.next.Service), m.next.ServiceKey
+	for _, v := range g.all {
+		isOwn := v.Unnamed() && v.Deployment == key.Deployment && v.Service == key.Service
+		if !isOwn || mountAt(old, v.Target) != nil || mountAt(s, v.Target) == nil {
 			continue
 		}
-		if itsEnvironment != environment || !isOwn && !g.releasedShortlyBefore(a, old.releasedAt) {
-			continue
-		}
-		change, differs := switchAt(old.DataMount, a.Desired, s)
-		if change.Mount == nil && old.UnnamedOf != (cluster.ServiceKey{}) { // the image declares the volume
-			change.To, differs = Storage{UnnamedOf: key}, old.UnnamedOf != key
-		}
-		isSame := old.ServiceKey == key || old.Image == image && (old.Service == s.Name || g.mayBeRenamed(a, &old.DataMount))
-		startsInItsPlace := change.Mount != nil && !change.Mount.ReadOnly && change.To != Storage{} && !g.isWritten(old.Storage)
-		hasOwnData := g.dataName(&DataMount{key, old.Writer, change.To}) != "" && change.To != old.Storage
-		if differs && (isSame || startsInItsPlace) && !hasOwnData {
+		change, differs := m.switchAt(newDataMount(d, old, v.Target, Storage{UnnamedOf: key}), d)
+		if differs && change.To.Volume != v.DockerName {
 			found = append(found, change)
 		}
 	}
-	hasStarted := func(r cluster.Replica) bool {
-		return r.Deployment == a.Name && r.Service == s.Name && !r.StartedAt.IsZero() && !r.Phase.Final()
-	}
-	if len(found) > 0 && slices.ContainsFunc(g.state.Replicas, hasStarted) { // the other service was removed later
-		return nil
-	}
 	return found
-}
-
-// mayBeRenamed reports whether revision a may continue a removed service under another name. That is so if the service was in
-// the same deployment, was removed in the same change, or still runs for a hold.
-func (g *DataGate) mayBeRenamed(a *Accepted, old *DataMount) bool {
-	if a.Desired.Service(old.Service) != nil {
-		return false
-	}
-	other := g.view.Deployments[old.Deployment]
-	runsForHold := other != nil && other.Leaving || len(g.status(old.Deployment).Hold.Awaits) > 0
-	isAwaited := slices.Contains(g.status(a.Name).Hold.Awaits, g.dataName(old))
-	return old.Deployment == a.Name || runsForHold || isAwaited || g.changesWith(a, old.Deployment)
 }
 
 // dataName returns the Docker volume or the host path in which a mount has data, or "".
@@ -281,18 +181,22 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 		if g.keepsWriter(a, &s.From) || isConverted(a.Desired, s.From.HostPath) {
 			return
 		}
-	case s.Copies(a.Desired):
+	case s.Copies(a.Desired), s.Mount == nil && s.MovedTo == "" && g.staysShared(a, s):
 		return
-	case s.From.Service != s.Service.Name || s.From.Deployment != a.Name:
-		// The service may be unrelated. For example, it shares its image with a removed service whose data stays in use.
-		isSameImage := s.From.Image == desired.ImageRepository(s.Service.Container.Image)
-		keepsData := slices.ContainsFunc(DataMounts(a.Desired, s.Service), s.From.hasStorageOf)
-		if !keepsData && !g.isMoved(a, s) && (!isSameImage || g.isWritten(s.From.Storage)) {
-			return
-		}
 	}
 	hold.add(HoldCause{Service: s.Service.Name, Verdict: g.switchVerdict(a, s)}, g.dataName(&s.From))
-	g.addSource(hold, a, s.From.Deployment)
+}
+
+// staysShared reports whether another service that is no job writes to the data that a switch of revision a leaves. A
+// service of another deployment must already do so, because it may be a copy.
+func (g *DataGate) staysShared(a *Accepted, s *Switch) bool {
+	return s.From.Location() != "" && slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
+		other := g.view.Deployments[m.Deployment]
+		if m.Storage != s.From.Storage || other.Desired.Service(m.Service).Job {
+			return false
+		}
+		return other == a || m.Image != s.From.Image && other.AlreadyWrites(g.status(other.Name), &m)
+	})
 }
 
 // returnsToVolume reports whether a switch leads from a host path back to the volume v, which has older data. The scheduler
@@ -354,25 +258,6 @@ func isConverted(d *desired.Deployment, hostPath string) bool {
 	return hostPath != "" && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.ReplacesPath(d.Name, hostPath) })
 }
 
-// changesWith reports whether another deployment is changed or removed together with revision a, and still runs.
-func (g *DataGate) changesWith(a *Accepted, deployment string) bool {
-	other, status := g.view.Deployments[deployment], g.status(deployment)
-	if other == nil || deployment == a.Name {
-		return false
-	}
-	isTogether := status.Converged != other.Revision && g.hasOpenRevision(a, func(own *Accepted) bool { return own.Claim == other.Claim })
-	isPaired := slices.ContainsFunc(g.view.LeftVolumes, func(l LeftVolume) bool { return l.Deployment == a.Name && l.From == deployment })
-	isKeptRunning := slices.ContainsFunc(status.Hold.Awaits, func(name string) bool { return slices.Contains(g.status(a.Name).Hold.Awaits, name) })
-	return isTogether || isPaired || isKeptRunning
-}
-
-// addSource lets a deployment keep running during the hold, if it gives up its data together with revision a.
-func (g *DataGate) addSource(hold *DataHold, a *Accepted, deployment string) {
-	if g.changesWith(a, deployment) {
-		hold.Sources = append(hold.Sources, deployment)
-	}
-}
-
 // checkReaders adds a cause for each service of revision a that would keep reading a host path which its writer leaves.
 func (g *DataGate) checkReaders(hold *DataHold, a *Accepted, switches []Switch) {
 	running := g.running(a.Name)
@@ -391,115 +276,5 @@ func (g *DataGate) checkReaders(hold *DataHold, a *Accepted, switches []Switch) 
 				}
 			}
 		}
-	}
-}
-
-// readerVerdict describes why the mount m of a reader may not stay on the host path that a switch leaves.
-func (g *DataGate) readerVerdict(a *Accepted, s *Switch, reader *desired.Service, m *desired.Mount) Verdict {
-	follow := Remedy{Purpose: fmt.Sprintf("to read the current data, mount %s at %s in service %s", s.To, m.Target, reader.Name)}
-	if m.Source == s.From.HostPath && s.To.Volume != "" {
-		follow = Remedy{Purpose: "read the current data"}.replacing(a.Desired, s.From.HostPath, s.Mount.Volume)
-	}
-	return Verdict{
-		Code:     WouldUseOldData,
-		Problem:  fmt.Sprintf("service %s would keep reading %s, although service %s moves that data to %s", reader.Name, s.From.Storage, s.Service.Name, s.To),
-		Remedies: []Remedy{follow, g.leaveData(a, reader, m.Target, "read the old files")},
-	}
-}
-
-// switchVerdict describes why a switch of revision a is held.
-func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
-	name, target, data := s.Service.Name, s.From.Target, g.describeData(&s.From)
-	verdict := Verdict{Code: WouldStartEmpty, Source: g.sourceName(a, s.From.Deployment)}
-	keep := Remedy{Purpose: "to keep the data, " + g.earlierMount(a, &s.From)}
-	if unnamed := g.dataName(&s.From); s.From.UnnamedOf != (cluster.ServiceKey{}) {
-		keep.Purpose = fmt.Sprintf("to keep the data, mount a new volume with `%s` at %s", a.Desired.TakeOverLine(unnamed), target)
-	} else if verdict.Source != "" && s.From.Volume != "" && !g.written[s.From.Volume] {
-		keep.Purpose = fmt.Sprintf("to keep the data, mount a new volume with `%s` at %s", a.Desired.TakeOverLine(s.From.Volume), target)
-	}
-	purpose := "continue without that data"
-	switch {
-	case s.Covers:
-		verdict.Problem = fmt.Sprintf("the new mount at %s of service %s would hide the files that %s may have there", target, name, data)
-		keep.Purpose = "to keep those files, first push the service with `replicas: 0` and copy them, or remove the new mount"
-		purpose = "use the new mount"
-	case s.OnlyReadOnly():
-		verdict.Problem = fmt.Sprintf("service %s would only read %s, and no service would write to %s", name, target, data)
-		keep.Purpose, purpose = "to keep writing, make the mount writable again", "only read it"
-	case s.To == Storage{}:
-		verdict.Problem = fmt.Sprintf("service %s would no longer find the data in %s at %s, and later writes to that path could be lost", name, data, target)
-	default:
-		verdict.Code = WouldUseOldData
-		verdict.Problem = fmt.Sprintf("service %s would start on %s at %s, in place of the data in %s", name, s.To, target, data)
-	}
-	leave := g.leaveData(a, s.Service, target, purpose)
-	verdict.Remedies = []Remedy{keep, leave}
-	isTaken := slices.ContainsFunc(g.mounts(), func(m DataMount) bool { return m.Deployment != a.Name && overlap(&m, &DataMount{Storage: s.To}) })
-	if s.To.HostPath != "" && !s.Covers && !s.OnlyReadOnly() && verdict.Source == "" && !isTaken {
-		manual := Remedy{Purpose: "to take the data along, first push the service with its volume and `replicas: 0`, and copy the data to the path"}
-		verdict.Remedies = []Remedy{keep, manual, leave}
-	}
-	return verdict
-}
-
-// earlierMount advises revision a to return to a mount, in the syntax of a compose file where that is possible.
-func (g *DataGate) earlierMount(a *Accepted, m *DataMount) string {
-	source := m.HostPath
-	if v := g.earlierVolume(m); v != nil && m.Deployment == a.Name && m.Subpath == "" {
-		source = v.Name
-	}
-	if source == "" {
-		return fmt.Sprintf("mount %s at %s", m.Storage, m.Target)
-	}
-	return fmt.Sprintf("mount `%s:%s` as before", source, m.Target)
-}
-
-// leaveData returns the remedy that adds a path to x-jaco-leave-data of a service of revision a.
-func (g *DataGate) leaveData(a *Accepted, s *desired.Service, target, purpose string) Remedy {
-	if hadLeaveData(g.running(a.Name), s, target) {
-		return Remedy{HidesWrites: true, Purpose: fmt.Sprintf(
-			"to %s, first push the earlier mounts without %s in %s of service %s, because that entry was used before", purpose, target, desired.LeaveDataField, s.Name)}
-	}
-	file := a.Desired.SettingsFile()
-	return Remedy{Purpose: purpose, File: file.Path, Overlay: file.Overlay, Files: file.Files, Service: s.Name, LeaveData: target, HidesWrites: true}
-}
-
-// describeData names the data of a mount, and its node.
-func (g *DataGate) describeData(m *DataMount) string {
-	if m.HostPath != "" {
-		return fmt.Sprintf("host path %s on node %s", m.HostPath, g.pathRecord(m).Node)
-	}
-	return g.byName[g.dataName(m)].describe()
-}
-
-// sourceName returns the value of Verdict.Source for data of a deployment.
-func (g *DataGate) sourceName(a *Accepted, deployment string) string {
-	if deployment == a.Name || deployment == "" {
-		return ""
-	}
-	return g.view.DisplayName(deployment)
-}
-
-// pathVerdict describes why the new volume v of revision a may not replace a host path.
-func (g *DataGate) pathVerdict(a *Accepted, v *desired.Volume, s *Switch) Verdict {
-	copyPath := Remedy{Purpose: "copy the path into the volume"}.Edit(a.Desired, v.Name, []Setting{{KeyFrom, s.From.HostPath}}, nil)
-	isMounted := func(other desired.Service) bool {
-		return slices.ContainsFunc(other.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.BindMount && m.Source == s.From.HostPath })
-	}
-	if slices.ContainsFunc(a.Desired.Services, isMounted) {
-		copyPath.Replaces = s.From.HostPath
-	}
-	source := g.sourceName(a, s.From.Deployment)
-	if source != "" && s.From.Service != s.Service.Name {
-		copyPath.Note = fmt.Sprintf(otherDataNote, source, s.From.Service)
-	}
-	return Verdict{
-		Code:    WouldStartEmpty,
-		Problem: fmt.Sprintf("volume %s would start empty in place of the %s", v.Name, g.describeData(&s.From)),
-		Source:  source,
-		Remedies: []Remedy{
-			copyPath,
-			Remedy{Purpose: "start empty", HidesWrites: true}.Edit(a.Desired, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nil),
-		},
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // PathSwitch is a change, in a revision that has not converged, by which a service leaves a host path with content and
@@ -24,14 +23,18 @@ type PathSwitch struct {
 	Claim uint64
 }
 
-// PathSwitches lists the switches of all deployments, in a fixed order.
-func (v *View) PathSwitches(statuses []cluster.DeploymentStatus, records []cluster.HostPath) (all []PathSwitch) {
+// PossiblePathSwitches lists the switches for which the DataGate may need a node's check. It assumes that each new service
+// continues each removed service.
+func (v *View) PossiblePathSwitches(statuses []cluster.DeploymentStatus, records []cluster.HostPath) (all []PathSwitch) {
 	finder := newSwitchFinder(v, statuses, records)
 	for _, name := range finder.open {
-		all = append(all, finder.switchesOf(v.Deployments[name])...)
+		all = append(all, finder.switchesOf(v.Deployments[name], func(*desired.Service, cluster.ServiceKey, string) bool { return true })...)
 	}
 	return all
 }
+
+// pathMatcher reports whether the new service s may need the data that a removed service has in a host path.
+type pathMatcher func(s *desired.Service, old cluster.ServiceKey, path string) bool
 
 // switchFinder compares revisions with the records of host paths.
 type switchFinder struct {
@@ -65,7 +68,7 @@ func (f *switchFinder) hasConverged(a *Accepted) bool {
 }
 
 // switchesOf returns the switches of a revision, sorted by service.
-func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
+func (f *switchFinder) switchesOf(a *Accepted, matches pathMatcher) (found []PathSwitch) {
 	if f.hasConverged(a) {
 		return nil
 	}
@@ -81,10 +84,11 @@ func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
 		s := &a.Desired.Services[i]
 		next := pathWriter{
 			key:   cluster.ServiceKey{Deployment: a.Name, Service: s.Name},
-			image: desired.ImageRepository(s.Container.Image),
 			named: NamedNode(a.Desired, s),
 			paths: writtenPaths(a.Desired, s, &f.view.Cluster),
-			isNew: a.Rules >= signing.RulesRelease6 && (running == nil || running.Service(s.Name) == nil),
+			mayNeed: func(old cluster.ServiceKey, path string) bool {
+				return !hasService(running, s.Name) && !f.view.hasService(old) && matches(s, old, path)
+			},
 		}
 		if !isPlaced(s) || len(next.paths) == 0 {
 			continue
@@ -98,7 +102,7 @@ func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
 			if next.named == "" && !s.Placement.Allows(node, f.view.Cluster.Nodes[node].Labels) {
 				node = ""
 			}
-			replacements := f.replacements(from, next, converged, a.Desired)
+			replacements := f.replacements(from, next, converged)
 			for _, target := range slices.Sorted(maps.Keys(next.paths)) {
 				path := next.paths[target]
 				writer, replaces := replacements[path]
@@ -117,31 +121,29 @@ func (f *switchFinder) switchesOf(a *Accepted) (found []PathSwitch) {
 
 // pathWriter is a service of a new revision that writes to host paths.
 type pathWriter struct {
-	key   cluster.ServiceKey
-	image string            // the image's repository
-	isNew bool              // the service may continue a removed service of any deployment
-	named string            // the node that the revision names, or ""
-	paths map[string]string // the host paths, by their place in the container
+	key     cluster.ServiceKey
+	mayNeed func(old cluster.ServiceKey, path string) bool // see pathMatcher
+	named   string                                         // the node that the revision names, or ""
+	paths   map[string]string                              // the host paths, by their place in the container
 }
 
 // replacements returns the paths that the service next would use instead of the data in from, each with the writer that the
-// service continues. The last parameters are the last converged revision, which may be nil, and the new revision.
-func (f *switchFinder) replacements(from *cluster.HostPath, next pathWriter, converged *Accepted, after *desired.Deployment) map[string]cluster.PathWriter {
+// service continues. The last converged revision may be nil.
+func (f *switchFinder) replacements(from *cluster.HostPath, next pathWriter, converged *Accepted) map[string]cluster.PathWriter {
 	paths, found := slices.Collect(maps.Values(next.paths)), map[string]cluster.PathWriter{}
 	if slices.Contains(paths, from.Path) && next.named != "" && next.named != from.Node && f.continues(from, next) {
 		found[from.Path] = cluster.PathWriter{ServiceKey: next.key}
 	}
 	for _, w := range from.Writers {
-		isRenamed := w.Deployment == next.key.Deployment && converged != nil &&
-			converged.Desired.Service(w.Service) != nil && after.Service(w.Service) == nil && converged.Desired.Service(next.key.Service) == nil
-		var targets []string
-		switch {
-		case w.ServiceKey == next.key || isRenamed:
-			targets = f.lastTargets(converged, w.Service, from.Path)
-		case f.mayHaveMoved(w, from.Path, next):
-			targets = []string{w.Writer.Target}
-		default:
+		if w.ServiceKey != next.key && !next.mayNeed(w.ServiceKey, from.Path) {
 			continue
+		}
+		var targets []string
+		if w.Deployment == next.key.Deployment {
+			targets = f.lastTargets(converged, w.Service, from.Path)
+		}
+		if targets == nil && w.ServiceKey != next.key {
+			targets = []string{w.Writer.Target}
 		}
 		replaced := false
 		for _, target := range targets {
@@ -160,17 +162,6 @@ func (f *switchFinder) replacements(from *cluster.HostPath, next pathWriter, con
 		}
 	}
 	return found
-}
-
-// mayHaveMoved reports whether the new service next may continue a removed writer of a path. It must have the writer's image
-// repository, or mount another path at the writer's target while no service writes to the old path.
-func (f *switchFinder) mayHaveMoved(w cluster.PathWriter, path string, next pathWriter) bool {
-	_, environment := signing.SplitUnitName(f.view.Environments, next.key.Deployment)
-	_, itsEnvironment := signing.SplitUnitName(f.view.Environments, w.Deployment)
-	if !next.isNew || environment != itsEnvironment || f.view.hasService(w.ServiceKey) {
-		return false
-	}
-	return w.Writer.Image == next.image || next.paths[w.Writer.Target] != "" && !f.view.WritesPath(path)
 }
 
 // lastTargets returns the places in the container at which a service last wrote to a path, in revision a or before.

@@ -10,6 +10,12 @@ func (v *View) IsPreview(deployment string) bool {
 	return v != nil && v.Deployments[deployment] != nil && v.Deployments[deployment].Desired.IsPreview()
 }
 
+// ChangesPreview reports whether a revision opens or closes a preview, or changes whether the environment is for previews.
+// Such a revision has no earlier revisions. Both may be nil.
+func ChangesPreview(old, next *desired.Deployment) bool {
+	return old.IsPreview() != next.IsPreview() || old.PreviewID() != next.PreviewID()
+}
+
 // IsOfClosedPreview reports whether a Docker volume belongs to a preview that no longer exists. Nodes delete such volumes.
 // The view may be nil.
 func (v *View) IsOfClosedPreview(engine string) bool {

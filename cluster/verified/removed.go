@@ -8,14 +8,16 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A deployment that was removed together with the addition of a volume may have been renamed. It stays in the view, with
-// Accepted.Removed set, so that it keeps running while the DataGate holds the new volume.
+// A deployment that was removed together with the addition of a volume or a similar service may have been renamed. It stays in the view, with
+// Accepted.Removed set, so that it keeps running while the DataGate holds its successor.
 
-// RunsOnData reports whether a deployment has services and a volume with data. The lists may include the records of
-// other deployments.
-func RunsOnData(deployment string, services []cluster.Service, volumes []cluster.Volume) bool {
-	return slices.ContainsFunc(services, func(s cluster.Service) bool { return s.Deployment == deployment }) &&
-		slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.Deployment == deployment && v.HasData })
+// RunsOnData reports whether a deployment has services, and a volume or a host path with data. The lists may include the
+// records of other deployments.
+func RunsOnData(deployment string, services []cluster.Service, volumes []cluster.Volume, paths []cluster.HostPath) bool {
+	isOwn := func(w cluster.PathWriter) bool { return w.Deployment == deployment }
+	hasData := slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.Deployment == deployment && v.HasData }) ||
+		slices.ContainsFunc(paths, func(h cluster.HostPath) bool { return slices.ContainsFunc(h.Writers, isOwn) })
+	return hasData && slices.ContainsFunc(services, func(s cluster.Service) bool { return s.Deployment == deployment })
 }
 
 // WithoutRemoved returns the view without the removed deployments for which keep returns false. The view may be nil.

@@ -180,6 +180,10 @@ func (c *WriteConflict) ShareAdvice() string {
 // Verdict describes why the service of d may not start.
 func (c *WriteConflict) Verdict(environments []string, d *desired.Deployment) Verdict {
 	remedy := Remedy{Purpose: "give the service its own data"}
+	_, environment := signing.SplitUnitName(environments, c.Own.Deployment)
+	if _, its := signing.SplitUnitName(environments, c.Other.Deployment); its == environment {
+		remedy.Note = "the service then starts without the files of " + c.OtherName(environments)
+	}
 	if m := mountAt(d.Service(c.Own.Service), c.Own.Target); m.Volume != "" {
 		remedy = remedy.Edit(d, m.Volume, nil, sharingKeys(d.Volume(m.Volume)))
 	} else {

@@ -96,28 +96,55 @@ type Switch struct {
 	To Storage
 	// Covers is set if Mount is new, and hides a directory inside From.Storage.
 	Covers bool
+	// MovedTo is the other path at which the service now mounts From.Storage, or "".
+	MovedTo string
+
+	match match
 }
 
 // Switches compares two revisions of a deployment. Both may be nil.
 func Switches(was, is *desired.Deployment) (all []Switch) {
-	for i := 0; was != nil && is != nil && i < len(is.Services); i++ {
-		s := &is.Services[i]
-		for _, old := range Predecessors(was, is, s) {
-			all = append(all, switchesOf(was, old, is, s)...)
-		}
+	if was == nil || is == nil {
+		return nil
+	}
+	for _, m := range localMatches(was, is) {
+		all = append(all, m.switches(is)...)
 	}
 	return all
 }
 
-// switchesOf compares the service old of the revision was with its successor s in the revision is.
-func switchesOf(was *desired.Deployment, old *desired.Service, is *desired.Deployment, s *desired.Service) (found []Switch) {
-	written := DataMounts(was, old)
-	for _, from := range written {
-		if change, differs := switchAt(from, is, s); differs {
+// switches compares the two services of a match. The new service is in revision d. If it may be another application, it
+// need not mount each path of the removed service.
+func (m match) switches(d *desired.Deployment) (found []Switch) {
+	s := d.Service(m.next.Service)
+	hasName := m.old.spec != nil && m.old.Service == s.Name // a volume's record may name a reader
+	mayBeOther := m.evidence == similar || m.old.image != m.next.image && !hasName
+	for _, from := range m.old.mounts {
+		change, differs := m.switchAt(from, d)
+		isReplaced := change.To != Storage{} && !change.Mount.ReadOnly
+		if change.Mount == nil && m.old.isImageVolume(from) {
+			change.To, differs = Storage{UnnamedOf: m.next.ServiceKey}, from.UnnamedOf != m.next.ServiceKey
+		}
+		isAffected := !mayBeOther || isReplaced || change.MovedTo != ""
+		if differs && isAffected {
 			found = append(found, change)
 		}
 	}
-	for _, added := range DataMounts(is, s) {
+	if m.old.spec == nil {
+		return found
+	}
+	return append(found, m.coveredPaths(s)...)
+}
+
+// isImageVolume reports whether only the image may have declared one of the service's mounts.
+func (old *formerService) isImageVolume(m DataMount) bool {
+	return m.Location() == "" && (old.spec == nil || mountAt(old.spec, m.Target) == nil)
+}
+
+// coveredPaths returns a switch for each new mount of s inside a mount of the earlier service.
+func (m match) coveredPaths(s *desired.Service) (found []Switch) {
+	written, old := m.old.mounts, m.old.spec
+	for _, added := range m.next.mounts {
 		var parent *DataMount // the mounts are sorted, so the last match is the innermost
 		for i := range written {
 			if desired.PathWithin(added.Target, written[i].Target) {
@@ -131,7 +158,7 @@ func switchesOf(was *desired.Deployment, old *desired.Service, is *desired.Deplo
 		if mountAt(s, parent.Target) != nil {
 			from := *parent
 			from.Target = added.Target
-			found = append(found, Switch{From: from, Service: s, Mount: mountAt(s, added.Target), To: added.Storage, Covers: true})
+			found = append(found, Switch{From: from, Service: s, Mount: mountAt(s, added.Target), To: added.Storage, Covers: true, match: m})
 		}
 	}
 	return found
@@ -148,9 +175,15 @@ func (m *DataMount) below(target string) Storage {
 	return storage
 }
 
-// switchAt compares an earlier mount with the same path in the service s of d.
-func switchAt(from DataMount, d *desired.Deployment, s *desired.Service) (change Switch, differs bool) {
-	change = Switch{From: from, Service: s, Mount: mountAt(s, from.Target)}
+// switchAt compares an earlier mount with the same path in the new service, which is in revision d.
+func (m match) switchAt(from DataMount, d *desired.Deployment) (change Switch, differs bool) {
+	s := d.Service(m.next.Service)
+	change = Switch{From: from, Service: s, Mount: mountAt(s, from.Target), match: m}
+	for _, o := range m.next.mounts {
+		if o.Storage == from.Storage && o.Location() != "" && o.Target != from.Target {
+			change.MovedTo = o.Target
+		}
+	}
 	if change.Mount == nil {
 		return change, true
 	}

@@ -169,7 +169,8 @@ type GiveUpProblem struct {
 }
 
 // LeftVolume pairs a volume of a removed deployment with a volume that another deployment gained in the same
-// change, and whose compose file does not select its data.
+// change, and whose compose file does not select its data. An entry with a Deployment but no DockerName only pairs
+// the two deployments; it exists from signing.RulesRelease7 on.
 type LeftVolume struct {
 	// Deployment has gained the volume. It is "" in an entry that only suspends x-jaco-prune for a
 	// removal that is not approved yet.

@@ -244,7 +244,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.deployment != nil && e.Rules >= signing.RulesChanges {
 			pin.PathDates = verified.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)
 		}
-		if changesPreview(cache.deployment(name, before.Active), result.deployment) {
+		if verified.ChangesPreview(cache.deployment(name, before.Active), result.deployment) {
 			before = UnitRecord{} // no rollback may return to another pull request, or to its data
 		}
 		e.Units[name] = before.next(pin)
@@ -261,11 +261,6 @@ func closePreview(src signing.Source, key contentKey, invalid *compiled) (*compi
 	}
 	lenient.policy = invalid.policy
 	return lenient, nil
-}
-
-// changesPreview reports whether a revision opens or closes a preview, or changes whether the environment is for previews.
-func changesPreview(old, next *desired.Deployment) bool {
-	return old.IsPreview() != next.IsPreview() || old.PreviewID() != next.PreviewID()
 }
 
 // pathDates yields the PathDates of each running revision.

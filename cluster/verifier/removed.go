@@ -24,11 +24,15 @@ func (r *Record) retainRemoved(before map[string]UnitRecord, state *cluster.Snap
 		if _, stays := r.Units[l.From]; stays || unit.Active == nil || r.Units[l.Deployment].Active == nil {
 			continue
 		}
-		if verified.RunsOnData(l.From, state.ServicesOf(l.From), state.VolumesOf(l.From)) {
+		if runsOnData(state, l.From) {
 			unit.Removed, unit.Invalid = true, nil
 			r.Units[l.From] = unit
 		}
 	}
+}
+
+func runsOnData(state *cluster.Snapshot, deployment string) bool {
+	return verified.RunsOnData(deployment, state.ServicesOf(deployment), state.VolumesOf(deployment), state.HostPaths())
 }
 
 // withoutRemoved returns the units without the retained deployments, which hold no names and no volumes. It does not

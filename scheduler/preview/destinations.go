@@ -162,7 +162,8 @@ func (w *simulation) checkDestinations(ctx context.Context, check RequirementChe
 // assumes that the data is there, and returns a warning.
 func (w *simulation) checkNewPaths(ctx context.Context, check RequirementChecker, view *verified.View) (warnings []string) {
 	var asked []nodeRequirement
-	for _, s := range view.PathSwitches(w.state.DeploymentStatuses(), w.state.HostPaths()) {
+	in := w.input(view)
+	for _, s := range in.DataGate().PathSwitches() {
 		if r := (nodeRequirement{s.Node, verified.Requirement{ServiceKey: s.ServiceKey, Kind: verified.RequiresContent, Name: s.Path}}); s.Node != "" && !slices.Contains(asked, r) {
 			asked = append(asked, r)
 		}

@@ -298,13 +298,17 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 		}
 		view.Deployments[name], view.CurrentHolders = a, verified.NextHolders(view.CurrentHolders, d)
 	}
+	runs := func(name string) bool {
+		return verified.RunsOnData(name, w.state.Services(), w.state.Volumes(), w.state.HostPaths())
+	}
 	view.LeftVolumes = claimcheck.Renaming{
+		Runs:   runs,
 		Before: before, After: after, Commit: view.Commit, Rules: cluster.RulesOf(w.fixed.Format), Environments: view.Environments,
 		Old: func(name string) *desired.Deployment { return was[name] }, New: func(name string) *desired.Deployment { return is[name] },
 	}.Left(old.LeftVolumes)
 	for _, l := range view.LeftVolumes {
 		a := old.Deployments[l.From]
-		if w.fixed.Format >= cluster.FormatRelease5 && a != nil && view.Deployments[l.From] == nil && verified.RunsOnData(l.From, w.state.Services(), w.state.Volumes()) {
+		if w.fixed.Format >= cluster.FormatRelease5 && a != nil && view.Deployments[l.From] == nil && runs(l.From) {
 			removed := *a
 			removed.Leaving, removed.Removed = true, true
 			view.Deployments[l.From] = &removed

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -440,7 +441,8 @@ func (e *explorer) checkHolds(before, b *branch) bool {
 		}
 		keepsRows = keepsRows && (b.expected[i] == 0 && a.from == "" || selected == b.lastUsed[i])
 	}
-	if keepsRows && !e.editsMounts {
+	movesMount := b.layout[appDB].target != b.deployed[appDB].target && b.layout[appDB].leave != b.deployed[appDB].target
+	if keepsRows && !e.editsMounts && !movesMount {
 		return e.failf(b, "needless wait", "%v", holds)
 	}
 	isShared := !b.layout[appCopy].absent && b.layout[appCopy].hostPath != "" && b.layout[appCopy].hostPath == b.layout[appDB].hostPath
@@ -472,7 +474,7 @@ func (e *explorer) checkRemedies(b branch) bool {
 			switch {
 			case strings.Contains(v.Verdict.Remedies[0].Purpose, "undo the changes of cache"):
 				next[appAdded].absent = true
-			case isAdded: // it has no rows, so its user asks for an empty start
+			case isAdded, !status.IsEdit(v.Verdict.Remedies[0]): // the user asks for an empty start, or confirms the new path
 				next.follow(name, v.Verdict.Remedies[len(v.Verdict.Remedies)-1])
 			default:
 				next.follow(name, v.Verdict.Remedies[0])

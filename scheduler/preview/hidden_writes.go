@@ -225,14 +225,11 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 	if h.Since != nil {
 		which = "writes made since " + h.Since.UTC().Format(time.RFC3339) + " to"
 	}
-	name, fate := p.displayName(h.Deployment)+"/"+cmp.Or(h.Volume, "(unnamed)"), "kept"
+	name := p.displayName(h.Deployment) + "/" + cmp.Or(h.Volume, "(unnamed)")
 	if next != nil {
 		name = p.displayName(next.Deployment) + "/" + next.Name
 	}
-	if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool { return v.Engine == h.Engine && v.Action == VolumePrune }) {
-		fate = "deleted"
-	}
-	text := fmt.Sprintf("%s: %s %s on node %s will no longer be visible; that copy is %s", name, which, h.Engine, h.Node, fate)
+	text := fmt.Sprintf("%s: %s %s on node %s will no longer be visible; that copy is %s", name, which, h.Engine, h.Node, fateOf(p.plan.Volumes, h.Engine))
 	if i := slices.IndexFunc(p.State.Nodes, func(n cluster.Node) bool { return n.Name == h.Node }); i >= 0 && !p.State.Nodes[i].State.Alive() {
 		text += fmt.Sprintf(". Node %s is unreachable and may still serve that copy, also after a reboot; keep clients away from it until it is Ready", h.Node)
 	}
@@ -246,4 +243,12 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 		}
 	}
 	return text
+}
+
+// fateOf returns whether a Docker volume is "kept" or "deleted", according to the volumes of a plan.
+func fateOf(planned []Volume, engine string) string {
+	if slices.ContainsFunc(planned, func(v Volume) bool { return v.Engine == engine && v.Action == VolumePrune }) {
+		return "deleted"
+	}
+	return "kept"
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // hostPathWarnings returns the effects of a change on the data in host paths. The parameters are the
-// simulated cluster before and after the change, and simulation.filled.
-func hostPathWarnings(before, after scheduler.Input, filled map[string]bool) []string {
+// simulated cluster before and after the change, simulation.filled, and the plan's volumes.
+func hostPathWarnings(before, after scheduler.Input, filled map[string]bool, planned []Volume) []string {
 	changed := before
 	changed.View = after.View
 	gate, gateAtEnd := changed.DataGate(), after.DataGate()
@@ -46,7 +46,7 @@ func hostPathWarnings(before, after scheduler.Input, filled map[string]bool) []s
 		switches := gate.Switches(a.Name)
 		for _, text := range slices.Concat(
 			uncheckedPaths(a, before, &after.View.Cluster),
-			switchWarnings(a, switches, before, filled),
+			switchWarnings(a, switches, before, filled, planned),
 			leftBehind(after.View, was, a, switches),
 			addedWriters(after.View, was, a),
 		) {
@@ -153,7 +153,7 @@ func uncheckedPaths(a *verified.Accepted, before scheduler.Input, settings *desi
 
 // switchWarnings returns a warning for each switch of a new revision that the gate allows. It omits the switches between
 // volumes, which HiddenWrites describes.
-func switchWarnings(a *verified.Accepted, switches []verified.Switch, before scheduler.Input, filled map[string]bool) (warnings []string) {
+func switchWarnings(a *verified.Accepted, switches []verified.Switch, before scheduler.Input, filled map[string]bool, planned []Volume) (warnings []string) {
 	var nodes []string
 	for i := range before.Nodes {
 		nodes = append(nodes, before.Nodes[i].Name)
@@ -162,7 +162,11 @@ func switchWarnings(a *verified.Accepted, switches []verified.Switch, before sch
 		if s.OnlyReadOnly() || s.Copies(a.Desired) || s.From.HostPath == "" && s.To.Volume != "" {
 			continue
 		}
-		advice := "that data is kept"
+		if s.MovedTo != "" && s.Mount == nil {
+			warnings = append(warnings, fmt.Sprintf("%s/%s will mount %s at %s instead of %s", a.Name, s.Service.Name, s.From.Storage, s.MovedTo, s.From.Target))
+			continue
+		}
+		advice := "that data is " + fateOf(planned, s.From.Volume)
 		page := "host-paths"
 		switch {
 		case s.To.HostPath != "":

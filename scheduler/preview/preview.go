@@ -638,7 +638,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.hiddenWrites(view, live, w)
 	held := p.heldRevisions(w, view)
 	p.drains(w, view)
-	p.plan.Warn(status.CodeDataRisk, hostPathWarnings(unchanged, w.input(view), w.filled)...)
+	p.plan.Warn(status.CodeDataRisk, hostPathWarnings(unchanged, w.input(view), w.filled, p.plan.Volumes)...)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
 	p.plan.Warn(status.CodeNodeUnsuitable, checkNewNodes(ctx, p.CheckRequirements, view, p.plan.Replicas, unchanged.Volumes)...)

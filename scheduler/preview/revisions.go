@@ -93,7 +93,7 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 		Desired: d, Folder: d.Folder, Environment: d.Environment,
 		RequestedAt: p.Now, Privileges: p.privileges(p.policy, name), PathDates: verified.NewPathDates(d, p.Now, view.PathDates),
 	}
-	if old := view.Deployments[name]; old != nil && old.Desired != nil {
+	if old := view.Deployments[name]; old != nil && old.Desired != nil && !verified.ChangesPreview(old.Desired, d) {
 		a.StaleRestores = old.StaleRestores
 		if verified.ChangesOnlyImages(old.Desired, d) {
 			a.Signed.Settings = old.Signed.Settings
@@ -128,7 +128,7 @@ func (p *planner) nextView() *verified.View {
 	next.LeftVolumes = p.left
 	for _, l := range p.left { // as the verifier does
 		a, retains := p.State.View.Deployments[l.From], p.verifyOptions().Rules >= signing.RulesRelease5
-		if retains && a != nil && next.Deployments[l.From] == nil && next.Deployments[l.Deployment] != nil && verified.RunsOnData(l.From, p.State.Services, p.State.Volumes) {
+		if retains && a != nil && next.Deployments[l.From] == nil && next.Deployments[l.Deployment] != nil && p.renaming.Runs(l.From) {
 			removed := *a
 			removed.Leaving, removed.Removed = true, true
 			next.Deployments[l.From] = &removed

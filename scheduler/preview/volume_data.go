@@ -78,6 +78,8 @@ func (p *planner) addVolumeData(next *verified.View) {
 		key := cluster.VolumeKey(v.Node, v.Engine)
 		var action VolumeAction
 		switch {
+		case v.Path != "" && next.IsOfClosedPreview(v.Engine):
+			action = VolumePrune
 		case v.Path != "" && after[key] && !before[key]:
 			if slices.ContainsFunc(p.plan.Volumes[:declared], func(o Volume) bool { return o.Engine == v.Engine }) {
 				continue // a compose file has taken the volume over
@@ -147,8 +149,12 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 }
 
 // formerData returns the data of a deployment that was removed too long ago for the verified.DataGate to hold the new
-// volume v, or nil. Of the copies with v's name, service, mount path and environment, it is the most recently used copy.
+// volume v, or nil. Of the copies with v's name and environment whose writer matches, it is the most recently used copy.
 func (p *planner) formerData(next *verified.View, v *cluster.Volume) (last *cluster.Volume) {
+	a := next.Deployments[v.Deployment]
+	if a == nil {
+		return nil
+	}
 	_, own := signing.SplitUnitName(p.Environments, v.Deployment)
 	after := *p.State
 	after.View = next
@@ -156,7 +162,7 @@ func (p *planner) formerData(next *verified.View, v *cluster.Volume) (last *clus
 	for i := range p.State.Volumes {
 		o := &p.State.Volumes[i]
 		_, environment := signing.SplitUnitName(p.Environments, o.Deployment)
-		looksAlike := environment == own && o.Name == v.Name && matches(o.Service, v.Service) && matches(o.Path, v.Path)
+		looksAlike := environment == own && o.Name == v.Name && gate.MayNeed(a.Desired, v.Service, o.DockerName)
 		isUsable := o.State == cluster.VolumePresent && o.GivenUp.IsZero() && p.isMember(o.Node) && gate.Of(o.DockerName).State != cluster.BindingReplaced
 		isUnused := next.Deployments[o.Deployment] == nil && !gate.HasSuccessor(o.DockerName)
 		if looksAlike && isUsable && isUnused && (last == nil || o.UsedAt.After(last.UsedAt)) {
@@ -170,9 +176,6 @@ func (p *planner) formerData(next *verified.View, v *cluster.Volume) (last *clus
 func (p *planner) isMember(node string) bool {
 	return slices.ContainsFunc(p.State.Nodes, func(n cluster.Node) bool { return n.Name == node })
 }
-
-// matches reports whether two values are equal, or either is unknown (empty).
-func matches(a, b string) bool { return a == b || a == "" || b == "" }
 
 // explicitlyEmpty reports whether the compose file explicitly starts a volume empty, from a
 // backup or from a host path.

@@ -152,6 +152,9 @@ func (p *planner) leftVolumes() {
 	}
 	p.renaming = claimcheck.Renaming{
 		Before: p.Units, After: after, Commit: p.Tree.Root, Environments: p.Environments, Rules: p.verifyOptions().Rules,
+		Runs: func(name string) bool {
+			return p.State != nil && verified.RunsOnData(name, p.State.Services, p.State.Volumes, p.State.HostPaths)
+		},
 		Old: func(name string) *desired.Deployment { return p.old[name] },
 		New: func(name string) *desired.Deployment {
 			if d := p.next[name]; d != nil || p.removed(name) {
@@ -257,6 +260,8 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		switch v := had[engine]; {
 		case p.takenOver(name, engine):
 		case p.view() != nil && p.State.Format >= cluster.FormatRelease2 && !p.hasRecord(engine): // it was never created
+		case before.IsPreview() && verified.ChangesPreview(before, after):
+			add(v, engine, VolumePrune)
 		case v.Prune && !v.External && !p.renaming.Keeps(p.knownLeft(), name, v.Name):
 			add(v, engine, VolumePrune)
 		default:

@@ -336,7 +336,7 @@ func volumeNote(a preview.VolumeAction) string {
 	case preview.VolumeMake:
 		return "created empty on each node that needs it"
 	case preview.VolumeUse:
-		return "the new replica uses the existing data"
+		return "the new replica mounts the existing volume"
 	case preview.VolumeKeep:
 		return "no longer used; stays on its nodes"
 	case preview.VolumePrune:

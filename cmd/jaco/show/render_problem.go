@@ -47,10 +47,6 @@ func (w problemWriter) problem(subject string, p *status.Problem) {
 	for _, step := range p.Steps {
 		w.step(step)
 	}
-	if count := len(p.Alternatives); count > 0 && !w.wide {
-		fmt.Fprintf(w.out, "  -o wide shows %d more %s.\n", count, cluster.OneOrMany(count, "option, which hides data", "options, which hide data"))
-		return
-	}
 	for _, step := range p.Alternatives {
 		w.step(step)
 	}

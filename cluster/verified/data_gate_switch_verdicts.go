@@ -1,0 +1,122 @@
+package verified
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// revertRemedy undoes a held change. No remedy undoes only a mount, because the same commit may change where the service
+// keeps its data.
+func revertRemedy() Remedy {
+	return Remedy{Purpose: "to leave everything as it is, revert the whole change"}
+}
+
+// switchVerdict describes why a switch of revision a is held.
+func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
+	name, target, data := s.Service.Name, s.From.Target, g.describeData(&s.From)
+	verdict := Verdict{Code: WouldStartEmpty, Source: g.sourceName(a, s.From.Deployment)}
+	var confirm Remedy
+	switch {
+	case s.Covers:
+		verdict.Problem = fmt.Sprintf("the new mount at %s of service %s would hide the files that %s may have there", target, name, data)
+		verdict.Remedies = manualStep("to take those files along, first deploy the new mount at another path, and copy them into it")
+		confirm = g.leaveData(a, s.Service, target, "use the new mount as it is")
+	case s.OnlyReadOnly():
+		verdict.Problem = fmt.Sprintf("service %s would only read %s, and no service would write to %s", name, target, data)
+		confirm = g.leaveData(a, s.Service, target, "only read it")
+	case s.MovedTo != "" && s.Mount == nil:
+		verdict.Problem = fmt.Sprintf("service %s would mount %s at %s instead of %s", name, data, s.MovedTo, target)
+		confirm = g.leaveData(a, s.Service, target, "confirm the new path")
+		confirm.HidesWrites = false
+		confirm.Note = fmt.Sprintf("do that only if %s looks for the same files in %s", desired.ShortImage(s.Service.Container.Image), s.MovedTo)
+	case s.To == Storage{}:
+		verdict.Problem = fmt.Sprintf("service %s would no longer find the data in %s at %s, and later writes to that path could be lost", name, data, target)
+		verdict.Remedies = g.carryData(a, s)
+		confirm = g.leaveData(a, s.Service, target, "confirm that it needs no data at "+target)
+	default:
+		verdict.Code = WouldUseOldData
+		verdict.Problem = fmt.Sprintf("service %s would start on %s at %s, in place of the data in %s", name, s.To, target, data)
+		verdict.Remedies = g.carryData(a, s)
+		confirm = g.leaveData(a, s.Service, target, "switch to "+s.To.String())
+	}
+	verdict.Remedies = append(verdict.Remedies, revertRemedy(), confirm)
+	return verdict
+}
+
+// carryData returns the steps with which the service of a switch gets its earlier data, if a revert is not the only way.
+func (g *DataGate) carryData(a *Accepted, s *Switch) []Remedy {
+	isTaken := slices.ContainsFunc(g.mounts(), func(m DataMount) bool { return m.Deployment != a.Name && overlap(&m, &DataMount{Storage: s.To}) })
+	source := s.From.Storage.String()
+	switch {
+	case s.From.Location() == "", s.From.Deployment != a.Name && s.From.Volume != "" && !g.written[s.From.Volume]:
+		source = fmt.Sprintf("a volume with `%s`", a.Desired.TakeOverLine(g.dataName(&s.From)))
+	case s.To.HostPath != "" && s.From.Deployment == a.Name && !isTaken:
+		return manualStep("to take the data along, first push the service with its volume and `replicas: 0`, and copy the data to the path")
+	case s.match.isLocalUpdate():
+		return nil
+	}
+	purpose := fmt.Sprintf("to use that data, mount %s where the service keeps its files", source)
+	return []Remedy{{Purpose: purpose, Note: g.caution(s.match, s.Service)}}
+}
+
+// readerVerdict describes why the mount m of a reader may not stay on the host path that a switch leaves.
+func (g *DataGate) readerVerdict(a *Accepted, s *Switch, reader *desired.Service, m *desired.Mount) Verdict {
+	follow := Remedy{Purpose: fmt.Sprintf("to read the current data, mount %s at %s in service %s", s.To, m.Target, reader.Name)}
+	if m.Source == s.From.HostPath && s.To.Volume != "" {
+		follow = Remedy{Purpose: "read the current data"}.replacing(a.Desired, s.From.HostPath, s.Mount.Volume)
+	}
+	return Verdict{
+		Code:     WouldUseOldData,
+		Problem:  fmt.Sprintf("service %s would keep reading %s, although service %s moves that data to %s", reader.Name, s.From.Storage, s.Service.Name, s.To),
+		Remedies: []Remedy{follow, g.leaveData(a, reader, m.Target, "read the old files")},
+	}
+}
+
+// leaveData returns the remedy that adds a path to x-jaco-leave-data of a service of revision a.
+func (g *DataGate) leaveData(a *Accepted, s *desired.Service, target, purpose string) Remedy {
+	if hadLeaveData(g.running(a.Name), s, target) {
+		return Remedy{HidesWrites: true, Purpose: fmt.Sprintf(
+			"to %s, first push the earlier mounts without %s in %s of service %s, because that entry was used before", purpose, target, desired.LeaveDataField, s.Name)}
+	}
+	file := a.Desired.SettingsFile()
+	return Remedy{Purpose: purpose, File: file.Path, Overlay: file.Overlay, Files: file.Files, Service: s.Name, LeaveData: target, HidesWrites: true}
+}
+
+// describeData names the data of a mount, and its node.
+func (g *DataGate) describeData(m *DataMount) string {
+	if m.HostPath != "" {
+		return fmt.Sprintf("host path %s on node %s", m.HostPath, g.pathRecord(m).Node)
+	}
+	return g.byName[g.dataName(m)].describe()
+}
+
+// sourceName returns the value of Verdict.Source for data of a deployment.
+func (g *DataGate) sourceName(a *Accepted, deployment string) string {
+	if deployment == a.Name || deployment == "" {
+		return ""
+	}
+	return g.view.DisplayName(deployment)
+}
+
+// pathVerdict describes why the new volume v of revision a may not replace a host path.
+func (g *DataGate) pathVerdict(a *Accepted, v *desired.Volume, s *Switch) Verdict {
+	copyPath := Remedy{Purpose: "copy the path into the volume", Note: g.caution(s.match, s.Service)}
+	copyPath = copyPath.Edit(a.Desired, v.Name, []Setting{{KeyFrom, s.From.HostPath}}, nil)
+	isMounted := func(other desired.Service) bool {
+		return slices.ContainsFunc(other.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.BindMount && m.Source == s.From.HostPath })
+	}
+	if slices.ContainsFunc(a.Desired.Services, isMounted) {
+		copyPath.Replaces = s.From.HostPath
+	}
+	return Verdict{
+		Code:    WouldStartEmpty,
+		Problem: fmt.Sprintf("volume %s would start empty in place of the %s", v.Name, g.describeData(&s.From)),
+		Source:  g.sourceName(a, s.From.Deployment),
+		Remedies: []Remedy{
+			copyPath,
+			Remedy{Purpose: "start empty", HidesWrites: true}.Edit(a.Desired, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nil),
+		},
+	}
+}
