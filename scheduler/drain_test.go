@@ -73,24 +73,22 @@ func (m *sim) stays(node string) []string {
 	return out
 }
 
-// A drain does not prevent a failover, so it must not promise that the replica only waits for its node.
-func TestDrainWarnsOfFailover(t *testing.T) {
+func TestDrainedReplicaWaitsDespiteFailover(t *testing.T) {
 	m, holder := newLossSim(t)
 	m.setAvailability(holder, desired.NodeDrain)
 	m.settled(t)
-	want := []string{"shop/db.1: volume jaco_shop_data is on this node, and a failover may replace it with its last backup while the node is off; " +
-		"to prevent that, remove x-jaco-failover until the node is back"}
+	want := []string{"shop/db.1: volume jaco_shop_data is on this node, so the replica will be down while the node is off; " +
+		"to move both, set x-jaco-node to another node"}
 	if diff := cmp.Diff(want, m.stays(holder)); diff != "" {
 		t.Fatalf("staying replicas (-want +got):\n%s", diff)
 	}
 
-	m.volumeOf().Failover = nil
 	m.lose(holder, time.Hour)
 	for range 5 {
 		m.plan()
 	}
 	if v := m.record(holder, shopData); v.FailingOver() || len(m.volumes.records) != 1 {
-		t.Errorf("without x-jaco-failover, the volume has %d copies, and the node's copy is %+v", len(m.volumes.records), v)
+		t.Errorf("the volume has failed over: %+v", v)
 	}
 }
 

@@ -127,7 +127,7 @@ func (p *Problem) addVerdicts(verdicts []verified.Verdict) {
 			}
 			if step := (Step{Text: strings.ToUpper(text[:1]) + text[1:]}); r.HidesWrites && hasSafeRemedy {
 				p.Alternatives = append(p.Alternatives, step)
-			} else {
+			} else if !slices.Contains(p.Steps, step) {
 				p.Steps = append(p.Steps, step)
 			}
 		}

@@ -125,7 +125,7 @@ func (m match) switches(d *desired.Deployment) (found []Switch) {
 		if change.Mount == nil && m.old.isImageVolume(from) {
 			change.To, differs = Storage{UnnamedOf: m.next.ServiceKey}, from.UnnamedOf != m.next.ServiceKey
 		}
-		isAffected := !mayBeOther || isReplaced || change.MovedTo != ""
+		isAffected := !mayBeOther || isReplaced || change.MovedTo != "" || m.changesKind(from)
 		if differs && isAffected {
 			found = append(found, change)
 		}
@@ -134,6 +134,15 @@ func (m match) switches(d *desired.Deployment) (found []Switch) {
 		return found
 	}
 	return append(found, m.coveredPaths(s)...)
+}
+
+// changesKind reports whether the new service has new storage, but only volumes where the mount had a host path, or the
+// reverse. New storage of the same kind has its own verdict.
+func (m match) changesKind(from DataMount) bool {
+	had := m.old.locations()
+	added := slices.DeleteFunc(m.next.locations(), func(location string) bool { return slices.Contains(had, location) })
+	isSameKind := func(location string) bool { return path.IsAbs(location) == (from.HostPath != "") }
+	return len(added) > 0 && !slices.ContainsFunc(added, isSameKind)
 }
 
 // isImageVolume reports whether only the image may have declared one of the service's mounts.

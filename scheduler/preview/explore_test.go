@@ -241,6 +241,9 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 			b.mayLeave[i] = a.leave != "" && (a.leave != was.leave || b.mayLeave[i])
 		}
 	}
+	if next[appCopy].absent { // the next copy is a new application
+		b.expected[appCopy] = 0
+	}
 	b.copyRows(&next)
 	b.sim.now = b.sim.now.Add(time.Hour)
 	b.sim.store(cluster.Records{})

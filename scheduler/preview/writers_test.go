@@ -117,10 +117,13 @@ func (f *fleet) wantSynced(name string) {
 }
 
 const (
-	onVolume   = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {}}"
-	onHostPath = "services: {db: {image: pg:1, volumes: ['/srv/a:/pg/data']}}"
-	onDevice   = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {driver_opts: {type: none, o: bind, device: /srv/a}}}"
-	withReader = "services: {db: {image: pg:1, volumes: ['%s:/pg/data']}, dump: {image: dump, volumes: ['%s:/in:ro']}}"
+	onVolume    = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {}}"
+	onHostPath  = "services: {db: {image: pg:1, volumes: ['/srv/a:/pg/data']}}"
+	onDevice    = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {driver_opts: {type: none, o: bind, device: /srv/a}}}"
+	withWorker  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, worker: {image: worker, volumes: [%s]}}\nvolumes: {data: {}}"
+	sideBySide  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, db2: {image: pg:2, volumes: ['new:/pg/data']}}\nvolumes: {data: {}, new: {}}"
+	onNewVolume = "services: {db: {image: pg:2, volumes: ['new:/pg/data']}}\nvolumes: {new: {}}"
+	withReader  = "services: {db: {image: pg:1, volumes: ['%s:/pg/data']}, dump: {image: dump, volumes: ['%s:/in:ro']}}"
 )
 
 // TestWritersStayWithTheirData pushes changes that the gate must hold, and then the line that their verdict advises.
@@ -138,6 +141,9 @@ func TestWritersStayWithTheirData(t *testing.T) {
 	readOnly := strings.Replace(onVolume, "/pg/data", "/pg/data:ro", 1)
 	otherPath := strings.Replace(onHostPath, "/srv/a", "/srv/b", 1)
 	imported := strings.Replace(onVolume, "data: {}", "data: {external: true, name: old}", 1)
+	valkey := strings.NewReplacer("{db:", "{valkey:", "image: pg:1", "image: valkey", ":/pg/data", ":/valkey")
+	fork := strings.NewReplacer("image: pg:1", "image: fork/pg", ":/pg/data", ":/fork")
+	takenOver := strings.Replace(otherTarget, "data: {}", "data: {x-jaco-from: blog/data}", 1)
 	otherDevice := strings.Replace(onDevice, "/srv/a", "/srv/b", 1)
 	for name, test := range map[string]struct {
 		before        string       // the file of blog
@@ -153,7 +159,32 @@ func TestWritersStayWithTheirData(t *testing.T) {
 		},
 		"the mount returns": {
 			before: onVolume, change: composeFiles{"blog": otherTarget}, fixed: composeFiles{"blog": onVolume},
-			held: "blog", code: verified.WouldStartEmpty, advice: "mount `data:/pg/data` as before",
+			held: "blog", code: verified.WouldStartEmpty, advice: "revert the whole change",
+		},
+		"another name, image and target": {
+			before: onVolume, change: composeFiles{"blog": valkey.Replace(onVolume)}, fixed: composeFiles{"blog": valkey.Replace(leaving(onVolume))},
+			held: "blog", code: verified.WouldStartEmpty, advice: "at /valkey instead of /pg/data",
+		},
+		"a host path moves with another image and target": {
+			before: onHostPath,
+			change: composeFiles{"blog": "services: {web: {image: web}}", "wiki": fork.Replace(onHostPath)},
+			fixed:  composeFiles{"wiki": fork.Replace(leaving(onHostPath))},
+			held:   "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"a renamed folder takes over its volume at another target": {
+			before: onVolume, change: composeFiles{"blog": "", "wiki": takenOver}, fixed: composeFiles{"wiki": leaving(takenOver)},
+			held: "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"a split takes over its volume at another target": {
+			before: fmt.Sprintf(withWorker, ""),
+			change: composeFiles{"blog": "services: {worker: {image: worker}}", "wiki": takenOver},
+			fixed:  composeFiles{"wiki": leaving(takenOver)},
+			held:   "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"the new server replaces the old server": {
+			before: sideBySide, change: composeFiles{"blog": onNewVolume},
+			fixed: composeFiles{"blog": strings.Replace(onNewVolume, "pg:2", "pg:2, x-jaco-leave-data: [/pg/data]", 1)},
+			held:  "blog", code: verified.WouldUseOldData, advice: "to switch to volume jaco_blog_new, " + leaveAdvice,
 		},
 		"the mount is deleted": {
 			before: onVolume, change: composeFiles{"blog": noMount}, fixed: composeFiles{"blog": leaving(noMount)},
@@ -213,10 +244,8 @@ func TestWritersStayWithTheirData(t *testing.T) {
 			}
 			f.deploy(nil)
 			f.wantHeld(test.held, test.code, test.advice)
-			for slot, r := range f.running() {
-				if before[slot].ID != r.ID {
-					t.Errorf("%s has started during the hold", slot)
-				}
+			if changes := happened(before, f.running()); len(changes) > 0 {
+				t.Errorf("replicas changed during the hold: %q", changes)
 			}
 			f.deploy(test.fixed)
 			f.wantSynced(test.held)
@@ -227,10 +256,19 @@ func TestWritersStayWithTheirData(t *testing.T) {
 func TestHarmlessChangesDoNotWait(t *testing.T) {
 	const billing = "services: {api: {image: billing, volumes: ['state:/var/billing']}}\nvolumes: {state: {}}"
 	for name, pushes := range map[string][]composeFiles{
-		"an unrelated application follows a removal": {{"blog": onVolume}, {"blog": ""}, {"wiki": billing}},
-		"two applications share a folder":            {{"blog": onHostPath}, {"wiki": "services: {player: {image: player, volumes: ['/srv/a:/media']}}"}},
-		"a cache moves to a tmpfs":                   {{"wiki": onVolume}, {"wiki": "services: {db: {image: pg:1, tmpfs: [/pg/data]}}"}},
-		"a pruned volume is dropped":                 {{"wiki": strings.Replace(onVolume, "{}", "{x-jaco-prune: true}", 1)}, {"wiki": "services: {db: {image: pg:1}}"}},
+		"an unrelated application follows a removal":        {{"blog": onVolume}, {"blog": ""}, {"wiki": billing}},
+		"an unrelated application has the same target":      {{"blog": onVolume}, {"blog": "", "wiki": strings.Replace(billing, "/var/billing", "/pg/data", 1)}},
+		"another program replaces a service":                {{"wiki": onVolume}, {"wiki": billing}},
+		"another program replaces a service on a host path": {{"wiki": onHostPath}, {"wiki": "services: {api: {image: billing, volumes: ['/srv/b:/var/billing']}}"}},
+		"a folder is renamed after a removal":               {{"blog": onHostPath, "shop": onVolume}, {"shop": ""}, {"blog": "", "wiki": onHostPath}},
+		"a folder is renamed during another hold":           {{"blog": onHostPath, "shop": onVolume}, {"shop": "", "store": onVolume}, {"blog": "", "wiki": onHostPath}},
+		"one of two writers drops its mount":                {{"wiki": fmt.Sprintf(withWorker, "data:/files")}, {"wiki": fmt.Sprintf(withWorker, "")}},
+		"the new server gets the name of the removed server": {
+			{"wiki": sideBySide}, {"wiki": strings.Replace(onNewVolume, "{db:", "{db2:", 1)}, {"wiki": onNewVolume},
+		},
+		"two applications share a folder": {{"blog": onHostPath}, {"wiki": "services: {player: {image: player, volumes: ['/srv/a:/media']}}"}},
+		"a cache moves to a tmpfs":        {{"wiki": onVolume}, {"wiki": "services: {db: {image: pg:1, tmpfs: [/pg/data]}}"}},
+		"a pruned volume is dropped":      {{"wiki": strings.Replace(onVolume, "{}", "{x-jaco-prune: true}", 1)}, {"wiki": "services: {db: {image: pg:1}}"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newWriterFleet(t, pushes[0])
@@ -242,10 +280,10 @@ func TestHarmlessChangesDoNotWait(t *testing.T) {
 	}
 }
 
-// TestStatusShowsBothAnswers replaces an application with an unrelated application in one push.
+// TestStatusShowsBothAnswers replaces an application in one push. Only a service's name is the same.
 func TestStatusShowsBothAnswers(t *testing.T) {
 	f := newWriterFleet(t, composeFiles{"blog": onVolume})
-	f.deploy(composeFiles{"blog": "", "wiki": "services: {api: {image: billing, volumes: ['state:/var/billing']}}\nvolumes: {state: {}}"})
+	f.deploy(composeFiles{"blog": "", "wiki": "services: {db: {image: billing, volumes: ['state:/var/billing']}}\nvolumes: {state: {}}"})
 	if v := f.wantHeld("wiki", verified.WouldStartEmpty, "x-jaco-from: blog/data"); v.Remedies[0].Note == "" {
 		t.Errorf("the remedy %q would be the default of a patch", v.Remedies[0])
 	}

@@ -297,7 +297,9 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 		if v.Action == preview.VolumeMake {
 			action = "create"
 		}
-		switch {
+		switch _, previewID := desired.PreviewOfVolume(v.Engine); {
+		case v.Action == preview.VolumePrune && previewID != "":
+			note = "deleted with its data, because its preview ends"
 		case v.Restored:
 			note = "restored from a backup"
 		case v.HostPath != "" && v.Action == preview.VolumeMake:
