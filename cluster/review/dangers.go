@@ -114,9 +114,7 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 				list = append(list, fmt.Sprintf("service %s may write to %s together with other environments (%s)", s.Name, path, desired.ShareWritesField))
 			}
 		}
-		if old.Container.Image != s.Container.Image && !s.Job && slices.ContainsFunc(old.Container.Mounts, func(m desired.Mount) bool {
-			return m.Kind == desired.VolumeMount && !m.ReadOnly
-		}) {
+		if old.Container.Image != s.Container.Image && !s.Job && len(verified.DataMounts(before, old)) > 0 {
 			list = append(list, fmt.Sprintf("service %s opens its data with another image; check that %s can read what %s has written",
 				s.Name, desired.ShortImage(s.Container.Image), desired.ShortImage(old.Container.Image)))
 		}

@@ -154,3 +154,18 @@ func TestDangersOfRemoval(t *testing.T) {
 		t.Errorf("dangers = %q, want %q", got, want)
 	}
 }
+
+func TestNewImageOnHostPathIsDangerous(t *testing.T) {
+	for mount, want := range map[string][]string{
+		"/srv/db:/var/lib/mysql":    {"service login opens its data with another image; check that mariadb:11.4 can read what mariadb:10.6 has written"},
+		"/srv/db:/var/lib/mysql:ro": nil,
+		"/run/app.sock:/app.sock":   nil,
+	} {
+		withImage := func(image string) *desired.Deployment {
+			return compileShop(t, "login:1", image+"\n    volumes: ['"+mount+"']")
+		}
+		if got := dangers(withImage("mariadb:10.6"), withImage("mariadb:11.4")); !slices.Equal(got, want) {
+			t.Errorf("%s: dangers = %q, want %q", mount, got, want)
+		}
+	}
+}

@@ -31,8 +31,7 @@ func imageReturns(displayName string, accepted *verified.Accepted, running, next
 	}
 	for i := range running.Services {
 		s, to := &running.Services[i], next.Service(running.Services[i].Name)
-		if to == nil || s.Job || to.Container.Image == s.Container.Image || !verified.AnyPair(verified.WrittenVolumes(running, s), verified.WrittenVolumes(next, to),
-			func(a, b verified.VolumeUse) bool { return a.DockerName == b.DockerName }) {
+		if to == nil || s.Job || to.Container.Image == s.Container.Image || !shareStorage(verified.DataMounts(running, s), verified.DataMounts(next, to)) {
 			continue
 		}
 		ranLater := false // the revisions are sorted newest first
@@ -46,6 +45,12 @@ func imageReturns(displayName string, accepted *verified.Accepted, running, next
 		}
 	}
 	return warnings
+}
+
+func shareStorage(as, bs []verified.DataMount) bool {
+	return slices.ContainsFunc(as, func(a verified.DataMount) bool {
+		return slices.ContainsFunc(bs, func(b verified.DataMount) bool { return a.Storage == b.Storage })
+	})
 }
 
 // cancelledEdits returns the warnings about edits that have no effect because a later file overrides them. The
