@@ -76,8 +76,15 @@ func (rs *rollbacks) findKept() {
 		}
 		rs.kept[name] = slices.DeleteFunc(kept, func(k cluster.KeptService) bool { return k.Healthy.IsZero() })
 	}
+	rollouts := map[cluster.ServiceKey]cluster.Rollout{}
+	for i := range rs.in.Services {
+		record := &rs.in.Services[i]
+		if _, open := rs.kept[record.Deployment]; open {
+			rollouts[cluster.ServiceKey{Deployment: record.Deployment, Service: record.Name}] = record.Rollout
+		}
+	}
 	for key, of := range replicas {
-		rs.updateKept(key, statuses[key.Deployment].Converged, of, unnamed[key])
+		rs.updateKept(key, statuses[key.Deployment], of, unnamed[key], pathTrial{rollouts[key], rs.in.Now})
 	}
 	if rs.in.Format >= cluster.FormatRelease3 {
 		rs.applyKept()
@@ -86,10 +93,10 @@ func (rs *rollbacks) findKept() {
 
 // updateKept uses the replicas of one service to update its entry in rs.kept, the list of services
 // that are exempt from a rollback.
-func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []cluster.Volume) {
+func (rs *rollbacks) updateKept(key cluster.ServiceKey, status cluster.DeploymentStatus, replicas []*cluster.Replica, unnamed []cluster.Volume, trial pathTrial) {
 	newest, kept := rs.accepted.Deployments[key.Deployment], rs.kept[key.Deployment]
 	at, found := slices.BinarySearchFunc(kept, key.Service, func(k cluster.KeptService, name string) int { return strings.Compare(k.Service, name) })
-	entry, base := cluster.KeptService{Service: key.Service}, newest.Find(converged)
+	entry, base := cluster.KeptService{Service: key.Service}, newest.Find(status.Converged)
 	if found {
 		entry = kept[at]
 		base = newest.Find(entry.Healthy)
@@ -104,7 +111,7 @@ func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, 
 		case spec == nil:
 		case hasServed(r, spec, rs.in.Now):
 			healthy = laterReplica(healthy, r)
-		case active(r) && !r.Stop && r.Phase != cluster.Unhealthy && !cannotStart(r):
+		case mayServe(r):
 			starting = laterReplica(starting, r)
 		}
 	}
@@ -115,6 +122,17 @@ func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, 
 		entry.Starting = source.Revision
 		if !starting.HealthyAt.IsZero() {
 			rs.out.wakeAt(starting.HealthyAt.Add(source.Desired.Service(key.Service).Update.Monitor))
+		}
+	}
+	for _, r := range replicas {
+		source := revisionOfReplica(newest, r)
+		switch {
+		case source == nil, !isLater(source, base), !verified.ChangesImageOnHostPath(base, source, key.Service):
+		case advances(source), newest.HasRequestedRollback(status):
+		case trial.isPassed(r, source):
+			entry.Healthy, base = source.Revision, source
+		case trial.isOpen(r) && mayServe(r):
+			entry.Starting = source.Revision
 		}
 	}
 	switch {
@@ -198,6 +216,11 @@ func hasServed(r *cluster.Replica, spec *desired.Service, now time.Time) bool {
 	return up >= spec.Update.Monitor
 }
 
+// mayServe reports whether a replica serves, or is on its way to serving.
+func mayServe(r *cluster.Replica) bool {
+	return active(r) && !r.Stop && r.Phase != cluster.Unhealthy && !cannotStart(r)
+}
+
 // cannotStart reports whether a replica's node reports an obstacle to starting its container.
 func cannotStart(r *cluster.Replica) bool {
 	return r.StartedAt.IsZero() && r.Reason != "" && r.Code() != cluster.ReplicaRestoring
@@ -255,7 +278,9 @@ func (rs *rollbacks) previousEndangersData(s *service) bool {
 			for _, d := range rs.volumes.unnamed[s.key] {
 				unnamed = append(unnamed, d.Volume)
 			}
-			return verified.ChangesData(before, source, k.Service, unnamed)
+			passed := source.Find(k.Healthy)
+			return verified.ChangesData(before, source, k.Service, unnamed) ||
+				passed != nil && verified.ChangesImageOnHostPath(before, passed, k.Service)
 		}
 		return verified.AnyPair(verified.VolumesOf(before.Desired, s.previous), verified.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
 			func(a, b verified.VolumeUse) bool { return a.Name == b.Name && a.DockerName != b.DockerName })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // ChangesData reports whether returning a service from the newer revision to the base revision
@@ -37,9 +38,21 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 		})
 	}
 	had := VolumesOf(base.Desired, old)
-	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u VolumeUse) bool {
+	return MayChangeImage(old, spec) || slices.ContainsFunc(written, func(u VolumeUse) bool {
 		return !slices.ContainsFunc(had, func(o VolumeUse) bool { return o.DockerName == u.DockerName })
 	})
+}
+
+// ChangesImageOnHostPath reports whether a service of the newer revision writes to a host path with another image than in the
+// base revision. A nil base means that the older revision is unknown. The result is always false for a job.
+func ChangesImageOnHostPath(base, newer *Accepted, name string) bool {
+	spec := newer.Desired.Service(name)
+	hasHostPath := slices.ContainsFunc(DataMounts(newer.Desired, spec), func(m DataMount) bool { return m.HostPath != "" })
+	if !hasHostPath || spec.Job || newer.Rules < signing.RulesRelease7 {
+		return false
+	}
+	hadOtherImage := func(old *desired.Service) bool { return MayChangeImage(old, spec) }
+	return base == nil || slices.ContainsFunc(Predecessors(base.Desired, newer.Desired, spec), hadOtherImage)
 }
 
 // Predecessors returns the services of the revision was that spec, a service of the revision is, continues. That is the
@@ -88,9 +101,9 @@ func anyPlace(as, bs []desired.Mount, match func(a, b desired.Mount) bool) bool 
 	})
 }
 
-// mayChangeImage reports whether the update from one spec to another may start a different image.
+// MayChangeImage reports whether the update from one spec to another may start a different image.
 // An update that always pulls its tag may do so without naming another image.
-func mayChangeImage(from, to *desired.Service) bool {
+func MayChangeImage(from, to *desired.Service) bool {
 	pulls := to.Container.PullPolicy == desired.PullAlways && !strings.Contains(to.Container.Image, "@")
 	return from.Container.Image != to.Container.Image || pulls && from.SpecHash != to.SpecHash
 }

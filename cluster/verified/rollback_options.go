@@ -53,13 +53,14 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 	if err := target.checkReturn(); err != nil {
 		return s, err
 	}
+	s.Kept = r.keptOnRequest()
 	running := a
 	if release != s.Converged {
 		if target.BelowFloor != "" {
 			return s, fmt.Errorf("revision %s may not run again: %s", release.Short(), target.BelowFloor)
 		}
 		if a.RunsEarlierRevision(s) {
-			running = a.RollbackTarget(s)
+			running = a.RollbackTarget(r.Status)
 		}
 		all := a.releases(s)
 		at := slices.Index(commitsOf(all), release)
@@ -98,11 +99,27 @@ func (r *Rollbacks) checkListed(commit signing.Hash) error {
 	return fmt.Errorf("the tag must point to an earlier release (%s), and not to commit %s", strings.Join(names, ", "), commit.Short())
 }
 
+// keptOnRequest returns the recorded exemptions that also apply to a requested rollback. Such a rollback cancels an
+// unfinished update of an image on a host path.
+func (r *Rollbacks) keptOnRequest() (kept []cluster.KeptService) {
+	a := r.View.Deployments[r.Status.Name]
+	for _, k := range r.Status.Kept {
+		base := a.Find(cmp.Or(k.Healthy, r.Status.Converged))
+		if source := a.Find(k.Starting); source != nil && !ChangesData(base, source, k.Service, r.unnamedVolumes(k.Service)) {
+			k.Starting = signing.Hash{}
+		}
+		if !k.Revision().IsZero() {
+			kept = append(kept, k)
+		}
+	}
+	return kept
+}
+
 // keptSince lists the services that must not return to the release target, sorted by name. The parameter
 // later lists the releases after target, newest first. A service's data was last used by the newest
 // release that has the service.
 func (r *Rollbacks) keptSince(target *Accepted, later []*Accepted) []cluster.KeptService {
-	kept, seen := slices.Clone(r.Status.Kept), map[string]bool{}
+	kept, seen := r.keptOnRequest(), map[string]bool{}
 	for _, release := range later {
 		for i := range release.Desired.Services {
 			name := release.Desired.Services[i].Name

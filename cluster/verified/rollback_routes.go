@@ -8,13 +8,15 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // withRoutesOf returns v with the routes of its earlier revisions adapted to the newest revisions, which are in accepted.
 //
 // A rollback or a backup hold must not open a protected route, because replicas of the newest revision may be serving,
 // and the leader decides when to roll back. It must not take back a name that another deployment has taken either.
-func (v *View) withRoutesOf(accepted *View) *View {
+// A requested rollback does restore the earlier allow lists, because a wrong list may be its reason.
+func (v *View) withRoutesOf(accepted *View, statusOf func(string) (cluster.DeploymentStatus, bool)) *View {
 	if v == accepted {
 		return v
 	}
@@ -28,6 +30,11 @@ func (v *View) withRoutesOf(accepted *View) *View {
 		adapted, d := *a, *a.Desired
 		if slices.ContainsFunc(newest.Desired.Routes, func(r desired.Route) bool { return r.Auth != nil }) {
 			d = *a.withLogins(newest.Desired)
+		}
+		if newest.Rules >= signing.RulesRelease7 && slices.ContainsFunc(newest.Desired.Routes, hasAllowList) {
+			if status, _ := statusOf(name); !newest.HasRequestedRollback(status) {
+				d.Routes = withAllowLists(d.Routes, newest.Desired.Routes)
+			}
 		}
 		d.Routes = slices.DeleteFunc(slices.Clone(d.Routes), func(r desired.Route) bool { return accepted.hasLost(newest, &r) })
 		adapted.Desired, out.Deployments[name] = &d, &adapted
@@ -149,11 +156,7 @@ func replacesLogin(newer, earlier *desired.RouteAuth) bool {
 
 // servingRoute returns the index of the route that serves the domain and path of r, or -1.
 func servingRoute(routes []desired.Route, r *desired.Route) int {
-	domain := r.Domain
-	if !slices.ContainsFunc(routes, func(o desired.Route) bool { return o.Domain == domain }) {
-		_, parent, _ := strings.Cut(domain, ".")
-		domain = "*." + parent
-	}
+	domain := servingDomain(routes, r.Domain)
 	best := -1
 	for i := range routes {
 		o := &routes[i]
@@ -163,6 +166,15 @@ func servingRoute(routes []desired.Route, r *desired.Route) int {
 		}
 	}
 	return best
+}
+
+// servingDomain returns the domain if it has a route, and otherwise the wildcard that matches it.
+func servingDomain(routes []desired.Route, domain string) string {
+	if slices.ContainsFunc(routes, func(r desired.Route) bool { return r.Domain == domain }) {
+		return domain
+	}
+	_, parent, _ := strings.Cut(domain, ".")
+	return "*." + parent
 }
 
 // matchedPrefix returns the text with which the paths below a route's path begin.

@@ -39,7 +39,7 @@ func TestRollbackDoesNotTakeRoutesBack(t *testing.T) {
 		}
 		accepted := &View{Deployments: map[string]*Accepted{"demo": revision(2, test.newest...), "shop": other}}
 		rolledBack := &View{Deployments: map[string]*Accepted{"demo": revision(1, test.earlier), "shop": other}}
-		got := rolledBack.withRoutesOf(accepted)
+		got := rolledBack.withRoutesOf(accepted, onlyStatus(cluster.DeploymentStatus{}))
 		if routes := got.Deployments["demo"].Desired.Routes; (len(routes) == 1) != test.served || got.Deployments["shop"] != other {
 			t.Errorf("%s: the earlier revision has the routes %+v", name, routes)
 		}
@@ -126,7 +126,7 @@ func TestRollbackKeepsTheNewestLogins(t *testing.T) {
 		v, status := heldShop(with(test.before, "old"), with(test.after, "new"))
 		earlier := v.Deployments["shop"].Previous.Desired
 		original := describeRoutes(earlier)
-		got := v.InForce([]cluster.DeploymentStatus{status}).withRoutesOf(v).Deployments["shop"].Desired
+		got := v.InForce([]cluster.DeploymentStatus{status}).withRoutesOf(v, onlyStatus(status)).Deployments["shop"].Desired
 		if describeRoutes(got) != test.want || describeRoutes(earlier) != original {
 			t.Errorf("%s: got %q, want %q; the earlier revision has %q", name, describeRoutes(got), test.want, describeRoutes(earlier))
 		}
