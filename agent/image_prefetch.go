@@ -18,9 +18,10 @@ import (
 // incoming replicas while the current replicas still run, and the leader does not stop a replica
 // until the image of its replacement is present.
 type prefetcher struct {
-	wanted   map[images.Key]*prefetch
-	checks   arrivalChecks
-	lastBeat *liveness.PrefetchStatus
+	wanted      map[images.Key]*prefetch
+	checks      arrivalChecks
+	comparisons imageComparisons
+	lastBeat    *liveness.PrefetchStatus
 }
 
 // anyUnknown reports whether a registry lacks one of the wanted images.
@@ -151,6 +152,8 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 	}
 	l.prefetches.checks = l.prefetches.checks.update(ctx, l.exec, in)
 	beat.Unmet = l.prefetches.checks.unmet()
+	l.prefetches.comparisons = l.prefetches.comparisons.update(ctx, l.exec, in.updatesToCompare(l.prefetches.wanted))
+	beat.Volumes = l.prefetches.comparisons.results()
 	for key, image := range l.prefetches.wanted {
 		if image.present && wanted[key] {
 			beat.Here = append(beat.Here, key.Reference())

@@ -365,6 +365,8 @@ func (l *loop) receive(m message) {
 		if errors.Is(m.err, engine.ErrNoSpace) {
 			wait.Wake(l.checkDisk)
 		}
+	case imagesCompared:
+		m.comparison.result = &m.result
 	case diskPressure:
 		if l.pressure = m; l.observed {
 			l.reports.nodeState(l.nodeStatus())

@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // imageChecker decides from the nodes' image reports whether an update or a move must wait for a pull.
 type imageChecker struct {
-	in    *Input
-	nodes *nodeSet
-	out   *builder
+	in       *Input
+	accepted *verified.View // includes the revisions that were rolled back
+	nodes    *nodeSet
+	out      *builder
 }
 
 // imageWait returns a reason to keep an old replica running if its node does not have the

@@ -53,7 +53,7 @@ func connectParts(in *Input) *pass {
 		volumes: new(volumePass), paths: new(hostPaths), lost: map[*cluster.Replica]bool{},
 	}
 	p.mesh = &meshPass{in: in, nodes: nodes, services: services, out: out, unserved: map[int32]string{}}
-	p.images = &imageChecker{in: in, nodes: nodes, out: out}
+	p.images = &imageChecker{in: in, accepted: p.accepted, nodes: nodes, out: out}
 	p.placer = &placer{now: in.Now, nodes: nodes, services: services, volumes: p.volumes, paths: p.paths, images: p.images, mesh: p.mesh, out: out}
 	p.migrations = &migrations{accepted: in.View, nodes: nodes, services: services, running: map[string][]migration{}}
 	p.rollbacks = &rollbacks{

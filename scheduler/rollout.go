@@ -296,6 +296,10 @@ func (p *pass) updateQueue(s *service) []*slot {
 			s.addUnresponsiveReason(sl, sl.old, p.nodes)
 		case p.migrations.keepsForMigration(s, sl.old):
 		default:
+			if why, _ := p.images.volumeWait(s, sl.old); why != "" {
+				s.addReason(reasonGate, waitReason(cluster.ServiceAwaitingImage, why))
+				continue
+			}
 			queue = append(queue, sl)
 		}
 	}

@@ -58,8 +58,11 @@ func (p *pass) skipFailedSlots(s *service) {
 // pauseIfFailing pauses the rollout if more slots have failed than max_failure_ratio allows, or if
 // its canary has failed. It also starts a rollback if the service's failure_action is rollback. Replicas from before the
 // rollout are ignored, so that an unhealthy replica cannot block the evacuation of a node.
+//
+// An image that does not fit the mounts is never tolerated, because the next restart would use that image.
 func (p *pass) pauseIfFailing(s *service) {
-	if s.spec.Update.FailureAction == desired.Continue || s.move != nil {
+	misfit := p.images.volumeFailure(s)
+	if s.spec.Update.FailureAction == desired.Continue && misfit == "" || s.move != nil {
 		return // checkMove handles a failed move, which never pauses the rollout
 	}
 	failed, first := 0, ""
@@ -74,7 +77,7 @@ func (p *pass) pauseIfFailing(s *service) {
 		}
 	}
 	if failed == 0 || float64(failed) <= s.spec.Update.MaxFailureRatio*float64(len(s.slots)) {
-		if first = s.canary.failure(); first == "" {
+		if first = cmp.Or(misfit, s.canary.failure()); first == "" {
 			return
 		}
 	}

@@ -466,6 +466,11 @@ func (p *pass) targetNodeBlocker(m *volumeMove, services []*service) string {
 		if why := p.images.targetImageWait(s, m.to); why != "" {
 			return why
 		}
+		for i := range s.slots {
+			if why, _ := p.images.volumeWait(s, s.slots[i].old); why != "" {
+				return why
+			}
+		}
 	}
 	return ""
 }

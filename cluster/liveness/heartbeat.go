@@ -209,6 +209,19 @@ type PrefetchStatus struct {
 	// Retry is the raft index of the newest waiting retry tag for which the node has checked its
 	// images, or 0.
 	Retry uint64 `json:"retry,omitempty"`
+	// Volumes has an entry, by replica ID, for each replica with data whose next image the node has inspected.
+	Volumes map[string]ImageVolumes `json:"volumes,omitempty"`
+}
+
+// ImageVolumes lists the VOLUME paths of a replica's image, and of the image of its replacement.
+type ImageVolumes struct {
+	SpecHash string   `json:"spec_hash"` // of the replacement
+	Old      []string `json:"old,omitempty"`
+	New      []string `json:"new,omitempty"`
+}
+
+func (v ImageVolumes) equal(other ImageVolumes) bool {
+	return v.SpecHash == other.SpecHash && slices.Equal(v.Old, other.Old) && slices.Equal(v.New, other.New)
 }
 
 // AcceptedNone is the value of PrefetchStatus.Accepted if no claim was accepted. No claim can have
@@ -222,7 +235,8 @@ func (b *PrefetchStatus) Same(other *PrefetchStatus) bool {
 	}
 	return b.Claim == other.Claim && b.Retry == other.Retry && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) &&
 		slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.NoSpace, other.NoSpace) &&
-		slices.Equal(b.Here, other.Here) && maps.Equal(b.Unmet, other.Unmet)
+		slices.Equal(b.Here, other.Here) && maps.Equal(b.Unmet, other.Unmet) &&
+		maps.EqualFunc(b.Volumes, other.Volumes, ImageVolumes.equal)
 }
 
 // UpgradeStatus is a node's progress in upgrading to the version of jacod that cluster.yaml names.

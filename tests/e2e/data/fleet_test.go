@@ -37,6 +37,8 @@ type database struct {
 	backup   bool   // add a second service that reads the volume
 	tag      string
 	env      string
+	target   string // replaces /data as the target of the mount
+	setting  string // another line of the service
 }
 
 // compose returns the deployment's compose file. The healthcheck interval is long, because the
@@ -58,6 +60,11 @@ func (d database) compose(deployment string) string {
 		mount, backupMount = fmt.Sprintf("    volumes: [\"%s:/data\"]\n", d.hostPath), fmt.Sprintf("    volumes: [\"%s:/data:ro\"]\n", d.hostPath)
 		backupMount += "    depends_on: {" + d.service + ": {condition: service_healthy}}\n"
 	}
+	isNamed := d.hostPath == "" && strings.Contains(mount, ":/data")
+	mount = strings.Replace(mount, ":/data", ":"+cmp.Or(d.target, "/data"), 1)
+	if d.setting != "" {
+		mount += "    " + d.setting + "\n"
+	}
 	fmt.Fprintf(&b, `services:
   %s:
     image: %s:%s
@@ -75,7 +82,7 @@ func (d database) compose(deployment string) string {
 	if d.backup {
 		fmt.Fprintf(&b, "  %s:\n    image: %s:1\n    pull_policy: never\n    command: [backup]\n%s", backupService, d.image, backupMount)
 	}
-	if d.hostPath == "" && strings.Contains(mount, ":/data") {
+	if isNamed {
 		options := ""
 		if d.from != "" {
 			options = "x-jaco-from: " + d.from

@@ -16,6 +16,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -30,12 +31,14 @@ import (
 	"time"
 )
 
-// Paths in the image, and the UID that runs the server.
-const (
-	volume   = "/data"
+// owner is the UID that runs the server.
+const owner = 999
+
+// Paths in the image.
+var (
+	volume   = cmp.Or(os.Getenv("DATA"), "/data")
 	cluster  = volume + "/pgdata"
 	identity = volume + "/identity" // the data set's ID, readable without the server
-	owner    = 999
 )
 
 // schema creates the tables of a new data set: one for its ID and one for the clients' rows.
