@@ -6,9 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
 // baseImage has the application's binary. Each build adds its own tag as a variable.
