@@ -10,17 +10,22 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// statusUnanswered stands for the status of a request that has had no response in time.
-const statusUnanswered = 0
+// These values stand for the status of a request without a response; see traffic.UnansweredTimeout.
+const (
+	statusUnanswered = iota
+	statusAbandoned
+)
 
 // responseCounter holds the response totals of a backend. Each response changes only one field, so the fields are consistent
 // without a lock.
-type responseCounter struct{ successes, errors, unanswered, notFound, others atomic.Int64 }
+type responseCounter struct{ successes, errors, unanswered, abandoned, notFound, others atomic.Int64 }
 
 func (c *responseCounter) add(status int) {
 	switch {
 	case status == statusUnanswered:
 		c.unanswered.Add(1)
+	case status == statusAbandoned:
+		c.abandoned.Add(1)
 	case status == http.StatusNotFound:
 		c.notFound.Add(1)
 	case status >= http.StatusInternalServerError:
@@ -35,7 +40,8 @@ func (c *responseCounter) add(status int) {
 // take returns the totals, and resets them.
 func (c *responseCounter) take() traffic.Counts {
 	counts := traffic.Counts{Successes: c.successes.Swap(0), Errors: c.errors.Swap(0), Unanswered: c.unanswered.Swap(0), NotFound: c.notFound.Swap(0)}
-	counts.Requests = counts.Successes + counts.Failures() + counts.NotFound + c.others.Swap(0)
+	counts.Abandoned = c.abandoned.Swap(0)
+	counts.Requests = counts.Successes + counts.Failures() + counts.Abandoned + counts.NotFound + c.others.Swap(0)
 	return counts
 }
 
@@ -50,6 +56,16 @@ func (b *backend) count(x *exchange, status int) {
 func (s *Server) countResponse(x *exchange, status int) {
 	x.last.count(x, status)
 	s.requestSample()
+}
+
+// countDeparture records a request whose client has left after the given wait.
+func (s *Server) countDeparture(x *exchange, waited time.Duration) {
+	switch {
+	case waited >= traffic.ImpatientTimeout:
+		s.countResponse(x, statusUnanswered)
+	case waited >= traffic.AbandonedTimeout:
+		s.countResponse(x, statusAbandoned)
+	}
 }
 
 // requestSample signals Responded, unless it has been signalled since TakeResponses.

@@ -14,8 +14,6 @@ import (
 
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp/reverseproxy"
-
-	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
 // exchange is the state of one proxied request. The handler stores the exchange in the request's
@@ -238,7 +236,6 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	b.succeeded()
-	t.server.countResponse(x, response.StatusCode)
 	x.response = response
 	if x.sticky != nil {
 		x.sticky.setCookie(response.Header, b.replica)
@@ -253,8 +250,14 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	} else if kind := streamKindOf(r, response); kind != finiteResponse {
 		response.Body = newEndlessBody(b, response.Body, kind, cancel, release)
 	} else {
-		response.Body = &responseBody{ReadCloser: response.Body, release: release}
+		body := &responseBody{ReadCloser: response.Body, release: release}
+		if response.Body = body; response.StatusCode == http.StatusOK && response.ContentLength != 0 {
+			body.server, body.uncounted = t.server, x
+			b.waiting.add(x, end)
+			return response, nil
+		}
 	}
+	t.server.countResponse(x, response.StatusCode)
 	return response, nil
 }
 
@@ -265,8 +268,8 @@ func (t *transport) recordFailure(x *exchange, r *http.Request, err error, waite
 	expired, timedOut := errors.AsType[*responseTimeoutError](err)
 	if r.Context().Err() != nil || x.tooLarge.Load() || timedOut && expired.clientStalled {
 		x.final = true // caused by the client
-		if gaveUp := r.Context().Err() != nil && waited >= traffic.ImpatientTimeout; gaveUp {
-			t.server.countResponse(x, statusUnanswered)
+		if r.Context().Err() != nil {
+			t.server.countDeparture(x, waited)
 		}
 		return
 	}
@@ -285,18 +288,6 @@ func (t *transport) recordFailure(x *exchange, r *http.Request, err error, waite
 type serverBody struct{ io.Reader }
 
 func (serverBody) Close() error { return nil }
-
-// responseBody calls release when the response body is closed.
-type responseBody struct {
-	io.ReadCloser
-	release func()
-}
-
-func (b *responseBody) Close() error {
-	err := b.ReadCloser.Close()
-	b.release()
-	return err
-}
 
 // isGRPC reports whether a request must be forwarded over HTTP/2. All other requests use HTTP/1.1,
 // because without TLS there is no way to negotiate HTTP/2 with the service. That includes gRPC-Web

@@ -7,7 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
-// waitingRequests holds the requests for which a backend has not sent a response header yet. A timer for each request would
+// waitingRequests holds the requests for which a backend has not begun its response yet. A timer for each request would
 // cost allocations, so TakeResponses checks them instead.
 type waitingRequests struct {
 	mu   sync.Mutex              // guards the field below

@@ -82,7 +82,11 @@ var oneUnanswered = traffic.Counts{Requests: 1, Unanswered: 1}
 
 func TestClientThatGivesUpIsCounted(t *testing.T) {
 	s := newHangingShop(t)
-	for waited, want := range map[time.Duration]traffic.Counts{traffic.ImpatientTimeout - 1: {}, traffic.ImpatientTimeout: oneUnanswered} {
+	for waited, want := range map[time.Duration]traffic.Counts{
+		traffic.AbandonedTimeout - 1: {},
+		traffic.ImpatientTimeout - 1: {Requests: 1, Abandoned: 1},
+		traffic.ImpatientTimeout:     oneUnanswered,
+	} {
 		leave := s.send(nil)
 		<-s.received
 		s.advance(waited)
@@ -128,5 +132,25 @@ func TestTimeOfAnUploadDoesNotCount(t *testing.T) {
 	s.wantSample("after the upload", traffic.Counts{})
 	s.advance(traffic.ImpatientTimeout)
 	leave()
+	s.wantSample("after the client has left", oneUnanswered)
+}
+
+func TestHeaderWithoutBodyIsUnanswered(t *testing.T) {
+	s := new(hangingShop)
+	s.testServer, s.advance = startWithClock(t)
+	s.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).Flush() // the client checks the result
+		<-r.Context().Done()
+	})))}})
+	r := rig.Must[*http.Request](t)(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.http, nil))
+	r.Host = "a.example"
+	response, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.wantSample("after the header", traffic.Counts{})
+	s.advance(traffic.ImpatientTimeout)
+	response.Body.Close()
+	s.awaitIdle()
 	s.wantSample("after the client has left", oneUnanswered)
 }

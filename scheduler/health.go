@@ -150,6 +150,9 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 				break
 			}
 		}
+		if _, isBlamed := p.rollbacks.blamed[s.key]; isBlamed && !slices.ContainsFunc(s.replicas, p.remains) { // only its log is kept
+			h.State, h.Code, h.Reason = status.HealthSuspended, "", ""
+		}
 		if s.untouchable {
 			h.State, h.Code, h.Reason = status.HealthMissing, status.CodeInvalid, noValidRevision
 		}

@@ -44,7 +44,7 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
 		}
 		if state == verified.Failed && hasAllReplicas(h) {
-			p.Summary = "the previous release is serving; " + p.Summary
+			p.Summary = status.ServingPrefix + p.Summary
 		}
 		lines := append([]string{p.Summary + ": " + parts[0], p.Running}, parts[1:]...)
 		for _, step := range p.Steps {

@@ -191,7 +191,11 @@ func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 	switch {
 	case in.status.Sync.Verifying: // the notifier asks again
 	case d.IsFailing():
-		add("deployment/"+d.Name, "degraded "+d.Target, notice{
+		value := "degraded " + d.Target
+		if d.FallbackFault != "" {
+			value += " fallback"
+		}
+		add("deployment/"+d.Name, value, notice{
 			Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
 			Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Outcome.Reason),
 		}).delay = degradedDelay
@@ -200,6 +204,12 @@ func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 			Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
 			Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.DisplayName(), short(d.Target)),
 		}).healthy = true
+	case d.Outcome.State == status.OutcomeWithdrawn && d.IsHealthy(): // so that the next fault is a change
+		f := add("deployment/"+d.Name, "withdrawn "+d.Target, notice{
+			Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Revision,
+			Text: fmt.Sprintf("deployment %s is healthy after its rollback", d.DisplayName()),
+		})
+		f.healthy, f.recoveryOnly = true, true
 	}
 	return facts
 }

@@ -328,6 +328,8 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPendi
 			s := services[state.Services[i].Name]
 			if s != nil {
 				state.Services[i].Revision = hashText(running.RevisionOf(s.Name))
+			} else if running != accepted && accepted.Desired.Service(state.Services[i].Name) != nil {
+				state.Services[i].Reason = "only the revision that was rolled back has this service"
 			}
 			state.Services[i].Note = cmp.Or(verified.SeparateData(accepted.Desired, s), verified.UnmergedData(accepted.Desired, s, replicas))
 		}

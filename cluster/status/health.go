@@ -3,6 +3,10 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
 // IsHealthy reports whether the deployment serves its clients, or is not meant to run.
@@ -37,6 +41,8 @@ func setHealth(in Input, status *Status, faults routeFaults) {
 		d := &status.Deployments[i]
 		fault, hasFault := faults.failed[d.Name]
 		switch {
+		case d.Health == HealthDegraded && (in.Health[d.Name].Problem != nil || pausedRollout(d) != nil):
+			d.addFallbackFault(fault.Message, requests[d.Name])
 		case d.Health != HealthHealthy:
 		case hasFault && fault.Code != CodeNoCertificate:
 			d.degrade(fault.Code, fault.Message)
@@ -56,6 +62,20 @@ func setHealth(in Input, status *Status, faults routeFaults) {
 			d.addCause(CodeNoCertificate, faults.uncertainCertificates[d.Name])
 		}
 		d.Outcome.LaggingNodes = faults.lagging[d.Name]
+	}
+}
+
+// addFallbackFault adds the faults of the revision that serves in place of a failed or held revision. The fault of its routes
+// may be "".
+func (d *Deployment) addFallbackFault(routes string, requests []traffic.Summary) {
+	d.FallbackFault = routes
+	for _, s := range requests {
+		if s.Fault() != "" {
+			d.FallbackFault = cluster.JoinReasons(d.FallbackFault, s.Service+": "+s.Fault())
+		}
+	}
+	if d.FallbackFault != "" {
+		d.Reason = joinLines("clients get errors: "+d.FallbackFault, strings.TrimPrefix(d.Reason, ServingPrefix))
 	}
 }
 

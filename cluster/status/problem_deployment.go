@@ -76,6 +76,9 @@ func (p *Pending) steps() []Step {
 	return append(steps, p.Withdrawal.Steps()...)
 }
 
+// ServingPrefix starts the summary of a rollback whose target has all its replicas, and no known fault.
+const ServingPrefix = "the previous release is serving; "
+
 // healthProblem describes a rollback, a hold or failing replicas. It returns nil if the deployment is healthy, or makes
 // progress without help.
 func healthProblem(in Input, d *Deployment) *Problem {
@@ -107,6 +110,10 @@ func healthProblem(in Input, d *Deployment) *Problem {
 		p = plainProblem(d.Reason)
 		p.Steps = diagnosisSteps(in, d)
 		p.Blocked = awaitsUnverifiedBackup(in, d)
+	}
+	if d.FallbackFault != "" {
+		p.Summary = strings.TrimPrefix(p.Summary, ServingPrefix) + ", and clients get errors"
+		p.Details = append(p.Details, d.FallbackFault)
 	}
 	if p.Running == "" {
 		p.Running = describeRunning(d)

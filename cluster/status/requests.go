@@ -59,7 +59,7 @@ func (d *Deployment) addRequests(summaries []traffic.Summary) {
 		}
 	}
 	if recent.Requests > 0 {
-		d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors, Unanswered: recent.Unanswered}
+		d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors, Unanswered: recent.Unanswered + recent.Abandoned}
 	}
 }
 

@@ -230,6 +230,8 @@ type Deployment struct {
 	// a route without a certificate. Unserved is also set if no request to a service or route succeeds.
 	FailingRequests bool `json:"failing_requests,omitempty"`
 	Unserved        bool `json:"unserved,omitempty"`
+	// FallbackFault describes why clients get errors from the revision that runs in place of a failed or held revision.
+	FallbackFault string `json:"-"`
 	// Problems has the content of Reason in parts, if a user may have to act.
 	Problems []Problem `json:"problems,omitempty"`
 }

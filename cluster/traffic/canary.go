@@ -45,7 +45,7 @@ func (c *Canary) Progress() string {
 // Failure returns the reason for a failed canary. It names the nodes, because an ingress node can cause a rollback by lying.
 func (c *Canary) Failure() string {
 	nodes := cluster.ListNames(c.Nodes)
-	if c.New.NotFound > 0 && byService.isWorse(c.New, c.Old) {
+	if c.New.unserved() > c.New.Failures() && byService.isWorse(c.New, c.Old) {
 		return fmt.Sprintf("the new replicas served none of %d requests (%s), and the old replicas %d of %d (counted by %s)",
 			c.New.Requests, c.New.describeUnserved(), c.Old.Requests-c.Old.unserved(), c.Old.Requests, nodes)
 	}
@@ -56,7 +56,7 @@ func (c *Canary) Failure() string {
 // comparison is a Canary with the state of its rounds.
 type comparison struct {
 	Canary
-	halfTime           time.Time // when the comparison has lasted for half of x-jaco-canary
+	halfTime           time.Time // when the comparison has lasted for half of the time after the warm-up
 	roundStart         time.Time
 	roundNew, roundOld Counts
 	worseRounds        [measureCount]int

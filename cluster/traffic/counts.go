@@ -39,15 +39,16 @@ type ServiceSample struct {
 	Replicas map[string]Counts `json:"replicas,omitempty"`
 }
 
-// A request without a response header is unanswered if its client leaves after at least ImpatientTimeout, and after
-// UnansweredTimeout in any case.
+// A request without a response is unanswered if its client leaves after at least ImpatientTimeout, and after
+// UnansweredTimeout in any case. It is abandoned if its client leaves earlier, but after at least AbandonedTimeout.
 const (
+	AbandonedTimeout  = time.Second
 	ImpatientTimeout  = 5 * time.Second
 	UnansweredTimeout = 30 * time.Second
 )
 
 // Counts holds the outcomes of the requests that were sent to replicas. It omits the requests that a client has aborted
-// within ImpatientTimeout. A response that arrives after UnansweredTimeout counts as a further request.
+// within AbandonedTimeout. A response that arrives after UnansweredTimeout counts as a further request.
 type Counts struct {
 	Requests int64 `json:"requests"`
 	// Errors is the number of 5xx responses, failed connections and timeouts.
@@ -57,6 +58,8 @@ type Counts struct {
 	Unanswered int64 `json:"unanswered,omitempty"`
 	// NotFound is the number of 404 responses.
 	NotFound int64 `json:"not_found,omitempty"`
+	// Abandoned requests matter only while none is served, because a working service can be slower than its clients' patience.
+	Abandoned int64 `json:"abandoned,omitempty"`
 }
 
 // Add adds other to c.
@@ -66,6 +69,7 @@ func (c *Counts) Add(other Counts) {
 	c.Successes += other.Successes
 	c.Unanswered += other.Unanswered
 	c.NotFound += other.NotFound
+	c.Abandoned += other.Abandoned
 }
 
 // minus returns the requests of c that are not in part.
@@ -76,19 +80,27 @@ func (c Counts) minus(part Counts) Counts {
 		Successes:  max(c.Successes-part.Successes, 0),
 		Unanswered: max(c.Unanswered-part.Unanswered, 0),
 		NotFound:   max(c.NotFound-part.NotFound, 0),
+		Abandoned:  max(c.Abandoned-part.Abandoned, 0),
 	}
 }
 
 // halved returns c with half the weight.
 func (c Counts) halved() Counts {
-	return Counts{Requests: c.Requests / 2, Errors: c.Errors / 2, Successes: c.Successes / 2, Unanswered: c.Unanswered / 2, NotFound: c.NotFound / 2}
+	return Counts{
+		Requests:   c.Requests / 2,
+		Errors:     c.Errors / 2,
+		Successes:  c.Successes / 2,
+		Unanswered: c.Unanswered / 2,
+		NotFound:   c.NotFound / 2,
+		Abandoned:  c.Abandoned / 2,
+	}
 }
 
 // Failures returns the number of errors and unanswered requests.
 func (c Counts) Failures() int64 { return c.Errors + c.Unanswered }
 
-// unserved returns the number of failures and 404 responses.
-func (c Counts) unserved() int64 { return c.Failures() + c.NotFound }
+// unserved returns the number of failures, abandoned requests and 404 responses.
+func (c Counts) unserved() int64 { return c.Failures() + c.Abandoned + c.NotFound }
 
 // served returns the number of requests that got any other response than an error or 404.
 func (c Counts) served() int64 { return c.Requests - c.unserved() }
@@ -119,7 +131,7 @@ func (c Counts) unansweredNote() string {
 
 // describeUnserved lists the outcomes of requests of which none was served.
 func (c Counts) describeUnserved() string {
-	return fmt.Sprintf("%d got no response, %d an error, and %d status 404", c.Unanswered, c.Errors, c.NotFound)
+	return fmt.Sprintf("%d got no response, %d an error, and %d status 404", c.Unanswered+c.Abandoned, c.Errors, c.NotFound)
 }
 
 // maxCount limits each value in a sample, so that no sum overflows.
@@ -128,6 +140,6 @@ const maxCount = 1 << 32
 // isPossible reports whether an ingress can have counted c.
 func (c Counts) isPossible() bool {
 	isOutOfRange := func(n int64) bool { return n < 0 || n > maxCount }
-	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound}
+	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Abandoned}
 	return !slices.ContainsFunc(all, isOutOfRange) && c.unserved()+c.Successes <= c.Requests
 }

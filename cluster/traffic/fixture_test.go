@@ -56,6 +56,7 @@ func (s *shop) accept(revision byte, spec desired.Service) {
 // release lets a revision converge at once.
 func (s *shop) release(revision byte) {
 	s.accept(revision, desired.Service{Name: "web"})
+	s.service.Rollout.SpecHash = signing.Hash{revision}.String()
 	s.status = cluster.DeploymentStatus{Converged: signing.Hash{revision}}
 }
 

@@ -29,7 +29,7 @@ type Summary struct {
 	Regression *Regression `json:"regression,omitempty"`
 	// BadReplicas lists the replicas that fail on their own.
 	BadReplicas []BadReplica `json:"bad_replicas,omitempty"`
-	// Inherited is a fault that an earlier leader has recorded, and whose end this leader has not seen.
+	// Inherited is a fault from an earlier leader or revision, whose end this leader has not seen.
 	Inherited *cluster.ServingFault `json:"inherited,omitempty"`
 	// Unserved is set with a fault, if no request of the last Window with requests has got a 2xx response.
 	Unserved bool `json:"unserved,omitempty"`
@@ -63,6 +63,8 @@ func (s *Summary) serviceFault() string {
 			r.Release.Short(), r.Since.Errors, r.Since.Requests, r.Since.Percent(), r.Before.Percent())
 	case s.Inherited != nil:
 		return fmt.Sprintf("requests have not shown a recovery since this report of %s: %s", s.Inherited.Since.UTC().Format("2006-01-02 15:04 UTC"), s.Inherited.Reason)
+	case s.Failing && s.Recent.Abandoned > 0 && s.Recent.served() == 0:
+		return "no request was served in the last 2 minutes: " + s.Recent.describeUnserved()
 	case s.Failing && s.Recent.Failures() == 0:
 		return "the last requests failed, and none has succeeded since"
 	case s.Failing:
@@ -79,7 +81,9 @@ type Monitor struct {
 
 // serviceTraffic holds the request statistics of one service.
 type serviceTraffic struct {
-	converged signing.Hash // the deployment's converged revision, to which the window belongs
+	converged signing.Hash          // the deployment's converged revision, to which the window belongs
+	specHash  string                // of the service in that revision
+	fault     *cluster.ServingFault // of the last summary, or nil
 	window    window
 	replicas  replicaWindows
 	releases  releaseWatch
@@ -136,7 +140,14 @@ func (s *serviceTraffic) follow(status *cluster.DeploymentStatus, record *cluste
 		}
 		s.converged, s.window.failing, s.window.judgedFrom = status.Converged, false, now
 		s.inherited = nil
+		// A revision that keeps the service's containers, such as one that scales it, is no evidence of a repair.
+		if s.fault != nil && s.specHash == record.Rollout.SpecHash {
+			s.inherited = &inheritedFault{ServingFault: *s.fault, roundEnd: now.Add(regressionRound)}
+			s.inherited.Revision = status.Converged
+		}
+		s.specHash = ""
 	}
+	s.specHash = cmp.Or(s.specHash, record.Rollout.SpecHash)
 	if s.canary != nil && (record.Rollout.State != cluster.RolloutProgressing || !s.canary.StartedAt.Equal(record.Rollout.StartedAt)) {
 		s.canary = nil
 	}
@@ -153,10 +164,13 @@ func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, ro
 		return false
 	}
 	if s.canary == nil {
-		if !slices.ContainsFunc(state.ReplicasOf(in.Deployment), isWarm) {
+		replicas := state.ReplicasOf(in.Deployment)
+		i := slices.IndexFunc(replicas, isWarm)
+		if i < 0 {
 			return false
 		}
-		s.canary = &comparison{Canary: Canary{StartedAt: rollout.StartedAt}, halfTime: now.Add(period / 2), roundStart: now.Add(-CanarySampleInterval)}
+		compared := replicas[i].HealthyAt.Add(period).Sub(warmAt(&replicas[i], period))
+		s.canary = &comparison{Canary: Canary{StartedAt: rollout.StartedAt}, halfTime: now.Add(compared / 2), roundStart: now.Add(-CanarySampleInterval)}
 	}
 	var fresh, old Counts
 	for id, counts := range in.Canary {
@@ -213,6 +227,9 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, state State, now time
 		s.unserved = summary.Recent.Successes == 0
 	}
 	summary.Unserved = s.unserved && summary.Fault() != ""
+	if s.fault = nil; summary.Fault() != "" {
+		s.fault = new(summary.record(s.converged, now))
+	}
 	return summary
 }
 

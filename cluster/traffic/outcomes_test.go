@@ -16,6 +16,7 @@ var (
 	failed     = Counts{Requests: 1, Errors: 1}
 	unanswered = Counts{Requests: 1, Unanswered: 1}
 	notFound   = Counts{Requests: 1, NotFound: 1}
+	abandoned  = Counts{Requests: 1, Abandoned: 1}
 	// longPoll is unanswered after UnansweredTimeout, and succeeds later.
 	longPoll = Counts{Requests: 2, Unanswered: 1, Successes: 1}
 )
@@ -116,12 +117,14 @@ func TestFalseAlarms(t *testing.T) {
 		runs, limit = 100, 3 // few runs give a noisy rate
 	}
 	for name, mix := range map[string]clientMix{
-		"long polls":                 withShare(0.5, longPoll, longPoll),
-		"scanners":                   withShare(0.8, notFound, notFound),
-		"impatient clients":          withShare(0.1, unanswered, unanswered),
-		"a new URL for long polls":   withShare(0.3, notFound, longPoll),
-		"requests for a removed URL": withShare(0.5, served, notFound),
-		"a new login for every page": withShare(1, served, redirected),
+		"long polls":                  withShare(0.5, longPoll, longPoll),
+		"scanners":                    withShare(0.8, notFound, notFound),
+		"impatient clients":           withShare(0.1, unanswered, unanswered),
+		"very impatient clients":      withShare(0.3, served, abandoned),
+		"slow uploads that end early": withShare(0.5, Counts{}, Counts{}), // the ingress does not count them
+		"a new URL for long polls":    withShare(0.3, notFound, longPoll),
+		"requests for a removed URL":  withShare(0.5, served, notFound),
+		"a new login for every page":  withShare(1, served, redirected),
 	} {
 		t.Run(name, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, 2))
@@ -141,11 +144,12 @@ func TestFalseAlarms(t *testing.T) {
 func TestReleaseThatServesNothing(t *testing.T) {
 	ordinary, scanned := withShare(0, served, served), withShare(0.7, notFound, notFound)
 	for name, mix := range map[string]clientMix{
-		"hangs":                      withBrokenRelease(ordinary, unanswered),
-		"hangs among scanners":       withBrokenRelease(scanned, unanswered),
-		"only 404":                   withBrokenRelease(ordinary, notFound),
-		"only 404 among scanners":    withBrokenRelease(scanned, notFound),
-		"only errors among scanners": withBrokenRelease(scanned, failed),
+		"hangs":                       withBrokenRelease(ordinary, unanswered),
+		"hangs among scanners":        withBrokenRelease(scanned, unanswered),
+		"hangs for impatient clients": withBrokenRelease(ordinary, abandoned),
+		"only 404":                    withBrokenRelease(ordinary, notFound),
+		"only 404 among scanners":     withBrokenRelease(scanned, notFound),
+		"only errors among scanners":  withBrokenRelease(scanned, failed),
 	} {
 		random := rand.New(rand.NewPCG(1, 2))
 		canary := percentOf(50, func() bool { return failsCanary(random, 2, mix, true) })
@@ -207,4 +211,30 @@ func TestBadReplicaIsNamed(t *testing.T) {
 	if fault := s.summary().Fault(); fault != "" {
 		t.Errorf("the replica is being replaced, and the fault is %q", fault)
 	}
+}
+
+// The default interval of a healthcheck makes the warm-up half of a canary of one minute.
+func TestOnly404FailsShortCanary(t *testing.T) {
+	s := newShop()
+	s.startCanary(time.Minute, 30*time.Second)
+	for range 59 {
+		s.now = s.now.Add(time.Second)
+		if s.record(Counts{}, map[string]Counts{"new": notFound, "old": served}) {
+			return
+		}
+	}
+	t.Error("the canary has passed")
+}
+
+func TestScalingEndsNoFault(t *testing.T) {
+	s := newShop()
+	s.serve(3*time.Minute, repeated(abandoned))
+	spec := s.service.Rollout.SpecHash
+	s.release(2)
+	s.service.Rollout.SpecHash = spec
+	s.serve(time.Hour, repeated(Counts{}))
+	const fault = "web: no request was served in the last 2 minutes"
+	s.wantEvents(t, fault)
+	s.serve(2*SampleInterval, repeated(served))
+	s.wantEvents(t, fault, recovered)
 }

@@ -11,12 +11,12 @@ import (
 // CodeFailing is the code of the cluster.ServingFault of a service whose requests fail.
 const CodeFailing cluster.ReasonCode = "failing-requests"
 
-// inheritedFault is a fault that an earlier leader has recorded. That leader's counts are lost, so the fault lasts until
+// inheritedFault is a fault from an earlier leader or revision. Its counts are lost, so the fault lasts until
 // a round of new requests fails less than half as often.
 type inheritedFault struct {
 	cluster.ServingFault
-	round      Counts
-	roundStart time.Time
+	round    Counts
+	roundEnd time.Time // the earliest end
 }
 
 // hasEnded reports whether the requests since the last round show a recovery. It starts a new round if they show none.
@@ -25,11 +25,11 @@ func (f *inheritedFault) hasEnded(now time.Time) bool {
 	if f.Unserved {
 		needed = 1
 	}
-	if now.Sub(f.roundStart) < recoveryRound || f.round.Requests < needed {
+	if now.Before(f.roundEnd) || f.round.Requests < needed {
 		return false
 	}
 	round := f.round
-	f.round, f.roundStart = Counts{}, now
+	f.round, f.roundEnd = Counts{}, now.Add(recoveryRound)
 	return round.served() > 0 && 2*round.failedPercent() < f.FailedPercent
 }
 
@@ -40,7 +40,7 @@ func (m *Monitor) Inherit(recorded []cluster.ServingFault, now time.Time) {
 			continue
 		}
 		s := m.service(f.ServiceKey)
-		s.inherited = &inheritedFault{ServingFault: f, roundStart: now}
+		s.inherited = &inheritedFault{ServingFault: f, roundEnd: now.Add(recoveryRound)}
 		s.converged, s.announced, s.unserved = f.Revision, true, f.Unserved
 	}
 }
@@ -53,7 +53,7 @@ func (m *Monitor) FaultChanges(state State, recorded []cluster.ServingFault, now
 		if s.Fault() == "" {
 			continue
 		}
-		fault := s.record(m.services[s.key()].converged, now)
+		fault := *m.services[s.key()].fault
 		isSame := func(f cluster.ServingFault) bool {
 			return f.ServiceKey == fault.ServiceKey && f.Revision == fault.Revision && f.Unserved == fault.Unserved
 		}

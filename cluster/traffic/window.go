@@ -11,6 +11,9 @@ const Window = 2 * time.Minute
 // minFailingErrors is the least number of failures in each minute of a failing service.
 const minFailingErrors = 3
 
+// minAbandoned is the least number of abandoned requests in each minute of a service that serves none.
+const minAbandoned = 6
+
 // window holds the samples of the last Window, and decides whether a service is failing.
 type window struct {
 	buckets []bucket // oldest first
@@ -60,5 +63,8 @@ func (w *window) advance(now time.Time) Counts {
 // isOutage reports whether most requests have failed. It ignores redirects and client errors. An unanswered request counts
 // half, because each long poll is unanswered before it succeeds.
 func (c Counts) isOutage() bool {
+	if c.served() == 0 && c.Abandoned >= minAbandoned {
+		return true
+	}
 	return c.Failures() >= minFailingErrors && 2*c.Errors+c.Unanswered > 2*c.Successes
 }

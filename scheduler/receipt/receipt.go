@@ -27,6 +27,9 @@ func Draft(in status.Input, name string) (*signing.Receipt, error) {
 		if !d.EarnsReceipt() {
 			return nil, fmt.Errorf("the deployment is %s, and a receipt needs Healthy; check `jaco status %s`", d.Health, name)
 		}
+		if d.Outcome.IsRolledBack() {
+			return nil, fmt.Errorf("revision %s was rolled back; check `jaco status %s`", accepted.Revision.Short(), name)
+		}
 		if d.Outcome.State != status.OutcomeDeployed {
 			return nil, fmt.Errorf("revision %s has not finished rolling out; wait with `jaco status %s --wait`", accepted.Revision.Short(), name)
 		}

@@ -50,7 +50,7 @@ func TestChaos(t *testing.T) {
 			t.Fatalf("the cluster did not recover from %s", r)
 		}
 		remaining = slices.DeleteFunc(remaining, func(f *fault) bool { return slices.Contains(r, f) })
-		if r[0].restartsAll {
+		if r[0].restartsAll || r[0].restartsLeader {
 			before = c.measureUsage()
 		}
 	}

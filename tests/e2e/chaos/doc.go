@@ -32,8 +32,8 @@
 //	crash-alone        the store's node cannot reach the others, and the store's container is killed
 //
 // No fault repeats until all have run. The first three restart every node, so they run only once, at
-// the beginning. After them n1 is never restarted, and the suite reports the memory, goroutines and
-// file descriptors of the daemons at that point and at the end.
+// the beginning. After them only failing-requests can restart n1. The suite reports the memory, goroutines and
+// file descriptors of the daemons after the last of these faults, and at the end.
 //
 // A power cut drops the unsynced writes to the data directory, but not to Docker's files. Without loop
 // devices it drops none, and hung-disk and read-only-disk are skipped.

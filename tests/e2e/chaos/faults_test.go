@@ -18,9 +18,10 @@ type fault struct {
 	// expect, if set, checks how the cluster handles the active fault.
 	expect func(c *cluster, m stage.Member)
 
-	restartsAll bool
-	network     bool
-	needsLoop   bool
+	restartsAll    bool
+	restartsLeader bool // even if that is the survivor
+	network        bool
+	needsLoop      bool
 	// canBeSecond is true if another active fault cannot prevent the outcome that expect checks.
 	canBeSecond bool
 }
@@ -39,7 +40,7 @@ var faults = []*fault{
 	{name: "read-only-disk", target: restartableNode, inject: failDisk, expect: expectCause("read-only file system"), needsLoop: true},
 	{name: "hung-dockerd", target: anyNode, inject: pauseEngine, expect: expectCause("Docker Engine")},
 	{name: "paused-jacod", target: storeNode, inject: pauseDaemon, expect: expectStoreKeepsTraffic},
-	{name: "failing-requests", target: storeNode, inject: failRequests, expect: expectFailureOutlastsLeader},
+	{name: "failing-requests", target: storeNode, inject: failRequests, expect: expectFailureOutlastsLeader, restartsLeader: true},
 	{name: "blocked-udp", target: anyNode, inject: blockUDP, network: true, canBeSecond: true},
 	{name: "one-way-partition", target: anyNode, inject: blockOneWay, network: true, canBeSecond: true},
 	{name: "partition", target: anyNode, inject: partition, network: true, canBeSecond: true},

@@ -82,12 +82,18 @@ var table = []struct {
 	{"the certificate does not arrive", awaitCertificate(time.Hour), deployed, degraded, Succeeds, Fails, false, "failure", "degraded"},
 	{"a proxy may terminate TLS", addProxy, deployed, healthy, Succeeds, Succeeds, true, "success", "converged"},
 	{"failed", func(w *World) { w.push("web:1", "web:crash") }, status.OutcomeFailed, degraded, Fails, Fails, false, "failure", "degraded"},
+	{"failed, and requests fail too", failTwice, status.OutcomeFailed, degraded, Fails, Fails, false, "failure", "degraded"},
 	{"paused", pause, status.OutcomePaused, degraded, Fails, Fails, false, "failure", "degraded"},
 	{"held for data", func(w *World) { w.push("data:", "files:") }, status.OutcomeHeld, degraded, Fails, Fails, false, "failure", "degraded"},
 	{"withdrawn", (*World).withdraw, status.OutcomeWithdrawn, healthy, Fails, Fails, false, "failure", "degraded"},
 }
 
 func scaleToZero(w *World) { w.push("replicas: 1", "replicas: 0") }
+
+func failTwice(w *World) {
+	w.push("web:1", "web:crash")
+	failRequests(true)(w)
+}
 
 func pause(w *World) {
 	w.push(`web:1", deploy: {`, `web:crash", deploy: {update_config: {failure_action: pause}, `)

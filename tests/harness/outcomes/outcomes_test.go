@@ -97,3 +97,23 @@ func TestRecordedFaultEndsOnEvidence(t *testing.T) {
 		t.Errorf("with all heartbeats, the deployment is %s: %s", d.Health, d.Reason)
 	}
 }
+
+func TestRollbackHidesNoFault(t *testing.T) {
+	w := newWorld(t)
+	failTwice(w)
+	d := w.Status().Deployments[0]
+	for _, text := range []string{d.Outcome.Reason, d.Problems[0].Summary + strings.Join(d.Problems[0].Details, "\n")} {
+		if strings.Contains(text, "is serving") || !strings.Contains(text, "600 of 600 requests failed") {
+			t.Errorf("status says: %s", text)
+		}
+	}
+}
+
+func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
+	w := newWorld(t)
+	w.push("  db:", "  migrate: {image: \"app:crash\"}\n  db:")
+	d := w.Status().Deployments[0]
+	if text := d.Reason + d.Services[1].Reason; d.Outcome.State != status.OutcomeFailed || strings.Contains(text, "being removed") {
+		t.Errorf("the outcome is %s: %s", d.Outcome.State, text)
+	}
+}
