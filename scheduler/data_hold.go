@@ -15,6 +15,8 @@ import (
 // starts, so the previous revision keeps running. If no revision can run in its place, its services wait.
 type dataHolds struct {
 	gate *verified.DataGate
+	// accepted is the view with all removed deployments.
+	accepted verified.View
 	// byDeployment holds the verdicts on the newest revisions.
 	byDeployment map[string]*verified.DataHold
 	// sources maps each deployment that keeps running for a held deployment to that deployment.
@@ -50,6 +52,7 @@ func (in *Input) holdState() verified.HoldState {
 func checkData(in *Input) *dataHolds {
 	h := &dataHolds{
 		gate:         in.DataGate(),
+		accepted:     *in.View,
 		byDeployment: map[string]*verified.DataHold{},
 		sources:      map[string]string{},
 		begun:        map[string]string{},

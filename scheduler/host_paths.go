@@ -18,10 +18,11 @@ import (
 // Before cluster.FormatRelease4 the log has no such records, and the writers are inferred from the
 // replicas in every pass.
 type hostPaths struct {
-	in     *Input
-	nodes  []node
-	byPath map[string][]*pathRecord
-	used   []*pathRecord // the records that have or had writers in this pass
+	accepted *verified.View // includes the revisions that are held, and the removed deployments
+	in       *Input
+	nodes    []node
+	byPath   map[string][]*pathRecord
+	used     []*pathRecord // the records that have or had writers in this pass
 	// detected is the result of cluster.DetectedPaths.
 	detected map[string]cluster.PathContent
 	users    []*pathUser // sorted by service
@@ -78,6 +79,7 @@ func (u *pathUser) sharedWith(o *pathUser) string {
 
 // index loads the records of host paths, and sets service.paths.
 func (h *hostPaths) index(in *Input, accepted *verified.View, nodes []node, services *serviceSet) {
+	h.accepted = accepted
 	h.in, h.nodes, h.byPath, h.detected = in, nodes, map[string][]*pathRecord{}, cluster.DetectedPaths(in.HostPaths, in.Nodes)
 	for _, record := range slices.SortedFunc(slices.Values(in.HostPaths), comparePaths) {
 		h.add(record)
@@ -345,6 +347,7 @@ func (h *hostPaths) awaitsWriter(u *pathUser) reason {
 	view := h.in.View
 	own := verified.Spec{Deployment: u.accepted.Desired, Service: u.spec}
 	for _, other := range h.possibleWriters(u) {
+		other.IsRemoved = !h.accepted.HasService(cluster.ServiceKey{Deployment: other.Deployment.Name, Service: other.Service.Name})
 		for _, c := range verified.WriteConflicts(view.Environments, own, other) {
 			if c.Own.HostPath != "" && u.writes(c.Own.HostPath) && !u.accepted.AlreadyWrites(h.in.statusOf(u.key.Deployment), &c.Own) {
 				return reasonf(cluster.ServiceVolumeUnavailable,
@@ -363,7 +366,7 @@ func (h *hostPaths) possibleWriters(u *pathUser) (specs []verified.Spec) {
 		if r.Deployment == u.key.Deployment || u.named != "" && u.named != r.Node {
 			continue
 		}
-		if spec, a := h.in.View.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil && active(r) {
+		if spec, a := h.accepted.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil && active(r) {
 			specs = append(specs, verified.Spec{Deployment: a.Desired, Service: spec})
 		}
 	}

@@ -90,7 +90,7 @@ func newPass(in Input) *pass {
 	p.waits.freeze(p.services)
 	p.freezeQuarantined()
 	p.services.indexNetworkUsers()
-	p.paths.index(p.in, p.accepted, p.nodes.all, p.services)
+	p.paths.index(p.in, &p.holds.accepted, p.nodes.all, p.services)
 	p.indexVolumes()
 	p.mesh.index()
 	p.indexReplicas()

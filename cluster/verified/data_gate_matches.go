@@ -42,9 +42,12 @@ func (g *DataGate) findAllMatches() (all []match) {
 				continue
 			}
 			old.sameChange = g.isRemovedWith(a, &old)
-			isAwaited := slices.ContainsFunc(old.mounts, func(m DataMount) bool { return slices.Contains(g.status(name).Hold.Awaits, g.dataName(&m)) })
+			if old.sameChange && old.spec != nil && g.view.Deployments[old.Deployment].Leaving {
+				old.inRenamedFolder = MayContinue(g.running(old.Deployment), g.running(name), a.Desired)
+			}
+			isAwaited := g.hasDataIn(&old, g.status(name).Hold.Awaits...)
 			isRecent := old.sameChange || isAwaited || g.releasedShortlyBefore(a, old.removedAt)
-			if old.Deployment == name || isRecent && !g.view.hasService(old.ServiceKey) {
+			if old.Deployment == name || isRecent && !g.view.HasService(old.ServiceKey) {
 				removed = append(removed, old)
 			}
 			for i := 0; isAwaited && i < len(a.Desired.Services); i++ {
@@ -59,7 +62,7 @@ func (g *DataGate) findAllMatches() (all []match) {
 	})
 	// A service that is still on the branch has only itself as a successor.
 	return slices.DeleteFunc(append(all, waiting...), func(m match) bool {
-		return m.old.ServiceKey != m.next.ServiceKey && g.view.hasService(m.old.ServiceKey)
+		return m.old.ServiceKey != m.next.ServiceKey && g.view.HasService(m.old.ServiceKey)
 	})
 }
 
@@ -80,14 +83,14 @@ func (g *DataGate) formerServices() (all []formerService) {
 		d := g.running(name)
 		for i := 0; d != nil && !d.IsPreview() && i < len(d.Services); i++ {
 			s := &d.Services[i]
-			if key := (cluster.ServiceKey{Deployment: name, Service: s.Name}); !g.view.hasService(key) {
+			if key := (cluster.ServiceKey{Deployment: name, Service: s.Name}); !g.view.HasService(key) {
 				index[key] = len(all)
 				all = append(all, formerService{profile: profileOf(d, s), spec: s, removedAt: g.now})
 			}
 		}
 	}
 	add := func(p profile, releasedAt time.Time) {
-		if p.image == "" || g.view.hasService(p.ServiceKey) && hasService(g.running(p.Deployment), p.Service) {
+		if p.image == "" || g.view.HasService(p.ServiceKey) && hasService(g.running(p.Deployment), p.Service) {
 			return
 		}
 		if _, isKnown := index[p.ServiceKey]; !isKnown {
@@ -149,11 +152,16 @@ func (g *DataGate) MayNeed(d *desired.Deployment, service, engine string) bool {
 // is unrelated if there is none.
 func (g *DataGate) writerMatch(matches []match, data string) (best match) {
 	for _, m := range matches {
-		if m.evidence > best.evidence && slices.ContainsFunc(m.old.mounts, func(o DataMount) bool { return g.dataName(&o) == data }) {
+		if m.evidence > best.evidence && g.hasDataIn(&m.old, data) {
 			best = m
 		}
 	}
 	return best
+}
+
+// hasDataIn reports whether a service has data in one of the given Docker volumes and host paths.
+func (g *DataGate) hasDataIn(old *formerService, names ...string) bool {
+	return len(names) > 0 && slices.ContainsFunc(old.mounts, func(m DataMount) bool { return slices.Contains(names, g.dataName(&m)) })
 }
 
 // changesWith reports whether another deployment is changed or removed together with revision a, and still runs.
@@ -169,10 +177,15 @@ func (g *DataGate) changesWith(a *Accepted, deployment string) bool {
 	return isTogether || isPaired || intersect(status.Hold.Awaits, g.status(a.Name).Hold.Awaits)
 }
 
-// keepPredecessors lets the services that the held revision a would replace keep running.
+// keepPredecessors lets the services that the held revision a would replace keep running. A service that waits as
+// the second writer of its predecessor's data does not replace it: the first writer does.
 func (g *DataGate) keepPredecessors(hold *DataHold, a *Accepted) {
+	isSecondWriter := slices.ContainsFunc(hold.Causes, func(c HoldCause) bool { return c.Verdict.Code == WouldShareData })
 	for i := range a.Desired.Services {
 		for _, m := range g.matches(a, &a.Desired.Services[i]) {
+			if isSecondWriter && m.evidence == sameStorage && g.hasDataIn(&m.old, hold.Awaits...) {
+				continue
+			}
 			if m.old.Deployment != a.Name && (m.old.spec != nil || g.changesWith(a, m.old.Deployment)) {
 				hold.Predecessors = append(hold.Predecessors, m.old.ServiceKey)
 				hold.Sources = append(hold.Sources, m.old.Deployment)

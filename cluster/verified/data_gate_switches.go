@@ -22,8 +22,8 @@ func (v *View) dataMounts() (all []DataMount) {
 	return all
 }
 
-// hasService reports whether the branch has a service.
-func (v *View) hasService(key cluster.ServiceKey) bool {
+// HasService reports whether the branch has a service.
+func (v *View) HasService(key cluster.ServiceKey) bool {
 	return v.Wants(key) && !v.Deployments[key.Deployment].Leaving
 }
 

@@ -87,7 +87,7 @@ func (f *switchFinder) switchesOf(a *Accepted, matches pathMatcher) (found []Pat
 			named: NamedNode(a.Desired, s),
 			paths: writtenPaths(a.Desired, s, &f.view.Cluster),
 			mayNeed: func(old cluster.ServiceKey, path string) bool {
-				return !hasService(running, s.Name) && !f.view.hasService(old) && matches(s, old, path)
+				return !hasService(running, s.Name) && !f.view.HasService(old) && matches(s, old, path)
 			},
 		}
 		if !isPlaced(s) || len(next.paths) == 0 {

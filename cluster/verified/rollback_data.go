@@ -19,7 +19,7 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 	if spec == nil || spec.Job {
 		return false
 	}
-	if base != nil && slices.ContainsFunc(Predecessors(base.Desired, newer.Desired, spec), func(old *desired.Service) bool {
+	if base != nil && slices.ContainsFunc(predecessors(base, newer, spec), func(old *desired.Service) bool {
 		return switchesStorage(base.Desired, old, newer.Desired, spec)
 	}) {
 		return true
@@ -52,20 +52,27 @@ func ChangesImageOnHostPath(base, newer *Accepted, name string) bool {
 		return false
 	}
 	hadOtherImage := func(old *desired.Service) bool { return MayChangeImage(old, spec) }
-	return base == nil || slices.ContainsFunc(Predecessors(base.Desired, newer.Desired, spec), hadOtherImage)
+	return base == nil || slices.ContainsFunc(predecessors(base, newer, spec), hadOtherImage)
 }
 
-// Predecessors returns the services of the revision was that spec, a service of the revision is, continues. That is the
-// service with the same name. A new service continues the removed services that kept data at the same place in their
-// containers, because it is probably a renamed service.
-func Predecessors(was, is *desired.Deployment, spec *desired.Service) (found []*desired.Service) {
+// predecessors returns the services of the base revision whose data a service of the newer revision may have.
+func predecessors(base, newer *Accepted, spec *desired.Service) (found []*desired.Service) {
+	was, is := base.Desired, newer.Desired
 	if old := was.Service(spec.Name); old != nil {
 		return []*desired.Service{old}
 	}
-	for i := range was.Services {
-		old := &was.Services[i]
-		if is.Service(old.Name) == nil && anyPlace(dataMounts(old), dataMounts(spec), func(_, _ desired.Mount) bool { return true }) {
-			found = append(found, old)
+	if newer.Rules >= signing.RulesRelease7 {
+		for _, m := range localMatches(was, is) {
+			if m.next.Service == spec.Name && len(m.old.mounts) > 0 && len(m.next.mounts) > 0 {
+				found = append(found, m.old.spec)
+			}
+		}
+		return found
+	}
+	// A rollback that is in force under the earlier rules must keep running the same services.
+	for _, old := range removedServices(was, is) {
+		if anyPlace(dataMounts(old.spec), dataMounts(spec), func(_, _ desired.Mount) bool { return true }) {
+			found = append(found, old.spec)
 		}
 	}
 	return found

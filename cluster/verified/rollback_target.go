@@ -119,7 +119,7 @@ func conflicts(name string, older *Accepted, keptName string, newer *Accepted, a
 		return slices.Contains(requiredServices(old), keptName)
 	}
 	renamed := added && is.Service(name) == nil
-	if renamed && slices.Contains(Predecessors(was, is, kept), old) || replacesPathOf(was, old, is, kept) {
+	if renamed && slices.Contains(predecessors(older, newer, kept), old) || replacesPathOf(was, old, is, kept) {
 		return true
 	}
 	for _, u := range VolumesOf(was, old) {

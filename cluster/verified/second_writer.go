@@ -24,6 +24,8 @@ type WriteConflict struct {
 type Spec struct {
 	Deployment *desired.Deployment
 	Service    *desired.Service
+	// IsRemoved is set if the service still runs, although the branch no longer has it. Another image may then be its successor.
+	IsRemoved bool
 }
 
 // isExternal reports whether a data mount of the service is an external volume.
@@ -55,7 +57,8 @@ func WriteConflicts(environments []string, own, other Spec) (found []WriteConfli
 			}
 			shared := max(a.HostPath, b.HostPath) // the inner path
 			isAllowed := own.Service.SharesWrites(cmp.Or(shared, a.Target)) || other.Service.SharesWrites(cmp.Or(shared, b.Target))
-			if !isAllowed && (environment != itsEnvironment || a.Image == b.Image) {
+			isSameProgram := a.Image == b.Image || other.IsRemoved
+			if !isAllowed && (environment != itsEnvironment || isSameProgram) {
 				found = append(found, WriteConflict{Own: a, Other: b})
 			}
 		}
@@ -73,7 +76,7 @@ func DeploymentConflicts(environments []string, settings *desired.Cluster, d, ot
 			if !mayRun(s) || !mayRun(o) {
 				continue
 			}
-			for _, c := range WriteConflicts(environments, Spec{d, s}, Spec{other, o}) {
+			for _, c := range WriteConflicts(environments, Spec{Deployment: d, Service: s}, Spec{Deployment: other, Service: o}) {
 				node, itsNode := NamedNode(d, s), NamedNode(other, o)
 				areApart := node != "" && itsNode != "" && node != itsNode && settings.MayHoldData(c.Own.HostPath)
 				if !areApart {

@@ -49,6 +49,8 @@ type formerService struct {
 	removedAt time.Time
 	// sameChange is set if the service is removed together with the arrival of the service that it is compared with.
 	sameChange bool
+	// inRenamedFolder is set if that change may also rename the service's folder to the other service's folder.
+	inRenamedFolder bool
 }
 
 // evidence is the reason to take a service for the successor of another. A greater value is stronger.
@@ -76,6 +78,7 @@ func (old *formerService) evidenceFor(next *profile) evidence {
 	keepsStorage := len(was) > 0 && slices.Equal(was, is)
 	isAlike := hasName || hasImage || hasTarget
 	isNear := hasName || isLocal || isConcurrent
+	isSamePlace := hasName || isLocal || old.inRenamedFolder
 	hasCommonName := hasName || intersect(old.volumes, next.volumes) || intersect(was, is)
 	switch {
 	case keepsStorage && (isAlike || isNear):
@@ -86,7 +89,7 @@ func (old *formerService) evidenceFor(next *profile) evidence {
 		return renamed
 	case hasImage && isNear:
 		return sameProgram
-	case hasImage, hasTarget && (isLocal || hasName), isConcurrent && hasCommonName:
+	case hasImage, hasTarget && isSamePlace, isConcurrent && hasCommonName:
 		return similar
 	}
 	return unrelated

@@ -31,7 +31,7 @@ func TestDefaults(t *testing.T) {
 		defaults int
 	}{
 		"a renamed volume":                    {onVolume, composeFiles{"blog": withMounts(pg, "files:/pg/data")}, 1},
-		"a renamed folder with two volumes":   {withMounts(pg, "a:/a", "b:/b"), composeFiles{"blog": "", "wiki": withMounts(pg, "a:/a", "b:/b")}, 2},
+		"a renamed folder with two volumes":   {withMounts(pg, "data:/data", "log:/log"), composeFiles{"blog": "", "wiki": withMounts(pg, "data:/data", "log:/log")}, 2},
 		"a volume replaces a host path":       {onHostPath, composeFiles{"blog": onVolume}, 1},
 		"one mount goes, and another comes":   {onVolume, composeFiles{"blog": withMounts(pg, "index:/index")}, 0},
 		"a corrected mount and a log volume":  {onVolume, composeFiles{"blog": withMounts(pg, "files:/pg", "log:/log")}, 0},

@@ -55,6 +55,7 @@ var steps = []step{
 	{"restore", restoreDatabase, after{"convert"}},
 	{"migration", failMigration, after{"convert"}},
 	{"split", splitStack, after{"migration"}},
+	{"moved-mount", moveMount, after{"staging"}},
 	{"replace-server", replaceServer, after{"convert"}},
 	{leaveStep, leave, after{"staging"}},
 }
