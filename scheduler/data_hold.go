@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -108,12 +109,14 @@ func (h *dataHolds) mustStop(in *Input, name string) bool {
 	if status := in.statusOf(name); status.Converged != a.Revision && a.Previous != nil && !a.CanRollBack(status) {
 		return true
 	}
+	running := cmp.Or(a.Find(in.statusOf(name).Converged), a)
 	for _, other := range in.View.Deployments {
 		if other.Desired == nil || other.Removed || h.byDeployment[other.Name] != nil {
 			continue
 		}
 		for _, v := range other.Desired.Volumes {
-			if !v.External && a.VolumeOf(v.EngineName(other.Name)) != nil {
+			engine := &cluster.Volume{DockerName: v.EngineName(other.Name)}
+			if !v.External && (engine.DeclaredBy(a.Desired) || engine.DeclaredBy(running.Desired)) {
 				return true
 			}
 		}
@@ -249,7 +252,8 @@ func (h *dataHolds) previousNeverRan(s *service) bool {
 		return true
 	}
 	return slices.ContainsFunc(verified.VolumesOf(s.accepted.Fallback().Desired, s.previous), func(u verified.VolumeUse) bool {
-		return s.accepted.VolumeOf(u.DockerName) == nil && h.gate.Of(u.DockerName).State == ""
+		state := h.gate.Of(u.DockerName).State
+		return s.accepted.VolumeOf(u.DockerName) == nil && (state == "" || state == cluster.BindingOrphan)
 	})
 }
 

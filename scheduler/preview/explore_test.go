@@ -93,16 +93,34 @@ func (b bound) explore(t *testing.T) map[string]int {
 	return e.counts
 }
 
-// TestPausedRolloutSkipsHeldRevision follows two histories that are too long for the short form of TestEveryShortHistory. A
-// held revision lacks the database's mount, and its fix crashes.
-func TestPausedRolloutSkipsHeldRevision(t *testing.T) {
-	for _, mistake := range []string{"change only the target", "remove or add the mount"} {
-		e := &explorer{t: t, compiler: compiler{}, counts: map[string]int{}, editsMounts: true}
-		b := e.start(cluster.FormatNewest, app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", hostPath: "/srv/a"})
-		for _, name := range []string{"split or merge and " + mistake, "break or fix and " + mistake} {
-			edits, next := combined(mountEdits, 2), b.layout
-			edits[slices.IndexFunc(edits, func(change edit) bool { return change.name == name })].apply(&next)
-			b, _ = e.push(b, name, next) // reports lost rows
+// TestLongerHistories follows histories that are too long for the short form of TestEveryShortHistory.
+func TestLongerHistories(t *testing.T) {
+	edits := slices.Concat(combined(layoutEdits, 2), combined(mountEdits, 2), combined(imageEdits, 2))
+	for hostPath, histories := range map[string][]string{
+		"": {
+			"rename the other volume and restore; rename the folder and split or merge",
+			"restore and break or fix; rename the folder and from shop/data",
+			"split or merge; an image with another path and another host path",
+		},
+		"/srv/a": {
+			// A held revision lacks the database's mount, and its fix crashes.
+			"split or merge and change only the target; break or fix and change only the target",
+			"split or merge and remove or add the mount; break or fix and remove or add the mount",
+			// The old folder keeps running for the hold of its other service.
+			"rename the folder; split or merge and another image",
+			"rename the folder; rename the service; copy the folder",
+			"rename the folder and rename the service; another image and another host path",
+		},
+	} {
+		for _, history := range histories {
+			e := &explorer{t: t, compiler: compiler{}, counts: map[string]int{}, editsMounts: true}
+			b := e.start(cluster.FormatNewest, app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", hostPath: hostPath})
+			for name := range strings.SplitSeq(history, "; ") {
+				next := b.layout
+				edits[slices.IndexFunc(edits, func(change edit) bool { return change.name == name })].apply(&next)
+				b, _ = e.push(b, name, next) // reports lost rows
+			}
+			e.checkPromises(b, b.holds())
 		}
 	}
 }
@@ -142,18 +160,19 @@ type branch struct {
 	// replicas then have rows of their own, so the history ends.
 	forked bool
 
-	earlier  *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
-	disks    map[string]rows   // by the results of diskOf
-	devices  map[string]string // the host path with which each Docker volume was created, by cluster.VolumeKey
-	moves    map[string]uint64 // the generation of the last move to each copy
-	nextRow  rows
-	expected [appCount]rows
-	written  [appCount]rows   // by programOf
-	deployed [appCount]app    // as each app has last converged
-	lastUsed [appCount]string // the Docker name or host path
-	runs     [appCount]bool
-	asked    [appCount]bool // the app has a line that has not been deployed
-	mayLeave [appCount]bool // the same for x-jaco-leave-data
+	earlier    *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
+	disks      map[string]rows   // by the results of diskOf
+	devices    map[string]string // the host path with which each Docker volume was created, by cluster.VolumeKey
+	moves      map[string]uint64 // the generation of the last move to each copy
+	nextRow    rows
+	expected   [appCount]rows
+	written    [appCount]rows   // by programOf
+	deployed   [appCount]app    // as each app has last converged
+	wasRemoved [appCount]bool   // since then
+	lastUsed   [appCount]string // the Docker name or host path
+	runs       [appCount]bool
+	asked      [appCount]bool // the app has a line that has not been deployed
+	mayLeave   [appCount]bool // the same for x-jaco-leave-data
 	// crashedOn lists the requested volumes on which the database has only crashed. It may have written there.
 	crashedOn []string
 	leftRows  bool // some rows have gone out of use, other than by a switch within their deployment
@@ -235,6 +254,7 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	b.trace, b.earlier = append(slices.Clip(b.trace), name), b.sim.state
 	for i, a := range next {
 		was := b.layout[i]
+		b.wasRemoved[i] = b.wasRemoved[i] || a.absent
 		isNew := a.from != "" && a.from != was.from || a.restore != "" && a.restore != was.restore
 		b.asked[i] = isNew || b.asked[i] && (a.from != "" || a.restore != "")
 		if e.editsMounts {
@@ -392,6 +412,10 @@ func (e *explorer) write(b *branch) bool {
 		}
 		if b.expected[i]&^b.disks[disk.key()] != 0 {
 			if isRequested := b.asked[i] || b.mayLeave[i] || slices.Contains(b.crashedOn, disk.name); !isRequested || !isDeployed {
+				if i == appDB && b.isUnrecognizable() {
+					e.counts["unrecognizable"]++
+					return false
+				}
 				return e.failf(b, "lost rows", "app %d went from %s to %s", i, b.lastUsed[i], disk.key())
 			}
 			e.counts["requested switches"]++
@@ -399,7 +423,7 @@ func (e *explorer) write(b *branch) bool {
 		}
 		if isConverged {
 			b.asked[i], b.mayLeave[i] = false, false
-			b.deployed[i] = wanted
+			b.deployed[i], b.wasRemoved[i] = wanted, false
 		}
 		if disk.isWritable {
 			b.disks[disk.key()] |= b.nextRow
