@@ -46,6 +46,7 @@ func (g *DataGate) findAllMatches() (all []match) {
 				old.inRenamedFolder = MayContinue(g.running(old.Deployment), g.running(name), a.Desired)
 			}
 			isAwaited := g.hasDataIn(&old, g.status(name).Hold.Awaits...)
+			isAwaited = isAwaited || old.sameChange && g.hasDataIn(&old, g.status(old.Deployment).Hold.Awaits...)
 			isRecent := old.sameChange || isAwaited || g.releasedShortlyBefore(a, old.removedAt)
 			if old.Deployment == name || isRecent && !g.view.HasService(old.ServiceKey) {
 				removed = append(removed, old)

@@ -79,7 +79,7 @@ func (old *formerService) evidenceFor(next *profile) evidence {
 	isAlike := hasName || hasImage || hasTarget
 	isNear := hasName || isLocal || isConcurrent
 	isSamePlace := hasName || isLocal || old.inRenamedFolder
-	hasCommonName := hasName || intersect(old.volumes, next.volumes) || intersect(was, is)
+	hasStorageName := intersect(old.volumes, next.volumes) || intersect(was, is)
 	switch {
 	case keepsStorage && (isAlike || isNear):
 		return sameStorage
@@ -89,7 +89,9 @@ func (old *formerService) evidenceFor(next *profile) evidence {
 		return renamed
 	case hasImage && isNear:
 		return sameProgram
-	case hasImage, hasTarget && isSamePlace, isConcurrent && hasCommonName:
+	case hasImage, hasTarget && isSamePlace:
+		return similar
+	case hasName && hasStorageName, hasName && isConcurrent, hasStorageName && isConcurrent:
 		return similar
 	}
 	return unrelated

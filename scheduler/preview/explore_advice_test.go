@@ -31,12 +31,12 @@ func (e *explorer) countNeedlessHold(b *branch) {
 }
 
 // isUnrecognizable reports whether the files no longer show that the database is the same application. It has another folder,
-// image and mount path, and either it was removed in between, or its name and host path differ too. The manual lists that limit.
+// name, image, mount path and host path. The manual lists that limit.
 func (b *branch) isUnrecognizable() bool {
 	db, was := b.layout[appDB], b.deployed[appDB]
 	isOtherProgram := db.vendor != was.vendor && db.target != was.target
 	hasOtherNames := db.service != was.service && db.hostPath != was.hostPath
-	return isOtherProgram && db.folder != was.folder && (b.wasRemoved[appDB] || hasOtherNames)
+	return isOtherProgram && db.folder != was.folder && hasOtherNames
 }
 
 // mountAdvice matches the advice to mount storage at a path.

@@ -100,6 +100,8 @@ func TestLongerHistories(t *testing.T) {
 		"": {
 			"rename the other volume and restore; rename the folder and split or merge",
 			"restore and break or fix; rename the folder and from shop/data",
+			"rename the service and rename the volume; split or merge and another image",
+			"remove or add the folder and split or merge; remove or add the folder and an image with another path",
 			"split or merge; an image with another path and another host path",
 		},
 		"/srv/a": {
@@ -120,7 +122,9 @@ func TestLongerHistories(t *testing.T) {
 				edits[slices.IndexFunc(edits, func(change edit) bool { return change.name == name })].apply(&next)
 				b, _ = e.push(b, name, next) // reports lost rows
 			}
-			e.checkPromises(b, b.holds())
+			if e.checkPromises(b, b.holds()); e.counts["unrecognizable"] > 0 {
+				t.Errorf("%s: the database has lost its rows", history)
+			}
 		}
 	}
 }
@@ -160,19 +164,18 @@ type branch struct {
 	// replicas then have rows of their own, so the history ends.
 	forked bool
 
-	earlier    *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
-	disks      map[string]rows   // by the results of diskOf
-	devices    map[string]string // the host path with which each Docker volume was created, by cluster.VolumeKey
-	moves      map[string]uint64 // the generation of the last move to each copy
-	nextRow    rows
-	expected   [appCount]rows
-	written    [appCount]rows   // by programOf
-	deployed   [appCount]app    // as each app has last converged
-	wasRemoved [appCount]bool   // since then
-	lastUsed   [appCount]string // the Docker name or host path
-	runs       [appCount]bool
-	asked      [appCount]bool // the app has a line that has not been deployed
-	mayLeave   [appCount]bool // the same for x-jaco-leave-data
+	earlier  *cluster.Snapshot // the state before the last commit; nil if a recovery is not explored
+	disks    map[string]rows   // by the results of diskOf
+	devices  map[string]string // the host path with which each Docker volume was created, by cluster.VolumeKey
+	moves    map[string]uint64 // the generation of the last move to each copy
+	nextRow  rows
+	expected [appCount]rows
+	written  [appCount]rows   // by programOf
+	deployed [appCount]app    // as each app has last converged
+	lastUsed [appCount]string // the Docker name or host path
+	runs     [appCount]bool
+	asked    [appCount]bool // the app has a line that has not been deployed
+	mayLeave [appCount]bool // the same for x-jaco-leave-data
 	// crashedOn lists the requested volumes on which the database has only crashed. It may have written there.
 	crashedOn []string
 	leftRows  bool // some rows have gone out of use, other than by a switch within their deployment
@@ -254,7 +257,6 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	b.trace, b.earlier = append(slices.Clip(b.trace), name), b.sim.state
 	for i, a := range next {
 		was := b.layout[i]
-		b.wasRemoved[i] = b.wasRemoved[i] || a.absent
 		isNew := a.from != "" && a.from != was.from || a.restore != "" && a.restore != was.restore
 		b.asked[i] = isNew || b.asked[i] && (a.from != "" || a.restore != "")
 		if e.editsMounts {
@@ -423,7 +425,7 @@ func (e *explorer) write(b *branch) bool {
 		}
 		if isConverged {
 			b.asked[i], b.mayLeave[i] = false, false
-			b.deployed[i], b.wasRemoved[i] = wanted, false
+			b.deployed[i] = wanted
 		}
 		if disk.isWritable {
 			b.disks[disk.key()] |= b.nextRow
