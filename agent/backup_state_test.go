@@ -120,6 +120,11 @@ func TestNewKeysStartStateBackup(t *testing.T) {
 			{"a new secret", func() { w.clusterState.keys.Secret.Index = 70 }, 2},
 			{"a new CA", func() { w.clusterState.keys.CAs = make([]cluster.CA, 1) }, 3},
 			{"a new password", func() { view.Cluster.Backup.Targets[0].Password = "encrypted" }, 4},
+			{"new recovery keys", func() { view.Cluster.Backup.RecoveryKeys = []string{"a", "b"} }, 5},
+			{"a removed recovery key", func() { view.Cluster.Backup.RecoveryKeys = []string{"a"} }, 6},
+			{"a previous password", func() { view.Cluster.Backup.Targets[0].PreviousPasswords = []string{"old"} }, 7},
+			{"another restart", func() {}, 7},
+			{"no recovery keys", func() { view.Cluster.Backup.RecoveryKeys = []string{} }, 8},
 		} {
 			step.change()
 			w.start()

@@ -211,6 +211,7 @@ const (
 	BackupFilesChanged  BackupWarningKind = "files-changed"  // files changed during the backup
 	BackupOlderUnlisted BackupWarningKind = "older-unlisted" // a repository with older backups cannot be read
 	BackupLacksHistory  BackupWarningKind = "lacks-history"  // a backup of the cluster's state lacks segments
+	BackupRecoveryFile  BackupWarningKind = "recovery-file"  // a target's recovery file was not updated
 )
 
 // maxBackupWarnings bounds the warnings of one record.

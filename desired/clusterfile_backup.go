@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jaco-sh/jaco/desired/recovery"
 	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
@@ -23,6 +24,9 @@ type Backup struct {
 	// Cluster configures how each voter backs up the cluster state. It is nil if the state is not
 	// backed up. Only Target, Schedule, Jitter and Keep can be configured.
 	Cluster *VolumeBackup `json:",omitempty"`
+	// RecoveryKeys lists the public keys for which the voters store each target's passwords in that target. It is
+	// nil if the field is absent. An empty list confirms that the passwords are stored elsewhere.
+	RecoveryKeys []string `json:",omitzero"`
 }
 
 // BackupTarget is a place that stores backups. Exactly one of Path, S3 and SFTP is set.
@@ -114,15 +118,44 @@ func (c *Cluster) BackupTarget(name string) (*BackupTarget, error) {
 func readBackup(v *value, name string, rep *report) *Backup {
 	b := &Backup{}
 	rep.fields(v, name, map[string]func(entry, string){
-		"targets": func(e entry, name string) { b.Targets = readBackupTargets(e.value, name, rep) },
-		"cluster": func(e entry, name string) { b.Cluster = readClusterBackup(e.value, name, rep) },
+		"targets":       func(e entry, name string) { b.Targets = readBackupTargets(e.value, name, rep) },
+		"cluster":       func(e entry, name string) { b.Cluster = readClusterBackup(e.value, name, rep) },
+		"recovery_keys": func(e entry, name string) { b.RecoveryKeys = readRecoveryKeys(e.value, name, rep) },
 	})
+	if len(b.RecoveryKeys) > 0 && b.Cluster == nil {
+		rep.addf(v.child("recovery_keys").line, join(name, "recovery_keys"),
+			`needs a backup of the cluster's state: add cluster: {schedule: "*/30 * * * *"} to this section`)
+	}
 	if b.Cluster != nil && !rep.failed() {
 		if _, err := (&Cluster{Backup: b}).BackupTarget(b.Cluster.Target); err != nil {
 			rep.addf(v.child("cluster").line, join(name, "cluster.to"), "%s", err)
 		}
 	}
 	return b
+}
+
+// maxRecoveryKeys bounds backup.recovery_keys.
+const maxRecoveryKeys = 64
+
+func readRecoveryKeys(v *value, name string, rep *report) []string {
+	rep.expect(name, yamlschema.Of(yamlschema.Array))
+	if v.shape != list || len(v.items) > maxRecoveryKeys {
+		rep.addf(v.line, name, "must be a list of at most %d public keys", maxRecoveryKeys)
+		return nil
+	}
+	keys := []string{}
+	for i, item := range v.items {
+		here := fmt.Sprintf("%s[%d]", name, i)
+		text, ok := rep.text(item, here)
+		key := strings.TrimSpace(text)
+		if err := recovery.CheckKey(key); ok && err != nil {
+			rep.addf(item.line, here, "%s", err)
+		} else if strings.Contains(key, "\n") {
+			rep.addf(item.line, here, "has several lines: give each key its own entry")
+		}
+		keys = append(keys, key)
+	}
+	return keys
 }
 
 func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
@@ -137,6 +170,19 @@ func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
 // ParseBackupTarget parses one entry of backup.targets with its secrets in plaintext, as an
 // operator supplies it to restore a cluster. The error is of type Problems and contains no secret.
 func ParseBackupTarget(data []byte) (*BackupTarget, error) {
+	return parsePlaintextTarget(data, func(v *value, rep *report) { rep.required(v, "", "password") })
+}
+
+// ParseBackupLocation is like ParseBackupTarget, for an entry whose passwords come from a recovery file.
+func ParseBackupLocation(data []byte) (*BackupTarget, error) {
+	return parsePlaintextTarget(data, func(v *value, rep *report) {
+		if v.child("password") != nil || v.child("previous_passwords") != nil {
+			rep.addf(v.line, "", "a recovery key replaces password and previous_passwords: remove them, or omit the key")
+		}
+	})
+}
+
+func parsePlaintextTarget(data []byte, checkPasswords func(*value, *report)) (*BackupTarget, error) {
 	rep := newReport("the target")
 	rep.plaintextSecrets = true
 	t := &BackupTarget{}
@@ -148,7 +194,7 @@ func ParseBackupTarget(data []byte) (*BackupTarget, error) {
 		}
 		*t = readBackupTarget(e, "", rep)
 		if !rep.failed() {
-			rep.required(e.value, "", "password")
+			checkPasswords(e.value, rep)
 		}
 	}
 	if err := rep.err(); err != nil {
@@ -202,10 +248,17 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 // repository, and listing backups must search all of them.
 const maxPreviousPasswords = 16
 
+// maxPlaintextPasswords replaces that limit in a target file, which also lists the cluster's default passwords.
+const maxPlaintextPasswords = 1024
+
 func readPreviousPasswords(v *value, name string, rep *report) []string {
 	rep.expect(name, yamlschema.Of(yamlschema.Array))
-	if v.shape != list || len(v.items) > maxPreviousPasswords {
-		rep.addf(v.line, name, "must be a list of at most %d passwords", maxPreviousPasswords)
+	most := maxPreviousPasswords
+	if rep.plaintextSecrets {
+		most = maxPlaintextPasswords
+	}
+	if v.shape != list || len(v.items) > most {
+		rep.addf(v.line, name, "must be a list of at most %d passwords", most)
 		return nil
 	}
 	var passwords []string

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -182,4 +183,37 @@ func orTarget(name string) string {
 		return "target"
 	}
 	return name
+}
+
+func TestRecoveryKeys(t *testing.T) {
+	const (
+		sshKey  = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6"
+		state   = ", cluster: {schedule: '0 * * * *'}"
+		invalid = "backup.recovery_keys[0]: must be a public key"
+	)
+	private, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ageKey := private.Recipient().String()
+	for _, test := range []struct{ fields, problem string }{
+		{"[]", ""},
+		{"[" + sshKey + " alice@laptop, " + ageKey + "]" + state, ""},
+		{"[" + sshKey + "]", "needs a backup of the cluster's state"},
+		{"null" + state, "must be a list"},
+		{sshKey + state, "must be a list"},
+		{`["` + sshKey + `\n` + sshKey + `"]` + state, "several lines"},
+		{"[" + ageKey[:len(ageKey)-1] + "]" + state, invalid},
+		{"[" + private.String() + "]" + state, invalid},
+		{"[alice]" + state, invalid},
+	} {
+		c, err := ParseCluster([]byte("backup: {targets: {nas: {path: /nas}}, recovery_keys: " + test.fields + "}"))
+		switch {
+		case err == nil && (test.problem != "" || c.Backup.RecoveryKeys == nil):
+			t.Errorf("%s: got the keys %#v, want the problem %q", test.fields, c.Backup.RecoveryKeys, test.problem)
+		case err == nil:
+		case test.problem == "" || !strings.Contains(err.Error(), test.problem) || strings.Contains(err.Error(), "SECRET-KEY"):
+			t.Errorf("%s: %v, want the problem %q", test.fields, err, test.problem)
+		}
+	}
 }

@@ -11,6 +11,7 @@ var clusterDescriptions = map[string]string{
 	"": "The settings of a JACO cluster.",
 
 	"backup":                               "Backup targets, and backups of the cluster's own state.",
+	"backup.recovery_keys":                 "Public SSH or age keys that can restore the backups without their passwords. An empty list confirms that the passwords are stored elsewhere.",
 	"backup.cluster":                       "Backs up the cluster's own state, including its keys.",
 	"backup.cluster.jitter":                "The maximum delay that is added to the schedule, such as 10m.",
 	"backup.cluster.keep":                  "How many backups to keep. The default is {last: 5, daily: 7, weekly: 4, monthly: 6}.",

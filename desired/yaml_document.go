@@ -181,7 +181,7 @@ func parse(data []byte, rep *report, overrides bool) *value {
 	if node == nil {
 		return &value{shape: mapping, line: 1}
 	}
-	c := converter{overrides: overrides, building: map[*yaml.Node]bool{}}
+	c := converter{overrides: overrides, binary: rep.plaintextSecrets, building: map[*yaml.Node]bool{}}
 	v, err := c.convert(node, 0)
 	if !rep.budget.spend(c.nodes, itemCost) || err == nil && !rep.budget.spendTree(v, textCost) {
 		return nil
@@ -299,6 +299,7 @@ func (e *lineError) Error() string { return e.message }
 // alias is used, so that nested aliases cannot expand without limit.
 type converter struct {
 	overrides bool // accept resetTag and overrideTag
+	binary    bool // accept !!binary, for a password that is not text
 	nodes     int
 	building  map[*yaml.Node]bool // anchors being converted, to find cycles
 	// longest is the number of entries in the longest list or mapping, which starts at longestLine.
@@ -342,6 +343,12 @@ func (c *converter) convert(n *yaml.Node, depth int) (*value, error) {
 		c.countEntries(n, len(n.Content)/2)
 		return c.convertMapping(n, depth)
 	case yaml.ScalarNode:
+		if c.binary && n.ShortTag() == "!!binary" {
+			v := &value{shape: scalar, line: n.Line}
+			err := n.Decode(&v.text)
+			v.scalar = v.text
+			return v, err
+		}
 		return convertScalar(n)
 	default:
 		return nil, &lineError{n.Line, "unexpected YAML node"}

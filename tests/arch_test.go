@@ -56,7 +56,7 @@ var heavy = map[string][]string{
 	"github.com/google/go-containerregistry": {"gitsync/images"},
 	"github.com/hiddeco/sshsig":              {"cluster/clustertest", "gitsync/images"},
 	"golang.org/x/crypto/ssh":                {"signing/signature", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive", "cmd/jaco/secretfile"},
-	"filippo.io/age":                         {"cluster/identity", "cmd/jaco/adopt", "cmd/jaco/cli", "cmd/jaco/secretfile"},
+	"filippo.io/age":                         {"desired/recovery", "cluster/identity", "cmd/jaco/adopt", "cmd/jaco/cli", "cmd/jaco/secretfile"},
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
 	"github.com/moby/moby/":                  {"agent/docker", "agent/docker/guard", "agent/docker/request", "mesh/bridge", "cmd/jaco/stackimport"},

@@ -64,6 +64,22 @@ func folderRoundTrip(t *testing.T, target Place) {
 	if _, err := client.SaveStream(t.Context(), shop, volume, strings.NewReader("orders")); !errors.Is(err, ErrWrongRepository) {
 		t.Errorf("save into another target: error %v, want ErrWrongRepository", err)
 	}
+	topFilesRoundTrip(t, target)
+}
+
+// topFilesRoundTrip creates, replaces and deletes a file beside the repositories of a target.
+func topFilesRoundTrip(t *testing.T, target Place) {
+	t.Helper()
+	const name = "jaco.keys.0123456789"
+	client := newClient(t)
+	for _, content := range []string{"first", "second", "", ""} {
+		must(t, client.WriteTopFile(t.Context(), target, name, []byte(content)))
+		files, err := client.ReadTopFiles(t.Context(), target, "jaco.keys.")
+		must(t, err)
+		if string(files[name]) != content || len(files) != min(len(content), 1) {
+			t.Errorf("after writing %q, the files are %q", content, files)
+		}
+	}
 }
 
 func TestFolders(t *testing.T) {

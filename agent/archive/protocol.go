@@ -27,6 +27,8 @@ const (
 	probe           task = "probe"
 	listFolders     task = "list-folders"
 	listFolderNames task = "list-folder-names"
+	writeTopFile    task = "write-top-file"
+	readTopFiles    task = "read-top-files"
 	compare         task = "compare"
 	remove          task = "remove"
 	setVerification task = "set-verification"
@@ -39,7 +41,8 @@ type request struct {
 	Task         task
 	Place        Place
 	Source       Source
-	ID           string
+	ID           string   // a snapshot; for top files, a name or a prefix
+	Content      []byte   // for writeTopFile
 	Directory    string   // the directory to save, restore into or compare; to list folders, a folder of the target
 	Paths        []string // for listFiles and extractFiles, as encodePaths returns them
 	Draft        bool     // see Input.Draft
@@ -62,10 +65,11 @@ type answer struct {
 	Kind      string // a key of sentinels(), or "" for other errors
 	Error     string // "" on success
 	Snapshots []Snapshot
-	Target    TargetInfo // set by probe
-	Folders   []Folder   // set by listFolders
-	Names     []string   // set by listFolderNames
-	Files     []File     // set by listFiles, with encoded paths
+	Target    TargetInfo        // set by probe
+	Folders   []Folder          // set by listFolders
+	Names     []string          // set by listFolderNames
+	Files     []File            // set by listFiles, with encoded paths
+	TopFiles  map[string][]byte // set by readTopFiles
 }
 
 // failure is an error that a worker reported.

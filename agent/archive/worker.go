@@ -158,6 +158,13 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 		a.Folders, err = w.target.folders(ctx, w.Directory)
 		return err
 	}
+	if w.Task == writeTopFile {
+		return w.target.writeTopFile(ctx, w.ID, w.Content)
+	}
+	if w.Task == readTopFiles {
+		a.TopFiles, err = w.target.readTopFiles(ctx, w.ID)
+		return err
+	}
 	repository, err := w.open(ctx, (w.Task == saveFiles || w.Task == saveStream) && !w.Place.mustExist())
 	if err != nil {
 		return err

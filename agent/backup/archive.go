@@ -73,6 +73,8 @@ type Contents struct {
 	// again. Set it when the previous backup failed verification. A repair reads the whole previous
 	// backup, so if a draft is uploaded first, set Repair only on the draft.
 	Repair bool
+	// KeysChanged is set for a node's first backup of the cluster's state with the current keys and passwords.
+	KeysChanged bool
 
 	// The fields below are stored with the backup; see Info.
 	At          time.Time // the backup's start time; zero means now
@@ -118,6 +120,8 @@ type Info struct {
 	//   - Place is a fingerprint of the target's location.
 	//   - Folder is the location of the backup's repository within the target.
 	Repository, Place, Folder string
+	// Warnings lists the problems that did not prevent the backup. Only Save sets it.
+	Warnings []cluster.BackupWarning
 }
 
 // Parent returns the value of cluster.Lineage.Parent for a volume that is restored from the backup.

@@ -86,9 +86,11 @@ func (r *Run) useRunning(running *verified.Accepted) {
 
 // Contents returns the options for saving a run's backup.
 func (r *Run) Contents() Contents {
+	saved, current := r.stateFingerprints()
 	return Contents{
 		Repair: r.Before.Unproved != "", Engine: r.DockerName, Environment: r.Environment, Branch: r.Branch,
 		Generation: r.Generation, KeepUntil: r.KeepUntil, Reason: r.Reason, Pending: r.MarkPending,
+		KeysChanged: r.IsStateBackup() && (r.Before.Saved.IsZero() || saved.keys() != current.keys()),
 	}
 }
 

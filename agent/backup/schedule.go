@@ -29,6 +29,7 @@ type Input struct {
 	Volumes      []cluster.Volume
 	HasFullState bool // the node has all of the cluster's state
 	Keys         cluster.Keyring
+	Records      []cluster.Backup // of all nodes; set only with HasFullState
 	HostPaths    []cluster.HostPath
 	Last         func(cluster.DataName) cluster.Backup
 

@@ -7,6 +7,9 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // dataSwitchInterval is the shortest time between a backup of the cluster's state and a further backup that a
@@ -18,7 +21,7 @@ const dataSwitchInterval = time.Minute
 type stateFingerprint uint64
 
 // keys changes with the cluster's keys and the passwords of its backup targets. A cluster that is restored
-// from an earlier backup could not read newer secrets and backups.
+// from an earlier backup could not read newer secrets and backups. It also changes when a recovery file is outdated.
 func (f stateFingerprint) keys() uint32 { return uint32(f >> 32) }
 
 func newStateFingerprint(in *Input) stateFingerprint {
@@ -37,7 +40,31 @@ func describeKeys(in *Input) []byte {
 			text = fmt.Appendf(text, " %q %q", t.Name, t.Password)
 		}
 	}
+	if settings := in.View.Cluster.Backup; settings.RecoveryKeys != nil {
+		text = fmt.Appendf(text, " %q %q", settings.RecoveryKeys, settings.Cluster.Target)
+		used := VolumeTargets(settings, in.Records)
+		for i := range settings.Targets {
+			t := &settings.Targets[i]
+			text = fmt.Appendf(text, " %s %t %q", t.Fingerprint(), slices.Contains(used, t), t.PreviousPasswords)
+		}
+	}
 	return text
+}
+
+// VolumeTargets returns the targets that hold backups of volumes, except for the target of the cluster's state.
+func VolumeTargets(settings *desired.Backup, records []cluster.Backup) (used []*desired.BackupTarget) {
+	for i := range settings.Targets {
+		t := &settings.Targets[i]
+		place := t.Fingerprint()
+		hasVolume := slices.ContainsFunc(records, func(b cluster.Backup) bool {
+			return b.Deployment != cluster.StateBackup && b.Target == t.Name && b.Place == place
+		})
+		hasState := settings.Cluster != nil && (settings.Cluster.Target == "" || settings.Cluster.Target == t.Name)
+		if hasVolume && !hasState {
+			used = append(used, t)
+		}
+	}
+	return used
 }
 
 // describeData lists the Docker volumes that the deployments select, their live copies, and the nodes of

@@ -142,6 +142,7 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 	in.HasFullState = k.Cluster.Complete()
 	if in.HasFullState {
 		in.Keys = k.Cluster.Keys()
+		in.Records = snapshot.Backups()
 	}
 	in.Last = func(name cluster.DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)

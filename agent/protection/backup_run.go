@@ -105,7 +105,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backup.Run, saved *backu
 	if backup.IsInFuture(b.Proved, saved.At) {
 		b.Proved = time.Time{}
 	}
-	b.Warnings = k.inspectSource(ctx, r, saved)
+	b.Warnings = append(k.inspectSource(ctx, r, saved), saved.Warnings...)
 	if err == nil && !slices.ContainsFunc(h.Own, func(o backup.Info) bool { return o.ID == saved.ID }) {
 		err = cmp.Or(h.Incomplete, fmt.Errorf("the new backup is missing from the listing of target %s", r.Target.Name))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // usedLatestWarnings returns a warning for each `x-jaco-restore: latest` of a new deployment that has selected the
@@ -49,6 +50,20 @@ func stateBackupWarning(view *verified.View, backups []Backup) string {
 		}
 	}
 	return ""
+}
+
+// recoveryKeysWarning returns a warning if the cluster's state is backed up without backup.recovery_keys, or "". It waits
+// for the end of an upgrade, because an older node refuses that field.
+func recoveryKeysWarning(in Input) string {
+	if in.View == nil || in.Snapshot.Format() < cluster.FormatRelease7 {
+		return ""
+	}
+	if settings := in.View.Cluster.Backup; settings == nil || settings.Cluster == nil || settings.RecoveryKeys != nil {
+		return ""
+	}
+	return "the backups have no recovery keys, so a lost cluster can be restored only with their passwords\n" +
+		"To let the root signers restore it, run in a clone: " + patchCommand(signing.ClusterUnit) + "\n" +
+		"If you store the passwords outside the cluster, add this line under `backup:` in cluster.yaml: `recovery_keys: []`"
 }
 
 // isRestoreNote reports whether a note is about an x-jaco-restore that takes effect. Only the plan shows such a note.

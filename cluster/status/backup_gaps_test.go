@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -60,5 +61,37 @@ func TestSharedRestoreLineIsNotIgnored(t *testing.T) {
 	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: d}}}
 	if got := Build(Input{Snapshot: clustertest.Initialized(t).State.Read(), View: view}).Deployments[0].Ignored; len(got) != 1 || got[0].Field != "version" {
 		t.Errorf("the ignored fields are %+v, want only version", got)
+	}
+}
+
+func TestWarningWithoutRecoveryKeys(t *testing.T) {
+	const (
+		target   = "backup:\n  targets: {nas: {path: /nas}}\n"
+		settings = target + "  cluster: {schedule: '0 * * * *'}\n"
+	)
+	s := clustertest.Initialized(t)
+	warning := func(settings string) string {
+		view := shopView(t, settings, "services: {db: {image: 'db:1'}}\n")
+		for _, w := range Build(Input{Snapshot: s.State.Read(), View: view, Now: s.Now}).Cluster.WarningDetails {
+			if w.Code == CodeNoRecoveryKeys {
+				return w.Message
+			}
+		}
+		return ""
+	}
+	s.Must(&cluster.SetFormat{Format: cluster.FormatRelease6})
+	if got := warning(settings); got != "" {
+		t.Errorf("while older nodes would refuse the field, the warning is %q", got)
+	}
+	s.Must(&cluster.SetFormat{Format: cluster.FormatRelease7})
+	if got := warning(target); got != "" {
+		t.Errorf("without a backup of the state, the warning is %q", got)
+	}
+	_, line, found := strings.Cut(warning(settings), "cluster.yaml: ")
+	if !found {
+		t.Fatalf("the warning %q has no line for cluster.yaml", warning(settings))
+	}
+	if got := warning(settings + "  " + strings.Trim(line, "`") + "\n"); got != "" {
+		t.Errorf("with the line %s, the warning is %q", line, got)
 	}
 }

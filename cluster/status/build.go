@@ -142,6 +142,7 @@ func Build(in Input) *Status {
 			status.Cluster.Warn(CodeDataLost, missingVolumeWarnings(in.View, status.Volumes)...)
 			status.Cluster.Warn(CodeIgnoredSetting, unloadedConfigWarning(&in.Soft))
 			status.Cluster.Warn(CodeNoStateBackup, stateBackupWarning(in.View, status.Backups))
+			status.Cluster.Warn(CodeNoRecoveryKeys, recoveryKeysWarning(in))
 		}
 		status.Unprotected = unprotectedData(in, status.Volumes)
 		addHostPaths(in, status)

@@ -160,6 +160,7 @@ const (
 	CodeBackupDoubtful    Code = "backup-doubtful"
 	CodeBackupUnscheduled Code = "backup-unscheduled"
 	CodeNoStateBackup     Code = "no-state-backup"
+	CodeNoRecoveryKeys    Code = "no-recovery-keys"
 )
 
 // The codes for request tags.

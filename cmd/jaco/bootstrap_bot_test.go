@@ -119,6 +119,7 @@ func TestBotGrantNeedsAnUpgradedCluster(t *testing.T) {
 	m.listen(server)
 	wantParts(t, m.addSigner("ci", "--bot shop@staging"), "error: ", "needs a newer version of JACO on every node")
 	m.wantNoPatch("status trust --patch", "needs a newer version of JACO on every node")
+	m.wantNoPatch("status cluster --patch", "needs a newer version of JACO on every node")
 	m.wantClean()
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cmd/jacod/extract"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 )
 
 // newExtractCommand returns the hidden "jacod extract" command, which "jaco bootstrap restore files" runs.
@@ -37,4 +39,24 @@ func newExtractCommand() *cobra.Command {
 	flags.BoolVar(&r.List, "list", false, "list the backup's files")
 	flags.StringVar(&r.Directory, "to", "", "extract into this directory")
 	return command
+}
+
+// newRecoveryFilesCommand returns the hidden "jacod recovery-files" command, which jaco runs for --recovery-key.
+func newRecoveryFilesCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "recovery-files",
+		Short:  "Print a target's encrypted recovery files; jaco sends the target file on standard input",
+		Hidden: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			target, err := io.ReadAll(cmd.InOrStdin())
+			if err != nil {
+				return fmt.Errorf("read the target file: %w", err)
+			}
+			files, err := backupstore.ReadRecoveryFiles(cmd.Context(), target)
+			if err != nil {
+				return err
+			}
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(files)
+		},
+	}
 }

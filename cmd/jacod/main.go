@@ -78,7 +78,8 @@ func newRoot() *cobra.Command {
 		},
 	}
 	root.Flags().StringVar(&file, "config", config.DefaultFile, "the configuration file")
-	root.AddCommand(newEdgeCommand(), newArchiveCommand(), newCheckCommand(), newExtractCommand(), newVersionCommand(), newGuardCommand())
+	root.AddCommand(newEdgeCommand(), newArchiveCommand(), newCheckCommand(), newExtractCommand(), newRecoveryFilesCommand(),
+		newVersionCommand(), newGuardCommand())
 	return root
 }
 

@@ -13,12 +13,17 @@ import (
 
 // RunJacod runs a subcommand of jacod, which prints its own output and errors.
 func RunJacod(cmd *cobra.Command, stdin io.Reader, args []string) error {
+	return RunJacodTo(cmd, cmd.OutOrStdout(), stdin, args)
+}
+
+// RunJacodTo is like RunJacod, but writes jacod's output to stdout.
+func RunJacodTo(cmd *cobra.Command, stdout io.Writer, stdin io.Reader, args []string) error {
 	program, err := findJacod()
 	if err != nil {
 		return err
 	}
 	jacod := exec.CommandContext(cmd.Context(), program, args...)
-	jacod.Stdin, jacod.Stdout, jacod.Stderr = stdin, cmd.OutOrStdout(), cmd.ErrOrStderr()
+	jacod.Stdin, jacod.Stdout, jacod.Stderr = stdin, stdout, cmd.ErrOrStderr()
 	jacod.Cancel = func() error { return jacod.Process.Signal(os.Interrupt) } // lets jacod remove incomplete files
 	if err := jacod.Run(); err != nil {
 		if _, exited := errors.AsType[*exec.ExitError](err); exited {

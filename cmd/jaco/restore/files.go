@@ -16,7 +16,7 @@ import (
 
 func newRestoreFiles(global *cli.Flags) *cobra.Command {
 	var backup backupFlags
-	var target, directory string
+	var target, directory, recoveryKey string
 	var list bool
 	cmd := &cobra.Command{
 		Use:   "files DEPLOYMENT[/VOLUME] [PATH...] --target FILE",
@@ -29,7 +29,7 @@ Without --list and --to, the command lists the backups. The default backup is th
 newest good one. Name a host path as DEPLOYMENT:/PATH.
 
 FILE has the target's credentials and password. The first example writes it, on a
-voter, for the target nas.`,
+voter, for the target nas. With --recovery-key, FILE has no password.`,
 		Example: `  (umask 077; jaco bootstrap backup key nas --target-from cluster.yaml > ~/nas.yaml)
   jaco bootstrap restore files shop/data --target ~/nas.yaml --to ~/out
   jaco bootstrap restore files shop/uploads --target ~/nas.yaml --list
@@ -58,6 +58,11 @@ voter, for the target nas.`,
 			if err != nil {
 				return err
 			}
+			if recoveryKey != "" {
+				if file, _, err = recoverPasswords(cmd, file, recoveryKey, backup.cluster); err != nil {
+					return err
+				}
+			}
 			folder, environment := signing.SplitQualifiedName(data.deployment)
 			arguments := []string{
 				"extract", "--folder=" + folder, "--environment=" + environment, "--volume=" + data.volume, "--cluster=" + backup.cluster,
@@ -72,6 +77,7 @@ voter, for the target nas.`,
 	}
 	backup.register(cmd)
 	cmd.Flags().StringVar(&target, "target", "", "`file` that defines the backup target, or - for stdin")
+	cmd.Flags().StringVar(&recoveryKey, "recovery-key", "", recoveryKeyUsage)
 	cmd.Flags().StringVar(&directory, "to", "", "extract into this new or empty `directory`")
 	cmd.Flags().BoolVar(&list, "list", false, "list the files in the backup")
 	return cmd

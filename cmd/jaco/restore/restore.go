@@ -24,7 +24,7 @@ const (
 
 // Command returns the command "bootstrap restore".
 func Command(global *cli.Flags) *cobra.Command {
-	var target, before string
+	var target, before, recoveryKey string
 	var yes bool
 	request := &rpc.RestoreRequest{}
 	cmd := &cobra.Command{
@@ -38,13 +38,17 @@ as its first member. This node must not belong to a cluster, and its name in
 jacod.yaml must be the name of an old node. The machine and its address may differ.
 
 FILE contains one entry of backup.targets from cluster.yaml, with its secrets in
-plaintext and the password that "jaco bootstrap backup key" printed.
+plaintext. Pass --recovery-key, or add the password that "jaco bootstrap backup
+key" printed.
 
 The command shows the backup that it found, and asks for confirmation. Afterwards,
 restore the data with "jaco bootstrap restore volumes".`,
-		Example: "  jaco bootstrap restore volume shop/data\n  jaco bootstrap restore --target main.yaml",
+		Example: "  jaco bootstrap restore volume shop/data\n  jaco bootstrap restore --target main.yaml --recovery-key ~/.ssh/id_ed25519",
 		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if recoveryKey != "" && (yes || target == "-") {
+				return cli.Usagef("--recovery-key cannot be combined with --yes or --target -, because you must confirm the backup's anchor")
+			}
 			if request.Target, err = readTarget(target, cmd.InOrStdin()); err != nil {
 				return err
 			}
@@ -53,13 +57,23 @@ restore the data with "jaco bootstrap restore volumes".`,
 					return cli.Usagef("invalid --before %q: must be a time in UTC, such as 2026-12-19T03:15", before)
 				}
 			}
+			if recoveryKey != "" {
+				if request.Target, request.Cluster, err = recoverPasswords(cmd, request.Target, recoveryKey, request.Cluster); err != nil {
+					return err
+				}
+			}
 			return cli.WithLocalClient(global, func(client *rpc.Client) error {
 				found, err := client.Restore(cmd.Context(), request)
 				if err != nil {
 					return err
 				}
 				cli.PrintLines(cmd, found.Lines)
-				if !yes {
+				if recoveryKey != "" {
+					cli.PrintLines(cmd, []string{forgeryNotice})
+					if cli.Confirm(cmd, restoreWord) != nil { // its error advises --yes
+						return errors.New("not confirmed, so nothing was changed")
+					}
+				} else if !yes {
 					if err := cli.Confirm(cmd, restoreWord); err != nil {
 						return err
 					}
@@ -75,6 +89,7 @@ restore the data with "jaco bootstrap restore volumes".`,
 		},
 	}
 	cmd.Flags().StringVar(&target, "target", "", "`file` that defines the backup target, or - for stdin")
+	cmd.Flags().StringVar(&recoveryKey, "recovery-key", "", recoveryKeyUsage)
 	cmd.Flags().StringVar(&before, "before", "", "use the newest backup up to this UTC `time`, such as 2026-12-19T03:15")
 	cmd.Flags().StringVar(&request.Cluster, "cluster", "", "cluster `ID`, if the target has backups of several clusters")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")

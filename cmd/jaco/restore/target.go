@@ -12,13 +12,13 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// targetFile is the --target file of "bootstrap restore".
+// targetFile is the --target file of "bootstrap restore". See recovery.File for the flow style.
 type targetFile struct {
 	Path              string      `yaml:"path,omitempty"`
 	S3                *s3Fields   `yaml:"s3,omitempty"`
 	SFTP              *sftpFields `yaml:"sftp,omitempty"`
-	Password          string      `yaml:"password"`
-	PreviousPasswords []string    `yaml:"previous_passwords,omitempty"`
+	Password          string      `yaml:"password,flow"`
+	PreviousPasswords []string    `yaml:"previous_passwords,omitempty,flow"`
 }
 
 type s3Fields struct {

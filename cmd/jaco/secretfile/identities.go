@@ -1,6 +1,7 @@
 package secretfile
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -54,11 +55,27 @@ func FindIdentities(ctx context.Context, clone string) (found Identities) {
 	for _, name := range []string{
 		os.Getenv(sshKeyVariable), filepath.Join(home, ".ssh/id_ed25519"), filepath.Join(home, ".ssh/id_rsa"), privateSigningKey(ctx, clone),
 	} {
-		if identity := sshIdentity(name); identity != nil {
+		if identity := sshIdentity(name, readKeyFile(name)); identity != nil {
 			found = append(found, identity)
 		}
 	}
 	return found
+}
+
+// ReadIdentities reads a file with one private SSH key, or with private age keys. The file may be a pipe.
+func ReadIdentities(name string) (Identities, error) {
+	data, err := cli.ReadLimited(name, maxKeyFile)
+	if err != nil {
+		return nil, err
+	}
+	if identity := sshIdentity(name, data); identity != nil {
+		return Identities{identity}, nil
+	}
+	if found, err := age.ParseIdentities(bytes.NewReader(data)); err == nil {
+		return found, nil
+	}
+	return nil, cli.WithHint(fmt.Errorf("%s is not a private age, ssh-ed25519 or ssh-rsa key", name),
+		"For an age key with a passphrase, pass <(age -d FILE). Convert an SSH key in PEM format with `ssh-keygen -p -f FILE`.")
 }
 
 // sshKeyVariable names the file with the user's private SSH key, for sops.
@@ -77,8 +94,7 @@ func readKeyFile(name string) []byte {
 }
 
 // sshIdentity returns the key in a file, or nil. It asks for a passphrase only when a file is encrypted to the key.
-func sshIdentity(name string) age.Identity {
-	data := readKeyFile(name)
+func sshIdentity(name string, data []byte) age.Identity {
 	identity, err := agessh.ParseIdentity(data)
 	if missing, isLocked := errors.AsType[*ssh.PassphraseMissingError](err); isLocked && missing.PublicKey != nil {
 		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, func() ([]byte, error) { return askPassphrase(name, data) })

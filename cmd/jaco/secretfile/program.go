@@ -69,7 +69,7 @@ func (r Rewrite) run(ctx context.Context, commands ...[]string) ([]byte, error) 
 		return nil, err
 	}
 	environment := os.Environ()
-	if key := privateSigningKey(ctx, r.Clone); os.Getenv(sshKeyVariable) == "" && sshIdentity(key) != nil {
+	if key := privateSigningKey(ctx, r.Clone); os.Getenv(sshKeyVariable) == "" && sshIdentity(key, readKeyFile(key)) != nil {
 		environment = append(environment, sshKeyVariable+"="+key)
 	}
 	for _, arguments := range commands {

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/plan"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // statusFlags holds the flags of "jaco status".
@@ -122,6 +123,9 @@ func runStatusCommand(cmd *cobra.Command, global *cli.Flags, t cli.Target, flags
 		}
 		if err != nil {
 			return err
+		}
+		if flags.patch.Requested() && t.Deployment == signing.ClusterUnit {
+			return plan.RunClusterPatch(cmd, client, flags.patch)
 		}
 		if flags.patch.Requested() {
 			return plan.RunStatusPatch(cmd, client, t, flags.patch)

@@ -50,6 +50,10 @@ func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
 	r.printSecretsToChange(keys)
 	r.printSecretsStep("Remove " + r.name + " from the secrets")
 	r.printRemainingAccess(keys)
+	if fields := recoveryKeysOf(os.DirFS(r.Policy.Dir), keys); len(fields) > 0 {
+		r.Step("Remove " + r.name + "'s recovery keys; see docs/data/backup-targets.md#remove-a-recovery-key.")
+		r.List("   These open all backups and secrets:", fields)
+	}
 	if len(r.Policy.Changes) > 0 {
 		r.printOutdated(facts)
 	}
@@ -198,10 +202,32 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	}
 }
 
+// clusterFiles returns the paths of cluster.yaml, which may not exist, and of the files that replace it.
+func clusterFiles(clone fs.FS) []string {
+	names, _ := fs.Glob(clone, "clusters/*.yaml") // the pattern is valid
+	return append([]string{desired.ClusterFile}, names...)
+}
+
+// recoveryKeysOf lists the entries of backup.recovery_keys that belong to a person.
+func recoveryKeysOf(clone fs.FS, keys readingKeys) (fields []string) {
+	for _, name := range clusterFiles(clone) {
+		data, _ := fs.ReadFile(clone, name) // the file is optional
+		settings, err := desired.ParseCluster(data)
+		if err != nil || settings.Backup == nil {
+			continue
+		}
+		for i, key := range settings.Backup.RecoveryKeys {
+			if keys.has(readers.Normalize(key)) {
+				fields = append(fields, fmt.Sprintf("%s: backup.recovery_keys[%d]", name, i))
+			}
+		}
+	}
+	return fields
+}
+
 // clusterSecrets lists the encrypted values of cluster.yaml and clusters/, split by whether the person may be a recipient.
 func clusterSecrets(clone fs.FS, keys readingKeys) (readable, others []string) {
-	names, _ := fs.Glob(clone, "clusters/*.yaml") // the pattern is valid
-	for _, name := range append([]string{desired.ClusterFile}, names...) {
+	for _, name := range clusterFiles(clone) {
 		data, _ := fs.ReadFile(clone, name) // the file is optional
 		for _, value := range desired.EncryptedValues(data) {
 			if mayDecrypt(value.Armored, keys) {

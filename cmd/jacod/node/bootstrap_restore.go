@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/desired"
@@ -74,7 +75,11 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if err != nil {
 			return err
 		}
-		result = &rpc.RestoreResult{Backup: backups.Own.ID, Lines: slices.Concat(state.describe(), skipped, backups.Notes)}
+		record, err := loadTrust(directory)
+		if err != nil {
+			return err
+		}
+		result = &rpc.RestoreResult{Backup: backups.Own.ID, Lines: slices.Concat(state.describe(record), skipped, backups.Notes)}
 		if !request.Confirmed {
 			return nil
 		}
@@ -92,12 +97,13 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 }
 
 // describe explains the backup and the consequences of restoring it to the operator.
-func (s *restoredState) describe() []string {
+func (s *restoredState) describe(trust *verifier.Record) []string {
 	about, member := &s.about, s.about.Member
 	lines := []string{
 		fmt.Sprintf("Found a backup of cluster %s (%s), made by node %s at %s. Its accepted commit is %s. Its last raft log entry is %d, written at %s.",
-			about.Name, member.Cluster, s.madeBy, about.Time.Format(time.DateTime), about.Commit.Short(),
+			about.Name, member.Cluster, s.madeBy, about.Time.Format(time.DateTime), trust.Position.Commit.Short(),
 			about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
+		fmt.Sprintf("Its anchor is commit %s.", trust.Anchor),
 		fmt.Sprintf("Node %s will continue from this backup as the cluster's only voter, and fetch newer commits from the repository.", member.Node),
 	}
 	var lost []string

@@ -456,9 +456,9 @@ func (m *member) archiveConfig() backupstore.Config {
 	return backupstore.Config{
 		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
 		Secrets: m.secrets, Isolated: m.secrets.Isolated, AskVoters: m.secrets.AskVotersForBackups,
-		Records: func() []cluster.Backup { return m.guard.read().Backups() },
-		Target: func(name string) (*desired.BackupTarget, error) {
-			return cmp.Or(m.verifier.View(), new(verified.View)).Cluster.BackupTarget(name)
-		},
+		Records:   func() []cluster.Backup { return m.guard.read().Backups() },
+		Node:      m.info.Node,
+		Settings:  func() *desired.Cluster { return &cmp.Or(m.verifier.View(), new(verified.View)).Cluster },
+		HasQuorum: func() bool { return m.consensus.Quorum() },
 	}
 }

@@ -38,6 +38,7 @@ func backUpFolder(m *month) {
 
 	m.openYAML("cluster.yaml").set("backup", fmt.Sprintf(`{targets: {nas: {path: %s/nas, password: %q}}, cluster: {schedule: "*/30 * * * *"}}`,
 		m.Rig.Dir, m.alice.Run("echo the password of the backups | jaco bootstrap secret backup 2>/dev/null")))
+	m.openYAML("cluster.yaml").set("backup.recovery_keys", fmt.Sprintf("[%q]", strings.TrimSpace(m.Alice.Public)))
 	m.openYAML(m.shop.file("compose.yaml")).set("services.db.volumes",
 		"- type: bind\n  source: ./data\n  target: /data\n  x-jaco-backup:"+strings.ReplaceAll(databaseBackup, "\n", "\n    "))
 	m.pushAllApproved("Back up the database")

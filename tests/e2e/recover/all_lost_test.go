@@ -13,7 +13,8 @@ import (
 )
 
 // TestAllLost powers off every node, and follows "All nodes are lost" in docs/operate/disaster-recovery.md on two new
-// machines. The first new machine has the name of an old node but a different address.
+// machines. The first new machine has the name of an old node but a different address. The restore uses a recovery key, and no
+// stored password.
 func TestAllLost(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{
 		Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))},
@@ -40,10 +41,7 @@ func TestAllLost(t *testing.T) {
 	if !strings.Contains(said, "Found a backup of cluster stage") || !strings.Contains(said, "nothing was changed") {
 		t.Errorf("restore did not find the backup on the SSH server, or did not require confirmation:\n%s", said)
 	}
-	said = first.Jaco("bootstrap", "restore", "--target", s3, "--before", stateBackup, "--yes")
-	if t.Logf("$ jaco bootstrap restore --target s3.yaml --yes\n%s", said); !strings.Contains(said, "jaco bootstrap restore volumes") {
-		t.Error("restore does not name the next command")
-	}
+	f.restoreWithRecoveryKey(first, stateBackup)
 	second.Jaco(stage.JoinArgs(first.Server(), first.Token())...)
 	c.Eventually(2*patience, "web to run, and the services with data to wait", func(st *status.Status) (bool, string) {
 		web := stage.FindService(st, "web", "web")
@@ -71,6 +69,23 @@ func TestAllLost(t *testing.T) {
 	checkTagsRunOnce(f, first)
 	t.Logf("$ jaco audit verify\n%s", first.Jaco("audit", "verify", "--anchor", c.Anchor))
 	comeBack(t, c, first)
+}
+
+// restoreWithRecoveryKey runs the guide's command for the last backup up to a time.
+func (f *fleet) restoreWithRecoveryKey(on stage.Member, before string) {
+	f.t.Helper()
+	command := stage.SectionCommands(f.t, "docs/operate/disaster-recovery.md", "All nodes are lost")[0]
+	alice := f.NewShell(f.t, on, f.Alice, f.Repo)
+	alice.Write(map[string]string{"target.yaml": f.location("ssh")})
+	out, _ := alice.Try("echo no | " + command)
+	if !strings.Contains(out, f.Anchor) || !strings.Contains(out, "forge") || !strings.Contains(out, "nothing was changed") {
+		f.t.Errorf("the restore does not ask to confirm the anchor %s:\n%s", f.Anchor, out)
+	}
+	alice.Write(map[string]string{"target.yaml": f.location("s3")})
+	out = alice.Run("echo restore | " + command + " --before " + before)
+	if f.t.Logf("$ %s\n%s", command, out); !strings.Contains(out, "jaco bootstrap restore volumes") {
+		f.t.Error("restore does not name the next command")
+	}
 }
 
 // advisesRestore reports whether status shows the line that restores a volume of a deployment.

@@ -1,12 +1,15 @@
 package recover
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -78,6 +81,7 @@ func (f *fleet) runUntilStateBackup() {
 		"deployments/crm/env/prod/jaco.yaml": "files: [compose.yaml, override.yaml]\n",
 		override:                             "volumes: {data: {}}\n",
 	})
+	f.addRecoveryKeys()
 	f.SQL("shop", "INSERT INTO rows SELECT generate_series(1, 40)")
 	f.write("old", "files", "crm")
 	f.request("backup/shop/first", "backup/files/first", "backup/crm@prod/first")
@@ -88,9 +92,49 @@ func (f *fleet) runUntilStateBackup() {
 	})
 	f.deploy(map[string]string{stage.Path("files"): filesCompose("files", "", latest, f.restoreLine("files", "evict"))})
 	awaitStateBackups(f.Cluster, time.Time{})
+	f.awaitRecoveryFile("s3")
 	now := time.Now()
 	f.deploy(map[string]string{"cluster.yaml": f.clusterFile("s3", "a new password")})
 	awaitStateBackups(f.Cluster, now)
+}
+
+// addRecoveryKeys follows the warning of jaco status.
+func (f *fleet) addRecoveryKeys() {
+	f.t.Helper()
+	alice := f.NewShell(f.t, f.Any(), f.Alice, f.Repo)
+	advice := regexp.MustCompile(`jaco status cluster --patch.*`)
+	command := advice.FindString(alice.Run("jaco status"))
+	if command == "" {
+		f.t.Fatalf("status does not ask for recovery keys:\n%s", alice.Run("jaco status"))
+	}
+	f.t.Logf("$ %s\n%s", command, alice.Run(command))
+	patched := alice.Run("cat cluster.yaml")
+	f.deploy(map[string]string{"cluster.yaml": patched})
+	if out := alice.Run("jaco status --wait >/dev/null && jaco status"); advice.MatchString(out) {
+		f.t.Errorf("the warning remains after its patch:\n%s", out)
+	}
+	f.recoveryKeys = rig.Must[*desired.Cluster](f.t)(desired.ParseCluster([]byte(patched))).Backup.RecoveryKeys
+}
+
+// awaitRecoveryFile waits until alice's key opens the backups in a target that holds only volumes. It then
+// protects the key with a passphrase, and extracts a file.
+func (f *fleet) awaitRecoveryFile(target string) {
+	f.t.Helper()
+	alice := f.NewShell(f.t, f.Any(), f.Alice, f.Repo)
+	alice.Write(map[string]string{"target.yaml": f.location(target)})
+	const command = "jaco bootstrap restore files files/plain --target ~/target.yaml --recovery-key ~/.ssh/id_ed25519"
+	rig.Eventually(f.t, 2*patience, "the recovery key to open target "+target, func(context.Context) (bool, string) {
+		out, code := alice.Try(command)
+		return code == 0, out
+	}, f.Cluster)
+	// The program script provides a terminal. The typist answers the prompt, and keeps the input open until the end.
+	const typist = `await() { until grep -qs "$1" ~/screen; do sleep 0.1; done; }; ` +
+		`await 'Passphrase of\|^exit'; echo sesame; await ^exit`
+	alice.Run("chmod 600 ~/.ssh/id_ed25519 && ssh-keygen -qp -N sesame -f ~/.ssh/id_ed25519")
+	f.t.Log(alice.Run("(" + typist + ") | script -qfc '" + command + " --to ~/out; echo exit $?' ~/screen"))
+	if got := alice.Run("cat ~/out/file"); got != "old files/plain" {
+		f.t.Errorf("the extracted file has %q", got)
+	}
 }
 
 func (f *fleet) runAfterStateBackup() {

@@ -20,6 +20,8 @@ type targets struct {
 	s3        *rig.S3
 	ssh       *rig.GitSSH
 	directory string
+	// recoveryKeys is the value of backup.recovery_keys, or nil.
+	recoveryKeys []string
 }
 
 func newTargets(t *testing.T, c *stage.Cluster) *targets {
@@ -59,7 +61,11 @@ func (p *targets) clusterFile(to, password string) string {
 	if password != "" {
 		all[to]["password"] = encrypt(password)
 	}
-	return p.marshal(map[string]any{"backup": map[string]any{"targets": all, "cluster": map[string]any{"to": to, "schedule": never}}})
+	section := map[string]any{"targets": all, "cluster": map[string]any{"to": to, "schedule": never}}
+	if p.recoveryKeys != nil {
+		section["recovery_keys"] = p.recoveryKeys
+	}
+	return p.marshal(map[string]any{"backup": section})
 }
 
 // file writes the target file that an operator keeps outside the cluster for `jaco bootstrap
@@ -71,6 +77,12 @@ func (p *targets) file(name string) string {
 	path := filepath.Join(p.directory, name+".yaml")
 	p.Check(os.WriteFile(path, []byte(p.marshal(target)), 0o600))
 	return path
+}
+
+// location returns a target file without a password.
+func (p *targets) location(name string) string {
+	p.T.Helper()
+	return p.marshal(p.all(func(secret string) string { return secret })[name])
 }
 
 // marshal encodes value as JSON, which is also valid YAML.

@@ -27,9 +27,10 @@ type Shell struct {
 	engine  string
 }
 
-// jacoWrapper runs jaco with a node's socket. The cutover's probe connects to local ports, so it also needs the node's network.
+// jacoWrapper runs jaco with a node's socket. The cutover's probe connects to local ports, and --recovery-key
+// connects to a backup target, so both also need the node's network.
 const jacoWrapper = `#!/bin/sh
-case "$*" in *"bootstrap probe"*) enter="nsenter --net=/run/netns/%s --" ;; esac
+case "$*" in *"bootstrap probe"*|*--recovery-key*) enter="nsenter --net=/run/netns/%s --" ;; esac
 exec $enter %q --socket %q "$@"
 `
 

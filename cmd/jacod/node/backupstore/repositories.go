@@ -88,10 +88,10 @@ type Repositories struct {
 // unreadable since, so locate falls back to the current settings of the same location.
 func (a *Store) locate(ctx context.Context, t *desired.BackupTarget, name cluster.DataName, refresh bool) (*Repositories, error) {
 	r, err := a.locateWith(ctx, t, name, refresh)
-	if err == nil || a.Target == nil {
+	if err == nil {
 		return r, err
 	}
-	if current, unknown := a.Target(t.Name); unknown == nil && current.Fingerprint() == t.Fingerprint() && !reflect.DeepEqual(current, t) {
+	if current, unknown := a.Settings().BackupTarget(t.Name); unknown == nil && current.Fingerprint() == t.Fingerprint() && !reflect.DeepEqual(current, t) {
 		return a.locateWith(ctx, current, name, refresh)
 	}
 	return nil, err

@@ -28,7 +28,7 @@ func TestArchiveOutlastsKeyRotation(t *testing.T) {
 	for bucket, opens := range map[string]bool{"same": true, "other": false} {
 		f := newArchiveFixture(t)
 		f.Secrets = rotatedSecrets{fixtureSecrets{f: f}}
-		f.Target = func(string) (*desired.BackupTarget, error) { return target(bucket, "new"), nil }
+		f.settings.Targets = []desired.BackupTarget{*target(bucket, "new")}
 		if r, err := f.locate(t.Context(), target("same", "old"), archivedVolume, false); (err == nil) != opens || opens && r.Top.S3.SecretKey != "the key" {
 			t.Errorf("with the %s bucket in the current settings, the error is %v", bucket, err)
 		}

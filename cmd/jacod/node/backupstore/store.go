@@ -28,6 +28,7 @@ import (
 // (backup.Archive).
 type Config struct {
 	Cluster   string // the cluster's ID
+	Node      string
 	Directory string // holds the local caches of backup repositories
 	Secrets   Secrets
 	// Isolated reports whether each deployment has its own backup repositories.
@@ -36,8 +37,10 @@ type Config struct {
 	AskVoters func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error
 	// Records returns the cluster's backup records, which hold the identity of each target.
 	Records func() []cluster.Backup
-	// Target returns the current settings of a target. It may be nil.
-	Target func(name string) (*desired.BackupTarget, error)
+	// Settings returns the cluster.yaml in force.
+	Settings func() *desired.Cluster
+	// HasQuorum reports whether this node is in contact with a leader.
+	HasQuorum func() bool
 }
 
 // Store adapts archive.Client to backup.Archive. It finds the repositories of a volume and gets
@@ -89,6 +92,14 @@ func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of cluster.D
 	default:
 		return backup.Info{}, fmt.Errorf("target %s: this node does not hold the live copy of %s, so it has no password for its backups", to.Name, of)
 	}
+	var warnings []cluster.BackupWarning
+	if of.Deployment == cluster.StateBackup {
+		// The recovery files come first, so that they open this backup even after a crash.
+		writer := recoveryWriter{store: a, stateTarget: to, keysChanged: from.KeysChanged}
+		if warnings, err = writer.writeAll(ctx); err != nil {
+			return backup.Info{}, err
+		}
+	}
 	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
 		Directory: from.Directory, Stream: from.Stream, Draft: from.Draft, Repair: from.Repair, At: from.At,
@@ -101,6 +112,7 @@ func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of cluster.D
 	saved.ID = backupID{of, repositoryKey(place), saved.ID}.String()
 	data := savedData(&saved)
 	data.Repository, data.Place, data.Folder = saved.Repository, to.Fingerprint(), place.Folder
+	data.Warnings = warnings
 	return data, nil
 }
 

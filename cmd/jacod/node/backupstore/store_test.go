@@ -29,6 +29,8 @@ type archiveFixture struct {
 	records   []cluster.Backup
 	passwords []string // of the target, newest first
 	isolated  bool
+	settings  desired.Backup
+	cutOff    bool
 }
 
 var archivedVolume = cluster.DataName{Deployment: "shop", Volume: "data"}
@@ -40,6 +42,8 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	f.Store = NewForAgent(Config{
 		Cluster: "c1", Directory: t.TempDir(), Records: func() []cluster.Backup { return f.records },
 		Secrets: fixtureSecrets{f: f}, Isolated: func() bool { return f.isolated },
+		Node: "n1", HasQuorum: func() bool { return !f.cutOff },
+		Settings: func() *desired.Cluster { return &desired.Cluster{Backup: &f.settings} },
 	}).(*Store)
 	f.fstab = filepath.Join(t.TempDir(), "fstab")
 	return f
