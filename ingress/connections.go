@@ -95,7 +95,7 @@ func (s *Server) dialer(b *backend, protocol string) dialFunc {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
 		if err != nil && network == "tcp" {
 			s.unreached.suspect(address)
-			s.readiness.requestProbes()
+			s.readiness.suspect(b.replica)
 		}
 		if err == nil && b.https {
 			conn, err = startTLS(ctx, conn, hostName(host), protocol)

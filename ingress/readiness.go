@@ -33,25 +33,29 @@ type ProbeFunc func(ctx context.Context, state *edgestate.State) (silent map[str
 type Readiness struct {
 	probe ProbeFunc
 	// eject makes requests avoid the replicas on the silent nodes.
-	eject  func(state *edgestate.State, silent map[string]bool)
-	now    func() time.Time
-	wanted atomic.Int64  // when probes were last requested, in Unix nanoseconds
-	wake   chan struct{} // capacity 1; starts the probes
+	eject      func(state *edgestate.State, silent map[string]bool)
+	isReplaced func(ctx context.Context, state *edgestate.State, replica string) bool
+	now        func() time.Time
+	wanted     atomic.Int64  // when probes were last requested, in Unix nanoseconds
+	wake       chan struct{} // capacity 1; starts the probes
 
 	mu         sync.Mutex // guards the fields below
 	state      *edgestate.State
 	staleUntil time.Time       // see MarkStale
+	unreached  string          // the last replica of state to which a connection has failed, or ""
+	isOutdated bool            // another node has reported that replica as replaced
 	silent     map[string]bool // the last probe's result; nil while no probes run
 	verdict    *readyVerdict   // nil after a change of state or silent
 }
 
 func newReadiness(s *Server) *Readiness {
 	return &Readiness{
-		probe: s.options.Probe,
-		eject: s.ejectSilent,
-		now:   s.options.Now,
-		wake:  make(chan struct{}, 1),
-		state: &edgestate.State{},
+		probe:      s.options.Probe,
+		eject:      s.ejectSilent,
+		isReplaced: s.isReplaced,
+		now:        s.options.Now,
+		wake:       make(chan struct{}, 1),
+		state:      &edgestate.State{},
 	}
 }
 
@@ -65,6 +69,46 @@ func (r *Readiness) Follow(state *edgestate.State) {
 	r.state = state
 	r.staleUntil = time.Time{}
 	r.verdict = nil
+	if r.unreached != "" && !routesTo(state, r.unreached) {
+		r.unreached, r.isOutdated = "", false
+	}
+}
+
+// suspect records a failed connection to a replica, and starts the probes.
+func (r *Readiness) suspect(replica string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.isOutdated {
+		r.unreached = replica
+	}
+	r.requestProbes()
+}
+
+// checkOutdated asks another node about the replica that this node has failed to reach.
+func (r *Readiness) checkOutdated(ctx context.Context) {
+	r.mu.Lock()
+	state, replica, isKnown := r.state, r.unreached, r.isOutdated
+	r.mu.Unlock()
+	if replica == "" || isKnown {
+		return
+	}
+	isReplaced := routesTo(state, replica) && r.isReplaced(ctx, state, replica)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state != state {
+		return
+	}
+	if r.isOutdated = isReplaced; isReplaced {
+		r.unreached = replica
+	} else {
+		r.unreached = ""
+	}
+}
+
+func (r *Readiness) currentState() *edgestate.State {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state
 }
 
 // MarkStale records that the node may have missed changes to its state. The mark ends with the next call
@@ -80,8 +124,12 @@ func (r *Readiness) serve(w http.ResponseWriter, request *http.Request) bool {
 	if request.URL.Path != readyPath || request.Method != http.MethodGet && request.Method != http.MethodHead {
 		return false
 	}
-	r.requestProbes()
 	w.Header().Set("Cache-Control", "no-store")
+	if request.Header.Get(replicaHeader) != "" {
+		w.WriteHeader(answerPeer(r.currentState(), request.Header))
+		return true
+	}
+	r.requestProbes()
 	if r.isReady(hostName(request.Host)) {
 		w.WriteHeader(http.StatusOK)
 	} else {
@@ -93,7 +141,7 @@ func (r *Readiness) serve(w http.ResponseWriter, request *http.Request) bool {
 func (r *Readiness) isReady(host string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.verdictLocked().isReady(host, r.now().Before(r.staleUntil))
+	return r.verdictLocked().isReady(host, r.isOutdated || r.now().Before(r.staleUntil))
 }
 
 func (r *Readiness) verdictLocked() *readyVerdict {
@@ -119,6 +167,7 @@ func (r *Readiness) run(ctx context.Context) {
 		}
 		for r.needsProbes() {
 			r.probeNodes(ctx)
+			r.checkOutdated(ctx)
 			if !wait.Sleep(ctx, peerProbeInterval) {
 				return
 			}
@@ -136,9 +185,7 @@ func (r *Readiness) needsProbes() bool {
 }
 
 func (r *Readiness) probeNodes(ctx context.Context) {
-	r.mu.Lock()
-	state := r.state
-	r.mu.Unlock()
+	state := r.currentState()
 	silent := r.probe(ctx, state)
 	if len(silent) > 0 {
 		r.eject(state, silent)

@@ -291,3 +291,13 @@ func TestFailedConnectionStartsProbes(t *testing.T) {
 	w.get("shop.test", "/")
 	eventually(t, "a probe", probed.Load)
 }
+
+func TestOnlyANewerStateOutdatesANode(t *testing.T) {
+	state := &edgestate.State{Index: 5, Routes: []edgestate.Route{{Backends: []edgestate.Backend{{Replica: "new", Ready: true}}}}}
+	for question, want := range map[[2]string]bool{{"old", "4"}: true, {"old", "5"}: false, {"new", "4"}: false, {"old", "x"}: false} {
+		got := answerPeer(state, http.Header{replicaHeader: {question[0]}, indexHeader: {question[1]}})
+		if (got == http.StatusGone) != want {
+			t.Errorf("the answer to %q is %d", question, got)
+		}
+	}
+}

@@ -13,6 +13,8 @@ const (
 	canaryRound = 5 * time.Second
 	// minWarmUp is how long the responses of a new replica are ignored.
 	minWarmUp = 10 * time.Second
+	// minComparison is the least time that the warm-up leaves for the rounds.
+	minComparison = (minWorseRounds + 1) * canaryRound
 	// minCanaryRequests is the number of requests below which a comparison has no result.
 	minCanaryRequests = 10
 	// minUnservedRequests is the least number of requests to new replicas that serve nothing.
@@ -33,11 +35,17 @@ type Canary struct {
 
 // HasEnoughRequests reports whether there are enough requests for a comparison.
 func (c *Canary) HasEnoughRequests() bool {
+	if byService.isWorse(c.New, c.Old) { // more requests would have failed the canary
+		return false
+	}
 	return c.New.Requests > 0 && c.Old.Requests > 0 && c.New.Requests+c.Old.Requests >= minCanaryRequests
 }
 
 // Progress formats the current totals, for display.
 func (c *Canary) Progress() string {
+	if c.New.unserved() > c.New.Failures() && c.New.served() == 0 {
+		return "the new replicas have served no request: " + c.New.describeUnserved()
+	}
 	return fmt.Sprintf("errors: new %d of %d%s, old %d of %d%s",
 		c.New.Failures(), c.New.Requests, c.New.unansweredNote(), c.Old.Failures(), c.Old.Requests, c.Old.unansweredNote())
 }
@@ -105,5 +113,5 @@ func (c *comparison) endRound(at time.Time) {
 
 // warmAt returns the time from which the responses of a new replica count. The parameter period is x-jaco-canary.
 func warmAt(r *cluster.Replica, period time.Duration) time.Time {
-	return r.HealthyAt.Add(min(max(minWarmUp, r.StartPeriod), period/2))
+	return r.HealthyAt.Add(min(max(minWarmUp, r.StartPeriod), period/2, period-minComparison))
 }

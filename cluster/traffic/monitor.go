@@ -105,7 +105,7 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		status, _ := state.DeploymentStatus(in.Deployment)
 		s.follow(&status, &record, now)
 		s.window.add(in.Counts, now)
-		s.replicas.record(in, state, now)
+		s.replicas.record(node, in, state, now)
 		if s.inherited != nil {
 			s.inherited.round.Add(in.Counts)
 		}

@@ -213,17 +213,26 @@ func TestBadReplicaIsNamed(t *testing.T) {
 	}
 }
 
-// The default interval of a healthcheck makes the warm-up half of a canary of one minute.
-func TestOnly404FailsShortCanary(t *testing.T) {
-	s := newShop()
-	s.startCanary(time.Minute, 30*time.Second)
-	for range 59 {
-		s.now = s.now.Add(time.Second)
-		if s.record(Counts{}, map[string]Counts{"new": notFound, "old": served}) {
-			return
+// The default interval of a healthcheck, 30 s, extends the warm-up.
+func TestWarmUpLeavesTimeToJudge(t *testing.T) {
+	for period, outcome := range map[time.Duration]Counts{30 * time.Second: failed, time.Minute: notFound} {
+		s := newShop()
+		s.startCanary(period, 30*time.Second)
+		if !s.compareFor(int(period.Seconds())-1, map[string]Counts{"new": outcome, "old": served}) {
+			t.Errorf("a canary of %s has passed with %+v", period, outcome)
 		}
 	}
-	t.Error("the canary has passed")
+}
+
+func TestBrokenLinkBlamesNoReplica(t *testing.T) {
+	s := newShop()
+	s.replicas = map[string]cluster.Replica{"only": {Deployment: "shop", Service: "web"}}
+	s.serve(3*time.Minute, func() Counts {
+		lost := counts(2, 2)
+		s.Record("n2", Sample{{Deployment: "shop", Service: "web", Counts: lost, Replicas: map[string]Counts{"only": lost}}}, s, s.view, s.now)
+		return counts(4, 0)
+	})
+	s.wantEvents(t)
 }
 
 func TestScalingEndsNoFault(t *testing.T) {

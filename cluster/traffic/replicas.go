@@ -17,19 +17,34 @@ type BadReplica struct {
 }
 
 // replicaWindows holds the recent requests of each replica of one service that has failed a request, by replica ID.
-type replicaWindows map[string]*window
+type replicaWindows map[string]*replicaWindow
+
+// replicaWindow holds the requests of one replica. A node reports them only after it has seen the replica fail, so they are
+// compared only with the other requests of those nodes.
+type replicaWindow struct {
+	window
+	nodes        map[string]bool
+	others       window
+	isSingledOut bool // the replica is a BadReplica
+}
 
 // record adds the counts of a sample's replicas.
-func (w replicaWindows) record(in *ServiceSample, state State, now time.Time) {
+func (w replicaWindows) record(node string, in *ServiceSample, state State, now time.Time) {
 	for id, counts := range in.Replicas {
 		r, found := state.Replica(id)
 		if !found || r.Deployment != in.Deployment || r.Service != in.Service || !counts.isPossible() {
 			continue
 		}
 		if w[id] == nil {
-			w[id] = new(window)
+			w[id] = &replicaWindow{nodes: map[string]bool{}}
 		}
 		w[id].add(counts, now)
+		w[id].nodes[node] = true
+	}
+	for id, r := range w {
+		if r.nodes[node] && in.Replicas[id].isPossible() {
+			r.others.add(in.minus(in.Replicas[id]), now)
+		}
 	}
 }
 
@@ -38,14 +53,14 @@ func (w replicaWindows) record(in *ServiceSample, state State, now time.Time) {
 func (w replicaWindows) bad(all Counts, state State, now time.Time) (bad []BadReplica) {
 	for id, window := range w {
 		r, found := state.Replica(id)
-		recent := window.advance(now)
+		recent, others := window.advance(now), window.others.advance(now)
 		isQuiet := recent.Requests == 0 && (!window.isSingledOut || all.served() > 0)
 		if !found || isLeaving(&r) || isQuiet {
 			delete(w, id)
 			continue
 		}
 		// A replica that was reported stays bad until its own requests recover.
-		window.isSingledOut = window.failing && (window.isSingledOut || isClearlyWorse(recent, all.minus(recent)))
+		window.isSingledOut = window.failing && (window.isSingledOut || isClearlyWorse(recent, others))
 		if window.isSingledOut {
 			bad = append(bad, BadReplica{ID: id, Slot: r.Slot, Node: r.Node, Recent: recent})
 		}

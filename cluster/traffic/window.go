@@ -20,8 +20,6 @@ type window struct {
 	failing bool
 	// judgedFrom is when the current release converged. Earlier samples are only displayed.
 	judgedFrom time.Time
-	// isSingledOut is set for a replica's window while that replica is a BadReplica.
-	isSingledOut bool
 }
 
 // bucket sums the samples that arrived within SampleInterval of a time.

@@ -22,6 +22,7 @@ func TestHealthCheck(t *testing.T) {
 		run  func(*site)
 	}{
 		{"a node is cut off", cutOffNode},
+		{"a node misses an update", missedUpdate},
 		{"the nodes ignore pings", ignoredPings},
 		{"a node is drained", drainedNode},
 		{"the leader dies and boots", lostLeader},
@@ -48,6 +49,26 @@ func cutOffNode(s *site) {
 	s.awaitInUse(s.Members()...)
 	s.awaitRoute(s.other)
 	s.MeshReady(timeout)
+}
+
+// missedUpdate replaces the replica while jacod is down on another node, whose edge keeps the old routes.
+func missedUpdate(s *site) {
+	l := s.startClients()
+	s.Kill(s.other)
+	s.Leader()
+	s.Commit(s.files("2"))
+	s.Push()
+	rig.Eventually(s.T, timeout, "the outdated node to leave", func(ctx context.Context) (bool, string) {
+		s.get(ctx, s.Rig.LAN.Address, "shop.test", "/")
+		return s.get(ctx, s.other.Node.Address, "", readyPath) == http.StatusServiceUnavailable, ""
+	})
+	s.awaitInUse(s.without(s.other)...)
+	s.awaitServed(l)
+	l.Stop()
+	s.Start(s.other)
+	s.awaitInUse(s.Members()...)
+	s.Settle(timeout)
+	s.awaitRoute(s.other)
 }
 
 func ignoredPings(s *site) {

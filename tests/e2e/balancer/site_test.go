@@ -46,17 +46,23 @@ func newSite(t rig.TB) *site {
 	followers := s.without(s.Leader())
 	s.home = followers[0]
 	s.other = followers[1]
-	s.Deploy(map[string]string{
+	s.Deploy(s.files("1"))
+	s.startHAProxy()
+	return s
+}
+
+// files returns the deployment's files for a release.
+func (s *site) files(release string) map[string]string {
+	return map[string]string{
 		routesFile: routes,
 		stage.Path("shop"): fmt.Sprintf(`services:
   web:
     image: %s
     pull_policy: never
+    environment: {RELEASE: %q}
     deploy: {placement: {constraints: ["node.hostname == %s"]}, update_config: {monitor: 1s}}
-`, stage.PeerImage, s.home.Name()),
-	})
-	s.startHAProxy()
-	return s
+`, stage.PeerImage, release, s.home.Name()),
+	}
 }
 
 // without returns all nodes but one.
