@@ -127,7 +127,8 @@ func (e *explorer) checkMountRemedies(b branch) bool {
 					e.counts["ambiguous"]++
 					return true
 				}
-				if isCopy && v.Code != verified.WouldShareData { // its user wants no data
+				isAdded := !next[appAdded].absent && name == next[appAdded].folder
+				if isAdded || isCopy && v.Code != verified.WouldShareData { // its user wants no data
 					slices.Reverse(v.Remedies)
 				}
 				fits := func(r verified.Remedy) bool {
