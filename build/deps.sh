@@ -119,6 +119,7 @@ need_etcd() {
   need etcdctl etcd-client
   need patroni patroni
   [ -d /usr/lib/python3/dist-packages/etcd ] || missing+=(python3-etcd)
+  [ -e /usr/share/i18n/locales/en_US ] || missing+=(locales)
 }
 
 # Installs programs that Debian lacks from conda-forge. Without micromamba, their

@@ -2,6 +2,8 @@ package signing
 
 import (
 	"fmt"
+	"os"
+	"regexp"
 	"testing"
 )
 
@@ -25,5 +27,19 @@ func TestGiveUpNamesItsEnvironment(t *testing.T) {
 		if got := fmt.Sprint(v.GiveUps, len(v.GiveUpProblems)); got != c.want {
 			t.Errorf("%q on a cluster with %v: got %s, want %s; problems: %v", c.value, c.pinned, got, c.want, v.GiveUpProblems)
 		}
+	}
+}
+
+func TestPostgresGuideGivesUpInAnEnvironment(t *testing.T) {
+	page, err := os.ReadFile("../docs/data/postgres-ha.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	trailer := regexp.MustCompile(`Give-Up: \S+@\w+`).FindString(string(page))
+	r, from := rooted(t, "environments: [prod]")
+	from.Environments = []string{"prod"}
+	v := r.verify(from, r.commit("alice", "Replace n1\n\n"+trailer, edits{"README.md": "2"}, from.Commit))
+	if got := fmt.Sprint(v.GiveUps); got != "[n1/jaco_pg_data]" {
+		t.Errorf("%q gives up %s; problems: %v", trailer, got, v.GiveUpProblems)
 	}
 }

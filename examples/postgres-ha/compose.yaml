@@ -25,7 +25,7 @@ services:
       test: ETCDCTL_USER=root:$$(cat /run/secrets/etcd_password) etcdctl endpoint health
       interval: 10s
       timeout: 10s
-      start_period: 2m
+      start_period: 15m # the other nodes may still be pulling the image
     volumes: [*scripts, "etcd:/var/lib/postgresql"]
     deploy: {replicas: 3}
 

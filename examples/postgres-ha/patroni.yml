@@ -1,8 +1,8 @@
-# bin/start-patroni adds the passwords and the addresses.
+# bin/patroni-env adds the passwords and the addresses.
 scope: pg
 restapi: {listen: "0.0.0.0:8008"}
 bootstrap:
-  # Patroni reads this section only once. To change it later, run patronictl edit-config.
+  # Patroni reads this section only once. To change it later, run patronictl edit-config --set KEY=VALUE.
   dcs:
     ttl: 20 # seconds until a lost primary is replaced
     loop_wait: 2

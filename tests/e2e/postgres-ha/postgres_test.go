@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -63,6 +62,8 @@ func TestRecipe(t *testing.T) {
 	r.checkRows("the start")
 	r.shell().Run("yes | jaco audit review pg --backup --sign")
 
+	r.switchOver()
+	r.checkRows("a switchover")
 	r.pushLogLevels("warn", "WARNING")
 	r.shell().Run("jaco status pg --wait")
 	r.checkRows("an update")
@@ -76,6 +77,7 @@ func TestRecipe(t *testing.T) {
 	stop()
 	writer.Wait()
 	r.restore()
+	r.upgrade()
 }
 
 func (r *recipe) shell() *stage.Shell { return r.NewShell(r.t, r.Any(), r.Alice, r.Repo) }
@@ -89,19 +91,27 @@ func (r *recipe) follow(section string, placeholders ...string) {
 	}
 }
 
-func (r *recipe) deploy() {
-	root, folder := rig.Must[string](r.t)(rig.ModuleRoot()), filepath.Join(r.Repo.Dir, "deployments/pg")
-	r.Check(os.CopyFS(folder, os.DirFS(filepath.Join(root, "examples/postgres-ha"))))
+// copyExample adds the example and the client to the repository. The edits are pairs of old and new text of the compose file.
+func (r *recipe) copyExample(name string, edits ...string) {
+	folder := filepath.Join(r.Repo.Dir, "deployments", name)
+	r.Check(os.CopyFS(folder, os.DirFS(inRepository(r.t, example))))
 	compose := string(rig.Must[[]byte](r.t)(os.ReadFile(filepath.Join(folder, "compose.yaml"))))
 	r.Check(r.Repo.Write(map[string]string{
-		"deployments/pg/.env": "IMAGE=" + image + "\n",
-		stage.Path("pg"):      strings.Replace(compose, "services:\n", clientService, 1),
-		"cluster.yaml":        fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", r.Rig.Dir),
+		"deployments/" + name + "/.env": "IMAGE=" + image + "\n",
+		stage.Path(name):                strings.NewReplacer(append(edits, "services:\n", clientService)...).Replace(compose),
 	}))
+}
+
+func (r *recipe) deploy() {
+	r.copyExample("pg")
+	r.Check(r.Repo.Write(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", r.Rig.Dir)}))
 	r.follow("Deploy")
-	r.client.uri = regexp.MustCompile(`postgres://\S+`).FindString(string(rig.Must[[]byte](r.t)(os.ReadFile(filepath.Join(root, page)))))
+	r.client.uri = find(r.t, page, `(postgres://\S+)`)
 	r.client.use(r.RunningContainer("pg", "client"))
 	r.query("CREATE TABLE IF NOT EXISTS orders (n int PRIMARY KEY)")
+	if r.query("SELECT 'apple' < 'Zoe'") != "t" {
+		r.t.Error("Zoe sorts before apple")
+	}
 
 	node, db := r.RunningContainer("pg", "db")
 	if out, err := node.Engine.Exec(r.t.Context(), db, "etcdctl", "--endpoints=etcd-1:2379", "get", "/"); !strings.Contains(fmt.Sprint(out, err), "user name is empty") {
@@ -227,5 +237,32 @@ func (r *recipe) restore() {
 	}
 	if out, code := r.shell().Try("yes | jaco audit review pg/admin --exec 'sh /usr/local/bin/restore' --sign"); code == 0 {
 		r.t.Errorf("the backup was copied a second time:\n%s", out)
+	}
+}
+
+func (r *recipe) switchOver() {
+	const address = "SELECT inet_server_addr()"
+	before := r.query(address)
+	node, db := r.RunningContainer("pg", "db")
+	command := strings.Fields(find(r.t, page, `docker exec "\$db" (.*)`))
+	out := rig.Must[string](r.t)(node.Engine.Exec(r.t.Context(), db, command...))
+	r.t.Log("\n" + out)
+	rig.Eventually(r.t, timeout, "a new primary with two standbys", func(ctx context.Context) (bool, string) {
+		after, err := r.client.query(ctx, address+" FROM pg_stat_replication HAVING count(*) = 2")
+		return err == nil && after != "" && after != before, fmt.Sprint(out, after, err)
+	}, r)
+}
+
+// upgrade copies the database to a new cluster. The machine has only one version of PostgreSQL, so both use it.
+func (r *recipe) upgrade() {
+	r.query("INSERT INTO orders VALUES (0) ON CONFLICT DO NOTHING") // no earlier backup has this row
+	saved := r.storedRows()
+	r.shell().Run("yes | " + find(r.t, page, "`(jaco audit review pg --backup.*?)`"))
+	r.copyExample("pg17", "x-jaco-backup:", find(r.t, page, "`(x-jaco-restore: .*?)`")+"\n    x-jaco-backup:")
+	r.follow("Deploy", "/pg/", "/pg17/", " pg ", " pg17 ")
+	r.shell().Run("yes | " + find(r.t, page, "`(jaco audit review pg17/admin.*?)`"))
+	r.client.use(r.RunningContainer("pg17", "client"))
+	if copied := r.storedRows(); !slices.Equal(copied, saved) {
+		r.t.Errorf("the new cluster has %d rows, want %d", len(copied), len(saved))
 	}
 }
