@@ -136,6 +136,8 @@ func (e *simEngine) usersLocked(volume string) []*container {
 type announcement struct {
 	hiddenWrites
 	holds int // the contents of the named copy, as last seen
+	// except lists sets of writes that must stay visible.
+	except []int
 }
 
 func (a announcement) place() place { return place{a.Node, a.Engine} }
@@ -143,7 +145,8 @@ func (a announcement) place() place { return place{a.Node, a.Engine} }
 // uncovered returns the writes that the announcement does not cover.
 func (d *dataRun) uncovered(ids []int, a announcement) []int {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int) bool {
-		return !d.writes[id].at.Before(a.Since) && len(d.writes.missing(id, a.holds)) == 0
+		mustStay := len(d.writes.missing(id, a.except...)) == 0
+		return !mustStay && !d.writes[id].at.Before(a.Since) && len(d.writes.missing(id, a.holds)) == 0
 	})
 }
 
@@ -167,7 +170,7 @@ func (d *dataRun) checkSwitch(next *database) {
 	silent, sameVolume := hidden, next.place.volume == from.volume
 	notice, failedOver := d.takeFailoverNotice(next.machine)
 	if failedOver {
-		silent = d.uncovered(silent, announcement{notice, d.live.holds})
+		silent = d.uncovered(silent, announcement{hiddenWrites: notice, holds: d.live.holds})
 		d.count(eventFailover)
 	}
 	unexplained, planned := silent, slices.Clone(d.announced)

@@ -39,7 +39,7 @@ func (d *dataRun) expect(c composeFile, plan planOutput) {
 	for _, h := range plan.HiddenWrites {
 		// A remedy must bring back all that it can, so its plan excuses only writes that stay in a copy.
 		if holds, exists := d.held[place{h.Node, h.Engine}]; exists || !d.obeying {
-			d.announced = append(d.announced, announcement{h, holds})
+			d.announced = append(d.announced, announcement{hiddenWrites: h, holds: holds})
 		}
 	}
 	p := &d.promised

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"filippo.io/age"
@@ -150,9 +151,7 @@ func (d *dataRun) obey() bool {
 		default:
 			d.say("operator: applies %q from %q", match[0], d.reasons())
 			d.count(first.event)
-			if strings.Contains(d.reasons(), "this skips the backup of") { // JACO cannot tell which copy was live, and says so
-				d.announced = append(d.announced, announcement{holds: d.live.holds})
-			}
+			d.announceSkippedBackup(d.reasons())
 			c := d.withWorkingWeb(d.file())
 			if trailer := first.apply(d, &c, match); !d.submit(c, "Follow the advice"+trailer) {
 				d.fail("useless remedy: the plan refuses %q", match[0])
@@ -160,6 +159,43 @@ func (d *dataRun) obey() bool {
 		}
 	}
 	return false
+}
+
+// skippingRestore matches advice that restores one backup and skips another. It captures the chosen backup's time.
+var skippingRestore = regexp.MustCompile(`restore the backup of ([\d-]+ [\d:]+) UTC.*?this skips the backup of`)
+
+// announceSkippedBackup excuses the writes that the chosen backup lacks, if the advice names a backup that it skips.
+func (d *dataRun) announceSkippedBackup(advice string) {
+	match := skippingRestore.FindStringSubmatch(advice)
+	if match == nil {
+		return
+	}
+	var chosen []int // backups of other data may have started in the same second
+	d.archive.set(func() {
+		for i := range d.archive.saved {
+			if b := &d.archive.saved[i]; b.At.UTC().Format(time.DateTime) == match[1] {
+				chosen = append(chosen, b.holds)
+			}
+		}
+	})
+	if len(chosen) == 0 {
+		d.fail("useless remedy: no backup started at %s", match[1])
+	}
+	d.announced = append(d.announced, announcement{holds: d.live.holds, except: chosen})
+}
+
+func TestSkippedBackupExcusesOnlyMissingWrites(t *testing.T) {
+	d := &dataRun{world: &world{archive: &archive{}}, writes: newHistory()}
+	saved := d.writes.add(write{})
+	d.live.holds = d.writes.add(write{parent: saved})
+	chosen := savedBackup{holds: saved}
+	chosen.At = time.Date(2000, 1, 1, 0, 5, 0, 0, time.UTC)
+	d.archive.saved = []savedBackup{chosen}
+
+	d.announceSkippedBackup("to restore the backup of 2000-01-01 00:05:00 UTC, add the line; this skips the backup of 2000-01-01 00:06:00 UTC")
+	if got := d.uncovered([]int{d.live.holds, saved}, d.announced[0]); !slices.Equal(got, []int{saved}) {
+		t.Errorf("the writes %v must survive, want only %d", got, saved)
+	}
 }
 
 // runs reports whether the deployment at the head of the branch serves clients.
