@@ -72,6 +72,7 @@ func newCompilation(fsys fs.FS, name, prefix string) *compilation {
 		name: name, folder: name, prefix: prefix, rep: rep, budget: rep.budget,
 		expander: &expander{budget: rep.budget}, envFiles: map[string][]byte{}, encrypted: map[string]parsedSecret{},
 		layeredValues: map[string]map[string]string{}, unset: map[int][]string{},
+		earlierBackups: earlierBackups{},
 	}
 }
 
@@ -178,6 +179,7 @@ type compilation struct {
 	encrypted       map[string]parsedSecret      // by real path, since many services may use one file
 	envFiles        map[string][]byte            // cached contents by real path, since many services may use one file
 	needs           []Need
+	earlierBackups  earlierBackups
 	triggers        map[string]*value        // the triggers field of each job, by name
 	tags            map[string]string        // contents of ImagesFile; nil until it is read
 	assignments     map[string]imageVariable // cached result of imageVariables

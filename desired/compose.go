@@ -169,6 +169,7 @@ func (m *composer) project(names []string, p project) *value {
 		if !m.budget.spendTree(all, 1) || !m.budget.spendTree(tree, 1) {
 			return nil
 		}
+		m.earlierBackups.record(all)
 		all = m.merge(all, tree, m.fileReport(name))
 	}
 	return all

@@ -524,6 +524,9 @@ type Volume struct {
 	Backup *VolumeBackup `json:",omitempty"`
 	// Restore is nil unless the volume has x-jaco-restore.
 	Restore *VolumeRestore `json:",omitempty"`
+	// InheritedLoader comes from an x-jaco-backup that a later compose file has removed. Only a volume that restores
+	// has it; see DumpLoader.
+	InheritedLoader *DumpLoader `json:",omitempty"`
 	// IgnoreBackups lets the volume be created although its target has newer backups, up to this time
 	// (x-jaco-ignore-backups).
 	IgnoreBackups time.Time `json:",omitzero"`

@@ -55,6 +55,9 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		b.checkNode(d, &out[i])
 		b.checkFailover(d, &out[i])
 		b.checkRestoreScope(d, &out[i])
+		if v := &out[i]; v.Restores() && v.Backup == nil {
+			v.InheritedLoader = b.earlierBackups.loader(d.Services, v, b.rep.sources)
+		}
 	}
 	b.checkBackups(d)
 	b.checkPathBackups(d)

@@ -136,12 +136,20 @@ type restoration struct {
 	checks    bool   // whether to verify the restored data
 }
 
+// serviceName returns the service that loads or checks the data. The volume must have a command for either.
+func (r *restoration) serviceName() string {
+	if loader := r.volume.DumpLoader(); loader != nil {
+		return loader.Service
+	}
+	return r.volume.Backup.Service
+}
+
 // restore fills a volume from a backup. It fails if the data would use the disk space that is
 // reserved for running services. The caller removes the volume after a failure.
 func (s *scratch) restore(ctx context.Context, r *restoration, saved *backup.Info) error {
 	plan := r.volume.Backup
-	if saved.Stream && (plan == nil || plan.Restore == nil) {
-		return fmt.Errorf("the backup of %s is a dump, but the volume has no command to load it: add verify.restore to its x-jaco-backup", r.name)
+	if saved.Stream && r.volume.DumpLoader() == nil {
+		return fmt.Errorf("the backup of %s is a dump, but the volume has no command to load it: see docs/data/restore.md#load-a-dump", r.name)
 	}
 	if err := s.checkSpace(ctx, r.into, saved.Size); err != nil {
 		return err
@@ -196,7 +204,7 @@ func (s *scratch) load(ctx context.Context, r *restoration, saved *backup.Info, 
 		writer.CloseWithError(err)
 		read <- err
 	}()
-	err := s.runOnBackup(ctx, id, r.volume.Backup.Restore, reader, nil)
+	err := s.runOnBackup(ctx, id, r.volume.DumpLoader().Command, reader, nil)
 	reader.CloseWithError(errReadEnough)
 	if lost := <-read; lost != nil && !errors.Is(lost, errReadEnough) {
 		return lost
@@ -225,9 +233,9 @@ func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, 
 // is ready, it calls the function use with the container's ID. If loadsDump is true, the container
 // must then stop cleanly, because the loaded data could otherwise be incomplete.
 func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump bool, use func(id string) error) error {
-	service := r.accepted.Desired.Service(r.volume.Backup.Service)
+	service := r.accepted.Desired.Service(r.serviceName())
 	if service == nil {
-		return fmt.Errorf("x-jaco-backup names service %s, which does not exist", r.volume.Backup.Service)
+		return fmt.Errorf("x-jaco-backup names service %s, which does not exist", r.serviceName())
 	}
 	defer s.use(r.container)()
 	spec, removeFiles, err := s.Containers.PrepareTemporary(ctx, &TemporaryContainer{

@@ -2,7 +2,9 @@ package fleet
 
 import (
 	"io/fs"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/desired"
@@ -42,8 +44,28 @@ func (c content) compileAccepted() (*desired.Deployment, error) {
 	return nil, err
 }
 
-// Privileges returns the sorted privileges that the files need. The result is nil if they do not compile.
-func (c content) Privileges() []string { return c.missingPrivileges(nil) }
+// Privileges returns the sorted privileges that the files may need. The result is nil if they do not compile.
+func (c content) Privileges() []string {
+	privileges := c.missingPrivileges(nil)
+	for _, need := range c.RestoreNeeds() {
+		privileges = append(privileges, need.Privilege)
+	}
+	slices.Sort(privileges)
+	return slices.Compact(privileges)
+}
+
+// RestoreNeeds returns the restores from a named cluster. They need their privilege only while they are new, and only on a
+// cluster with environments. The result omits lines in shared files, which would also replace production's data.
+func (c content) RestoreNeeds() []desired.Need {
+	d, err := c.compileAccepted()
+	if err != nil {
+		return nil
+	}
+	ownFolder := path.Join(c.Path(), desired.EnvironmentPath(c.Environment, "")) + "/"
+	return slices.DeleteFunc(d.RestoreNeeds, func(need desired.Need) bool {
+		return c.Environment != "" && !strings.HasPrefix(need.File, ownFolder)
+	})
+}
 
 // Draft is a deployment whose files may be unapproved.
 type Draft struct {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"path"
@@ -49,6 +50,7 @@ func (n *reportingNode) Status() *status.Status {
 	}
 	if i := slices.IndexFunc(st.Deployments, func(d status.Deployment) bool { return d.Name == n.reported.Name }); i >= 0 {
 		d := &st.Deployments[i]
+		d.Revision = cmp.Or(n.reported.Revision, d.Revision)
 		d.Sync, d.Target, d.DataWaits, d.Folder = n.reported.Sync, n.reported.Target, n.reported.DataWaits, n.at.Units[d.Name].Folder
 	}
 	return st

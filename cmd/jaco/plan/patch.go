@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -53,6 +54,8 @@ type patchProblems struct {
 	waits        []preview.DataWait
 	// refused lists the units that were refused. The clone's files determine which privileges they lack.
 	refused []string
+	// refusedFields lists the refused fields of each unit. For a status, it has only the fields of restores.
+	refusedFields map[string][]string
 	// needs lists the commits that the clone must contain, and policy is the commit of the trust policy in force.
 	needs  []string
 	policy string
@@ -65,9 +68,10 @@ type patchProblems struct {
 	withheld map[string][]string
 }
 
-// addApprovedNeeds sets p.approvedNeeds from the clone in dir. It omits the revisions that the clone lacks.
+// addApprovedNeeds sets p.approvedNeeds and p.refusedFields from the clone in dir. It omits the revisions that the clone lacks.
 func (p *patchProblems) addApprovedNeeds(ctx context.Context, dir string, st *status.Status) {
 	p.approvedNeeds = map[string][]string{}
+	p.refusedFields = map[string][]string{}
 	head, err := localgit.OpenHead(ctx, dir)
 	if err != nil {
 		return
@@ -77,8 +81,27 @@ func (p *patchProblems) addApprovedNeeds(ctx context.Context, dir string, st *st
 	for _, name := range p.refused {
 		if approved, err := revisions.Approved(&st.Sync, name); err == nil {
 			p.approvedNeeds[name] = approved.Privileges()
+			p.refusedFields[name] = newRestores(revisions, st, approved)
 		}
 	}
+}
+
+// newRestores returns the fields of the restores that need a privilege because the running revision lacks them.
+func newRestores(revisions fleet.Cluster, st *status.Status, approved fleet.Approved) (fields []string) {
+	d, err := cli.SelectTarget(st, cli.Target{Deployment: approved.Name})
+	if err != nil || len(revisions.Environments) == 0 {
+		return nil
+	}
+	var done []desired.Need
+	if running, err := revisions.Running(d.Name, d.Revision); err == nil {
+		done = running.RestoreNeeds()
+	}
+	for _, need := range approved.RestoreNeeds() {
+		if !slices.ContainsFunc(done, func(old desired.Need) bool { return old.Into == need.Into }) {
+			fields = append(fields, need.Field)
+		}
+	}
+	return fields
 }
 
 // problemsInStatus returns the problems of one deployment, or of all deployments if the name is "".
@@ -114,12 +137,13 @@ func (p *patchProblems) addWaitingPolicy(st *status.Status, report bool) {
 }
 
 func problemsInPlan(plan *preview.Plan) patchProblems {
-	p := patchProblems{environments: plan.Environments, waits: plan.DataWaits}
+	p := patchProblems{environments: plan.Environments, waits: plan.DataWaits, refusedFields: map[string][]string{}}
 	if !plan.Against.IsZero() {
 		p.needs, p.policy = []string{plan.Against.String()}, plan.Against.String()
 	}
 	for _, r := range plan.Refused {
 		p.refused = append(p.refused, r.Unit)
+		p.refusedFields[r.Unit] = append(p.refusedFields[r.Unit], r.Field)
 	}
 	return p
 }

@@ -90,7 +90,14 @@ func grantMissingPrivileges(tree *patchTree, p patchProblems) (steps []string, e
 
 // grantable returns the missing privileges that the patch may grant to a deployment.
 func (p *patchProblems) grantable(d fleet.Draft) []string {
-	return slices.DeleteFunc(d.MissingPrivileges(), func(privilege string) bool {
+	missing := d.MissingPrivileges()
+	for _, need := range d.RestoreNeeds() {
+		isCovered := slices.Contains(d.Granted, need.Privilege) || slices.Contains(missing, need.Privilege)
+		if !isCovered && slices.Contains(p.refusedFields[d.Name], need.Field) {
+			missing = append(missing, need.Privilege)
+		}
+	}
+	return slices.DeleteFunc(missing, func(privilege string) bool {
 		isUnapproved := p.approvedNeeds != nil && !slices.Contains(p.approvedNeeds[d.Name], privilege)
 		return isUnapproved || slices.Contains(p.foreignNeeds[d.Name], privilege) || slices.Contains(p.withheld[d.Name], privilege)
 	})

@@ -30,6 +30,7 @@ var risks = []struct {
 		`.*(docker|containerd|podman)\.sock))$`), "can control the node"},
 	{regexp.MustCompile(`^(cap:|devices|security_opt|runtime:|annotation:|(network_mode|pid|ipc|uts|userns_mode):host)`), "weakens isolation"},
 	{regexp.MustCompile(`^(bind:|volume-driver:|host-gateway|logging:)`), "reaches the node"},
+	{regexp.MustCompile(`^restore:`), "can read all backups of that volume"},
 	{regexp.MustCompile(`^(volume|network|auth|domain):`), "uses a shared name"},
 	{regexp.MustCompile(`^(env|command)-secrets$`), "Docker stores secrets on disk"},
 	{regexp.MustCompile(``), ""},
