@@ -22,9 +22,9 @@ services:
     networks: [etcd]
     # The check needs a quorum, so an update continues only when the new member has joined.
     healthcheck:
-      test: ETCDCTL_USER=root:$$(cat /run/secrets/etcd_password) etcdctl endpoint health
+      test: ETCDCTL_USER=root:$$(cat /run/secrets/etcd_password) etcdctl --dial-timeout 20s --command-timeout 20s endpoint health
       interval: 10s
-      timeout: 10s
+      timeout: 45s # a login is slow on a busy node
       start_period: 15m # the other nodes may still be pulling the image
     volumes: [*scripts, "etcd:/var/lib/postgresql"]
     deploy: {replicas: 3}
