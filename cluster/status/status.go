@@ -231,7 +231,7 @@ type Deployment struct {
 	FailingRequests bool `json:"failing_requests,omitempty"`
 	Unserved        bool `json:"unserved,omitempty"`
 	// FallbackFault describes why clients get errors from the revision that runs in place of a failed or held revision.
-	FallbackFault string `json:"-"`
+	FallbackFault string `json:"fallback_fault,omitempty"`
 	// Problems has the content of Reason in parts, if a user may have to act.
 	Problems []Problem `json:"problems,omitempty"`
 }

@@ -153,7 +153,8 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 		if g.onBranch(v) {
 			c.undecided = own == nil && !isReplaced && g.mayBeReleased(a, m, v)
 			c.sameChange = isReplaced && g.changesWith(a, v.Deployment)
-			if c.undecided || isReplaced && own == nil {
+			isOlder := own == nil || a.Rules >= signing.RulesRelease7 && !own.Found()
+			if c.undecided || isReplaced && isOlder {
 				found = append(found, c)
 			}
 			continue

@@ -98,7 +98,7 @@ func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
 	verdict.Problem = fmt.Sprintf("service %s would start on the empty host path %s on node %s, but %s", s.Service, s.Path, s.Node, data)
 	verdict.Remedies = []Remedy{
 		undo,
-		{Purpose: "to move the data, stop the service with `replicas: 0`, " + cluster.CopyAdvice(s.Path, s.Node) + ", and restore replicas"},
+		{Purpose: "to move the data, first deploy the earlier files with `replicas: 0`, " + cluster.CopyAdvice(s.Path, s.Node) + ", and push the change again"},
 		empty,
 	}
 	return verdict

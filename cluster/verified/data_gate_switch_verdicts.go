@@ -53,7 +53,7 @@ func (g *DataGate) carryData(a *Accepted, s *Switch) []Remedy {
 	case s.From.Location() == "", s.From.Deployment != a.Name && s.From.Volume != "" && !g.written[s.From.Volume]:
 		source = fmt.Sprintf("a volume with `%s`", a.Desired.TakeOverLine(g.dataName(&s.From)))
 	case s.To.HostPath != "" && s.From.Deployment == a.Name && !isTaken:
-		return manualStep("to take the data along, first push the service with its volume and `replicas: 0`, and copy the data to the path")
+		return manualStep("to take the data along, first deploy the earlier files with `replicas: 0`, copy the data to the path, and push the change again")
 	case s.match.isLocalUpdate():
 		return nil
 	}

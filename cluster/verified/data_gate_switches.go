@@ -170,7 +170,8 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 			return
 		}
 	case toPath:
-		if s.From.HostPath != "" && s.To.HostPath != "" || g.wasCopiedManually(s) {
+		needsOnlyContent := s.From.HostPath != "" && s.To.HostPath != "" && !g.returnsToPath(a, s)
+		if needsOnlyContent || g.wasCopiedManually(s) {
 			return
 		}
 	case isWritable && isNewVolume:
@@ -181,22 +182,27 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 		if g.keepsWriter(a, &s.From) || isConverted(a.Desired, s.From.HostPath) {
 			return
 		}
-	case s.Copies(a.Desired), s.Mount == nil && s.MovedTo == "" && g.staysShared(a, s):
+	case s.Copies(a.Desired), s.Mount == nil && s.MovedTo == "" && g.staysShared(s):
 		return
 	}
 	hold.add(HoldCause{Service: s.Service.Name, Verdict: g.switchVerdict(a, s)}, g.dataName(&s.From))
 }
 
-// staysShared reports whether another service that is no job writes to the data that a switch of revision a leaves. A
-// service of another deployment must already do so, because it may be a copy.
-func (g *DataGate) staysShared(a *Accepted, s *Switch) bool {
-	return s.From.Location() != "" && slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
-		other := g.view.Deployments[m.Deployment]
-		if m.Storage != s.From.Storage || other.Desired.Service(m.Service).Job {
-			return false
-		}
-		return other == a || m.Image != s.From.Image && other.AlreadyWrites(g.status(other.Name), &m)
+// staysShared reports whether another service of the deployment runs the same image on the data that a switch leaves, at the
+// same path. Any other writer may only be a helper, such as a backup container beside a database.
+func (g *DataGate) staysShared(s *Switch) bool {
+	next := s.match.next
+	shared := cluster.Writer{Image: next.image, Target: s.From.Target}
+	return slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
+		isPeer := m.Deployment == next.Deployment && m.Writer == shared && m.Storage == s.From.Storage
+		return isPeer && !g.view.Deployments[m.Deployment].Desired.Service(m.Service).Job
 	})
+}
+
+// returnsToPath reports whether a switch leads back to a host path that an earlier release wrote to, and that lacks the writes since.
+func (g *DataGate) returnsToPath(a *Accepted, s *Switch) bool {
+	wrote := func(release signing.Hash) bool { return a.Find(release).writes(s.To) }
+	return a.Rules >= signing.RulesRelease7 && slices.ContainsFunc(g.status(a.Name).Releases, wrote)
 }
 
 // returnsToVolume reports whether a switch leads from a host path back to the volume v, which has older data. The scheduler

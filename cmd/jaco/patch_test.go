@@ -193,7 +193,7 @@ func TestPatchLeavesDataOnlyOnRequest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newPatchTeam(t, l)
 			m.sh("sed -i 's|postgresql/data|postgresql|' deployments/shop/" + strings.Replace(l.edited, ".jaco", "", 1))
-			m.wantNoPatch("status plan --offline --patch", "would no longer find the data")
+			m.wantNoPatch("status plan --offline --patch", "at /var/lib/postgresql instead of")
 			patch, _ := m.applyPatch("status plan --offline --patch --choose 1")
 			wantParts(t, patch, "x-jaco-leave-data")
 			m.wantCleanPlan()

@@ -103,3 +103,27 @@ func TestPlanDeletesDataOfKeptPreview(t *testing.T) {
 	f.submit("wiki@qa")
 	f.wantVolume("wiki--qa", "jaco_wiki--qa_data")
 }
+
+// TestMoveBetweenHostPaths follows the advice to another path and target, and then back to the outdated path.
+func TestMoveBetweenHostPaths(t *testing.T) {
+	const stopAdvice, stopped = "first deploy the earlier files with `replicas: 0`", "image: pg:1, deploy: {replicas: 0}"
+	f := newWriterFleet(t, composeFiles{"blog": onHostPath})
+	f.deploy(composeFiles{"blog": withMounts("image: pg:1", "/srv/b:/pg")})
+	if waits := fmt.Sprint(f.statusOf("blog").DataWaits); !strings.Contains(waits, stopAdvice) {
+		t.Fatalf("the waits are %s", waits)
+	}
+	f.deploy(composeFiles{"blog": withMounts(stopped, "/srv/a:/pg/data")})
+	if _, runs := f.running()["blog/db.1"]; runs {
+		t.Fatal("the database writes during the copy")
+	}
+	f.isCopied = true
+	f.deploy(composeFiles{"blog": leaving(withMounts("image: pg:1", "/srv/b:/pg"))})
+	f.wantSynced("blog")
+
+	back := composeFiles{"blog": withMounts("image: pg:1", "/srv/a:/pg")}
+	f.deploy(back)
+	f.wantHeld("blog", verified.WouldUseOldData, stopAdvice)
+	f.deploy(composeFiles{"blog": withMounts(stopped, "/srv/b:/pg")})
+	f.deploy(back)
+	f.wantSynced("blog")
+}

@@ -36,6 +36,7 @@ type fleet struct {
 	verifier *verifier.Verifier
 	tags     []signing.Hash // the approval tags
 
+	isCopied          bool // see settleDisks
 	checkRequirements preview.RequirementChecker
 }
 

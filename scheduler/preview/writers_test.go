@@ -63,7 +63,7 @@ func (f *fleet) deploy(files composeFiles) {
 	f.settleDisks()
 }
 
-// settleDisks is settle on nodes where /srv/a has content on node-1, and /srv/b is empty.
+// settleDisks is settle on nodes where /srv/a has content on node-1, and so has /srv/b once f.isCopied is set.
 func (f *fleet) settleDisks() {
 	f.t.Helper()
 	f.settle()
@@ -72,9 +72,13 @@ func (f *fleet) settleDisks() {
 		if node == "node-1" {
 			content = cluster.PathFilled
 		}
+		copied := cluster.PathEmpty
+		if f.isCopied {
+			copied = content
+		}
 		f.apply(&cluster.ReportVolumes{Node: node, Paths: []cluster.PathReport{
 			{Path: "/srv/a", Content: content, Claim: claim},
-			{Path: "/srv/b", Content: cluster.PathEmpty, Claim: claim},
+			{Path: "/srv/b", Content: copied, Claim: claim},
 		}})
 	}
 	f.settle()
@@ -120,39 +124,63 @@ const (
 	onVolume    = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {}}"
 	onHostPath  = "services: {db: {image: pg:1, volumes: ['/srv/a:/pg/data']}}"
 	onDevice    = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {driver_opts: {type: none, o: bind, device: /srv/a}}}"
-	withWorker  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, worker: {image: worker, volumes: [%s]}}\nvolumes: {data: {}}"
+	withWorker  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, worker: {image: pg:1, volumes: [%s]}}\nvolumes: {data: {}}"
 	sideBySide  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, db2: {image: pg:2, volumes: ['new:/pg/data']}}\nvolumes: {data: {}, new: {}}"
 	onNewVolume = "services: {db: {image: pg:2, volumes: ['new:/pg/data']}}\nvolumes: {new: {}}"
 	withReader  = "services: {db: {image: pg:1, volumes: ['%s:/pg/data']}, dump: {image: dump, volumes: ['%s:/in:ro']}}"
 )
 
+const leaveAdvice = "add `x-jaco-leave-data: [/pg/data]` under services.db"
+
+// leaving follows leaveAdvice.
+func leaving(file string) string {
+	return strings.Replace(file, "image: pg:1", "image: pg:1, x-jaco-leave-data: [/pg/data]", 1)
+}
+
+// heldChange is a change that the gate must hold without stopping anything, and its fix.
+type heldChange struct {
+	before        string       // the file of blog
+	between       composeFiles // an earlier push
+	change, fixed composeFiles
+	held          string
+	code          verified.VerdictCode
+	advice        string
+}
+
+func (test heldChange) run(t *testing.T) {
+	f := newWriterFleet(t, composeFiles{"blog": test.before})
+	f.wantSynced("blog")
+	if test.between != nil {
+		f.deploy(test.between)
+	}
+	before := f.running()
+	f.writeAll(test.change)
+	f.lacks("node-1 /srv/b", "node-2 /srv/b", "node-3 /srv/b")
+	if waits := f.plan().DataWaits; len(waits) == 0 || waits[0].Deployment != test.held || waits[0].Code != test.code {
+		t.Errorf("the plan has the waits %+v", waits)
+	}
+	f.deploy(nil)
+	f.wantHeld(test.held, test.code, test.advice)
+	if changes := happened(before, f.running()); len(changes) > 0 {
+		t.Errorf("replicas changed during the hold: %q", changes)
+	}
+	f.deploy(test.fixed)
+	f.wantSynced(test.held)
+}
+
 // TestWritersStayWithTheirData pushes changes that the gate must hold, and then the line that their verdict advises.
 func TestWritersStayWithTheirData(t *testing.T) {
-	leaving := func(file string) string {
-		return strings.Replace(file, "image: pg:1", "image: pg:1, x-jaco-leave-data: [/pg/data]", 1)
-	}
 	const (
-		leaveAdvice = "add `x-jaco-leave-data: [/pg/data]` under services.db"
-		noMount     = "services: {db: {image: pg:1}}"
-		onlyReader  = "services: {dump: {image: dump, volumes: ['data:/in:ro']}}\nvolumes: {data: {}}"
-		converted   = "\nvolumes: {data: {x-jaco-from: /srv/a}}"
+		noMount    = "services: {db: {image: pg:1}}"
+		onlyReader = "services: {dump: {image: dump, volumes: ['data:/in:ro']}}\nvolumes: {data: {}}"
+		converted  = "\nvolumes: {data: {x-jaco-from: /srv/a}}"
 	)
 	otherTarget := strings.Replace(onVolume, "/pg/data", "/pg", 1)
 	readOnly := strings.Replace(onVolume, "/pg/data", "/pg/data:ro", 1)
 	otherPath := strings.Replace(onHostPath, "/srv/a", "/srv/b", 1)
 	imported := strings.Replace(onVolume, "data: {}", "data: {external: true, name: old}", 1)
-	valkey := strings.NewReplacer("{db:", "{valkey:", "image: pg:1", "image: valkey", ":/pg/data", ":/valkey")
-	fork := strings.NewReplacer("image: pg:1", "image: fork/pg", ":/pg/data", ":/fork")
-	takenOver := strings.Replace(otherTarget, "data: {}", "data: {x-jaco-from: blog/data}", 1)
 	otherDevice := strings.Replace(onDevice, "/srv/a", "/srv/b", 1)
-	for name, test := range map[string]struct {
-		before        string       // the file of blog
-		between       composeFiles // an earlier push
-		change, fixed composeFiles
-		held          string
-		code          verified.VerdictCode
-		advice        string
-	}{
+	for name, test := range map[string]heldChange{
 		"another mount target": {
 			before: onVolume, change: composeFiles{"blog": otherTarget}, fixed: composeFiles{"blog": leaving(otherTarget)},
 			held: "blog", code: verified.WouldStartEmpty, advice: leaveAdvice,
@@ -160,31 +188,6 @@ func TestWritersStayWithTheirData(t *testing.T) {
 		"the mount returns": {
 			before: onVolume, change: composeFiles{"blog": otherTarget}, fixed: composeFiles{"blog": onVolume},
 			held: "blog", code: verified.WouldStartEmpty, advice: "revert the whole change",
-		},
-		"another name, image and target": {
-			before: onVolume, change: composeFiles{"blog": valkey.Replace(onVolume)}, fixed: composeFiles{"blog": valkey.Replace(leaving(onVolume))},
-			held: "blog", code: verified.WouldStartEmpty, advice: "at /valkey instead of /pg/data",
-		},
-		"a host path moves with another image and target": {
-			before: onHostPath,
-			change: composeFiles{"blog": "services: {web: {image: web}}", "wiki": fork.Replace(onHostPath)},
-			fixed:  composeFiles{"wiki": fork.Replace(leaving(onHostPath))},
-			held:   "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
-		},
-		"a renamed folder takes over its volume at another target": {
-			before: onVolume, change: composeFiles{"blog": "", "wiki": takenOver}, fixed: composeFiles{"wiki": leaving(takenOver)},
-			held: "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
-		},
-		"a split takes over its volume at another target": {
-			before: fmt.Sprintf(withWorker, ""),
-			change: composeFiles{"blog": "services: {worker: {image: worker}}", "wiki": takenOver},
-			fixed:  composeFiles{"wiki": leaving(takenOver)},
-			held:   "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
-		},
-		"the new server replaces the old server": {
-			before: sideBySide, change: composeFiles{"blog": onNewVolume},
-			fixed: composeFiles{"blog": strings.Replace(onNewVolume, "pg:2", "pg:2, x-jaco-leave-data: [/pg/data]", 1)},
-			held:  "blog", code: verified.WouldUseOldData, advice: "to switch to volume jaco_blog_new, " + leaveAdvice,
 		},
 		"the mount is deleted": {
 			before: onVolume, change: composeFiles{"blog": noMount}, fixed: composeFiles{"blog": leaving(noMount)},
@@ -230,26 +233,57 @@ func TestWritersStayWithTheirData(t *testing.T) {
 			held:  "wiki", code: verified.WouldShareData, advice: "add `x-jaco-share-writes: [/srv/a]` to service db",
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			f := newWriterFleet(t, composeFiles{"blog": test.before})
-			f.wantSynced("blog")
-			if test.between != nil {
-				f.deploy(test.between)
-			}
-			before := f.running()
-			f.writeAll(test.change)
-			f.lacks("node-1 /srv/b", "node-2 /srv/b", "node-3 /srv/b")
-			if waits := f.plan().DataWaits; len(waits) == 0 || waits[0].Deployment != test.held || waits[0].Code != test.code {
-				t.Errorf("the plan has the waits %+v", waits)
-			}
-			f.deploy(nil)
-			f.wantHeld(test.held, test.code, test.advice)
-			if changes := happened(before, f.running()); len(changes) > 0 {
-				t.Errorf("replicas changed during the hold: %q", changes)
-			}
-			f.deploy(test.fixed)
-			f.wantSynced(test.held)
-		})
+		t.Run(name, test.run)
+	}
+}
+
+// TestCombinedChangesAreHeld is like TestWritersStayWithTheirData, for changes of several services or settings.
+func TestCombinedChangesAreHeld(t *testing.T) {
+	const withHelper = "services: {db: {image: pg:1, volumes: [%s]}, dump: {image: dump, volumes: ['data:/pg/data']}}\nvolumes: {data: {}}"
+	otherTarget := strings.Replace(onVolume, "/pg/data", "/pg", 1)
+	upgraded := strings.Replace(onNewVolume, "pg:2", "pg:2, x-jaco-leave-data: [/pg/data]", 1)
+	valkey := strings.NewReplacer("{db:", "{valkey:", "image: pg:1", "image: valkey", ":/pg/data", ":/valkey")
+	fork := strings.NewReplacer("image: pg:1", "image: fork/pg", ":/pg/data", ":/fork")
+	takenOver := strings.Replace(otherTarget, "data: {}", "data: {x-jaco-from: blog/data}", 1)
+	for name, test := range map[string]heldChange{
+		"another name, image and target": {
+			before: onVolume, change: composeFiles{"blog": valkey.Replace(onVolume)}, fixed: composeFiles{"blog": valkey.Replace(leaving(onVolume))},
+			held: "blog", code: verified.WouldStartEmpty, advice: "at /valkey instead of /pg/data",
+		},
+		"a host path moves with another image and target": {
+			before: onHostPath,
+			change: composeFiles{"blog": "services: {web: {image: web}}", "wiki": fork.Replace(onHostPath)},
+			fixed:  composeFiles{"wiki": fork.Replace(leaving(onHostPath))},
+			held:   "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"a renamed folder takes over its volume at another target": {
+			before: onVolume, change: composeFiles{"blog": "", "wiki": takenOver}, fixed: composeFiles{"wiki": leaving(takenOver)},
+			held: "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"a split takes over its volume at another target": {
+			before: fmt.Sprintf(withWorker, ""),
+			change: composeFiles{"blog": "services: {worker: {image: pg:1}}", "wiki": takenOver},
+			fixed:  composeFiles{"wiki": leaving(takenOver)},
+			held:   "wiki", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+		"the new server replaces the old server": {
+			before: sideBySide, change: composeFiles{"blog": onNewVolume},
+			fixed: composeFiles{"blog": upgraded},
+			held:  "blog", code: verified.WouldUseOldData, advice: "to switch to volume jaco_blog_new, " + leaveAdvice,
+		},
+		"the old server returns": {
+			before: sideBySide, between: composeFiles{"blog": upgraded}, change: composeFiles{"blog": sideBySide},
+			fixed: composeFiles{"blog": strings.Replace(sideBySide, "data: {}", "data: {x-jaco-restore: none}", 1)},
+			held:  "blog", code: verified.WouldUseOldData, advice: "x-jaco-restore: none",
+		},
+		"only a helper keeps the mount": {
+			before: fmt.Sprintf(withHelper, "data:/pg/data"),
+			change: composeFiles{"blog": fmt.Sprintf(withHelper, "")},
+			fixed:  composeFiles{"blog": leaving(fmt.Sprintf(withHelper, ""))},
+			held:   "blog", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
+	} {
+		t.Run(name, test.run)
 	}
 }
 
@@ -262,7 +296,7 @@ func TestHarmlessChangesDoNotWait(t *testing.T) {
 		"another program replaces a service on a host path": {{"wiki": onHostPath}, {"wiki": "services: {api: {image: billing, volumes: ['/srv/b:/var/billing']}}"}},
 		"a folder is renamed after a removal":               {{"blog": onHostPath, "shop": onVolume}, {"shop": ""}, {"blog": "", "wiki": onHostPath}},
 		"a folder is renamed during another hold":           {{"blog": onHostPath, "shop": onVolume}, {"shop": "", "store": onVolume}, {"blog": "", "wiki": onHostPath}},
-		"one of two writers drops its mount":                {{"wiki": fmt.Sprintf(withWorker, "data:/files")}, {"wiki": fmt.Sprintf(withWorker, "")}},
+		"one of two writers drops its mount":                {{"wiki": fmt.Sprintf(withWorker, "data:/pg/data")}, {"wiki": fmt.Sprintf(withWorker, "")}},
 		"the new server gets the name of the removed server": {
 			{"wiki": sideBySide}, {"wiki": strings.Replace(onNewVolume, "{db:", "{db2:", 1)}, {"wiki": onNewVolume},
 		},
