@@ -21,7 +21,9 @@ func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 	switch {
 	case s.Covers:
 		verdict.Problem = fmt.Sprintf("the new mount at %s of service %s would hide the files that %s may have there", target, name, data)
-		verdict.Remedies = manualStep("to take those files along, first deploy the new mount at another path, and copy them into it")
+		if !slices.Contains(s.match.old.locations(), s.To.Location()) {
+			verdict.Remedies = manualStep("to take those files along, first deploy the new mount at another path, and copy them into it")
+		}
 		confirm = g.leaveData(a, s.Service, target, "use the new mount as it is")
 	case s.OnlyReadOnly():
 		verdict.Problem = fmt.Sprintf("service %s would only read %s, and no service would write to %s", name, target, data)

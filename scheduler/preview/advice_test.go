@@ -127,3 +127,20 @@ func TestMoveBetweenHostPaths(t *testing.T) {
 	f.deploy(back)
 	f.wantSynced("blog")
 }
+
+// TestFolderWithEnvironmentsIsRenamedFirst follows the plan's advice to rename in one commit, and select the data in the next.
+func TestFolderWithEnvironmentsIsRenamedFirst(t *testing.T) {
+	f := newWikiFleet(t, "")
+	f.move("wiki", "docs")
+	if waits := f.plan().DataWaits; len(waits) != 2 || !strings.Contains(waits[0].Remedies[0].Note, "push the rename first") {
+		t.Fatalf("the plan has the waits %+v", waits)
+	}
+	f.submitTogether("wiki@prod", "wiki@staging", "docs@prod", "docs@staging")
+	f.wantVolume("wiki", "jaco_wiki_data")
+	remedy := f.wantHeld("docs", verified.WouldStartEmpty, "x-jaco-from").Remedies[0]
+	if remedy.Note != "" {
+		t.Errorf("after the push, the remedy is %q", remedy)
+	}
+	f.follow(remedy.String(), "docs@prod")
+	f.wantVolume("docs", "jaco_wiki_data")
+}

@@ -18,10 +18,21 @@ type DataWait struct {
 	verified.Verdict
 }
 
+// renameFirstNote is for a remedy that would edit the files of an environment while their folder is renamed. The commit's
+// signature would then approve the removal of the old folder, but not the new folder.
+const renameFirstNote = "push the rename first, and this line in a later commit; in one commit, the new folder needs an approval tag, and is down until then"
+
 // addHold adds the verdicts of a hold to the plan. The hold may be nil.
-func (p *Plan) addHold(deployment string, hold *verified.DataHold) {
+func (p *planner) addHold(deployment string, hold *verified.DataHold) {
+	d := p.next[deployment]
+	isOldFolder := func(name string) bool { return p.removed(name) && p.old[name] != nil && p.old[name].Path() != d.Path() }
 	for _, v := range hold.Verdicts() {
-		p.DataWaits = append(p.DataWaits, DataWait{deployment, v})
+		for i := range v.Remedies {
+			if r := &v.Remedies[i]; d.Environment != "" && status.IsEdit(*r) && slices.ContainsFunc(hold.Sources, isOldFolder) {
+				r.Note = cluster.JoinReasons(r.Note, renameFirstNote)
+			}
+		}
+		p.plan.DataWaits = append(p.plan.DataWaits, DataWait{deployment, v})
 	}
 }
 
@@ -31,7 +42,8 @@ func (p *planner) heldRevisions(w *simulation, view *verified.View) map[string]s
 	gate := end.DataGate()
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		hold := gate.Check(name)
-		p.plan.addHold(name, hold)
+		reason := hold.String() // as the scheduler records it, without the plan's notes
+		p.addHold(name, hold)
 		recorded, _ := w.state.DeploymentStatus(name)
 		// Before cluster.FormatRelease5, the log cannot tell a hold from a failure.
 		isHeldAsFailed := recorded.RolledBack == p.Tree.Root && p.State.Format < cluster.FormatRelease5
@@ -40,7 +52,7 @@ func (p *planner) heldRevisions(w *simulation, view *verified.View) map[string]s
 			p.plan.Warnf(status.CodeDataHeld, "the new revision of %s would be held, and the previous revision would keep running: %s",
 				p.displayName(name), view.Deployments[name].StateReason(recorded))
 		case hold != nil:
-			messages[name] = hold.String()
+			messages[name] = reason
 			p.plan.Warnf(status.CodeDataHeld, "%s would wait: %s", p.displayName(name), hold)
 		default:
 			continue
@@ -77,7 +89,7 @@ func (p *planner) assumeData() {
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		isListed := slices.ContainsFunc(p.plan.DataWaits, func(w DataWait) bool { return w.Deployment == name })
 		if hold := gate.Check(name); hold != nil && !isListed {
-			p.plan.addHold(name, hold)
+			p.addHold(name, hold)
 			p.plan.Warnf(status.CodeDataHeld, "%s would be held if its old volumes have data, which a plan against the cluster checks: %s", p.displayName(name), hold)
 		}
 	}
