@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -110,15 +111,17 @@ func (h *dataHolds) mustStop(in *Input, name string) bool {
 		return true
 	}
 	running := cmp.Or(a.Find(in.statusOf(name).Converged), a)
-	for _, other := range in.View.Deployments {
+	return h.isTaken(func(engine string) bool { return a.VolumeOf(engine) != nil || running.VolumeOf(engine) != nil })
+}
+
+// isTaken reports whether a deployment that may start declares one of the matching Docker volumes.
+func (h *dataHolds) isTaken(matches func(engine string) bool) bool {
+	for _, other := range h.accepted.Deployments {
 		if other.Desired == nil || other.Removed || h.byDeployment[other.Name] != nil {
 			continue
 		}
-		for _, v := range other.Desired.Volumes {
-			engine := &cluster.Volume{DockerName: v.EngineName(other.Name)}
-			if !v.External && (engine.DeclaredBy(a.Desired) || engine.DeclaredBy(running.Desired)) {
-				return true
-			}
+		if slices.ContainsFunc(other.Desired.Volumes, func(v desired.Volume) bool { return !v.External && matches(v.EngineName(other.Name)) }) {
+			return true
 		}
 	}
 	return false
@@ -227,8 +230,8 @@ func (h *dataHolds) waitOf(s *service, accepted *verified.View, uses []volumeUse
 // service's whole revision keeps running, but not after another deployment has claimed one of its volumes.
 func (h *dataHolds) awaitsSuccessor(key cluster.ServiceKey) bool {
 	for _, hold := range h.byDeployment {
-		if slices.Contains(hold.Predecessors, key) {
-			return true
+		if data, found := hold.Predecessors[key]; found {
+			return !h.isTaken(func(engine string) bool { return slices.Contains(data, engine) })
 		}
 	}
 	return false

@@ -23,7 +23,7 @@ func (r Renaming) successors(known []verified.LeftVolume) (pairs []verified.Left
 	}
 	earlier := map[string][]string{} // by successor
 	for _, l := range known {
-		if isPair(l) {
+		if l.IsPair() {
 			earlier[l.Deployment] = append(earlier[l.Deployment], l.From)
 			add(l.From, l.Deployment)
 		}
@@ -51,8 +51,6 @@ func (r Renaming) mayContinue(from, name string) bool {
 	return r.New(name) == nil || !r.After[name].Since.IsZero() || verified.MayContinue(r.Old(from), r.Old(name), r.New(name))
 }
 
-func isPair(l verified.LeftVolume) bool { return l.Deployment != "" && l.DockerName == "" }
-
 func withoutPairs(all []verified.LeftVolume) []verified.LeftVolume {
-	return slices.DeleteFunc(slices.Clone(all), isPair)
+	return slices.DeleteFunc(slices.Clone(all), verified.LeftVolume.IsPair)
 }

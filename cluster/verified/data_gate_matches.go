@@ -162,7 +162,15 @@ func (g *DataGate) writerMatch(matches []match, data string) (best match) {
 
 // hasDataIn reports whether a service has data in one of the given Docker volumes and host paths.
 func (g *DataGate) hasDataIn(old *formerService, names ...string) bool {
-	return len(names) > 0 && slices.ContainsFunc(old.mounts, func(m DataMount) bool { return slices.Contains(names, g.dataName(&m)) })
+	return len(names) > 0 && intersect(g.dataOf(old), names)
+}
+
+// dataOf returns the dataName of each mount of a service.
+func (g *DataGate) dataOf(old *formerService) (names []string) {
+	for i := range old.mounts {
+		names = append(names, g.dataName(&old.mounts[i]))
+	}
+	return names
 }
 
 // changesWith reports whether another deployment is changed or removed together with revision a, and still runs.
@@ -181,6 +189,7 @@ func (g *DataGate) changesWith(a *Accepted, deployment string) bool {
 // keepPredecessors lets the services that the held revision a would replace keep running. A service that waits as
 // the second writer of its predecessor's data does not replace it: the first writer does.
 func (g *DataGate) keepPredecessors(hold *DataHold, a *Accepted) {
+	hold.Predecessors = map[cluster.ServiceKey][]string{}
 	isSecondWriter := slices.ContainsFunc(hold.Causes, func(c HoldCause) bool { return c.Verdict.Code == WouldShareData })
 	for i := range a.Desired.Services {
 		for _, m := range g.matches(a, &a.Desired.Services[i]) {
@@ -188,7 +197,7 @@ func (g *DataGate) keepPredecessors(hold *DataHold, a *Accepted) {
 				continue
 			}
 			if m.old.Deployment != a.Name && (m.old.spec != nil || g.changesWith(a, m.old.Deployment)) {
-				hold.Predecessors = append(hold.Predecessors, m.old.ServiceKey)
+				hold.Predecessors[m.old.ServiceKey] = g.dataOf(&m.old)
 				hold.Sources = append(hold.Sources, m.old.Deployment)
 			}
 		}

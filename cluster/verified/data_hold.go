@@ -14,8 +14,9 @@ type DataHold struct {
 	// Sources lists the other deployments that release that data in the same change. They keep
 	// running their previous revision.
 	Sources []string
-	// Predecessors lists the services of Sources that the revision may continue. They keep running even if their revision cannot.
-	Predecessors []cluster.ServiceKey
+	// Predecessors holds the services of Sources that the revision may continue, with their Docker volumes and host paths.
+	// They keep running even if their revision cannot.
+	Predecessors map[cluster.ServiceKey][]string
 	// NoFallback is set if no earlier revision may run meanwhile, because its host paths may be outdated since a recovery.
 	NoFallback bool
 }

@@ -3,6 +3,7 @@ package verified
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -37,6 +38,26 @@ func (v *View) WithoutRemoved(keep func(deployment string) bool) *View {
 		delete(out.Deployments, l.From)
 	}
 	return out
+}
+
+// IsPair reports whether the entry only pairs two deployments.
+func (l LeftVolume) IsPair() bool { return l.Deployment != "" && l.DockerName == "" }
+
+// WithoutReplaced returns the view without the removed deployments that have only a pair in LeftVolumes, and whose successors
+// are not held. A successor then owns their volumes, backups and routes. The function newGate returns the gate for v.
+func (v *View) WithoutReplaced(newGate func() *DataGate) *View {
+	gate := sync.OnceValue(newGate)
+	return v.WithoutRemoved(func(deployment string) bool {
+		if slices.ContainsFunc(v.LeftVolumes, func(l LeftVolume) bool { return l.From == deployment && !l.IsPair() }) {
+			return true
+		}
+		for name, a := range v.Deployments {
+			if hold := gate().Check(name); hold != nil && !a.Removed && slices.Contains(hold.Sources, deployment) {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // WithoutRetired returns the view without the removed deployments that the scheduler has stopped. The view may be nil.

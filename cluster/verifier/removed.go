@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"maps"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
@@ -29,6 +30,16 @@ func (r *Record) retainRemoved(before map[string]UnitRecord, state *cluster.Snap
 			r.Units[l.From] = unit
 		}
 	}
+}
+
+// withoutReplaced applies verified.View.WithoutReplaced, once the state has caught up with the view.
+func withoutReplaced(view *verified.View, state *cluster.Snapshot, now func() time.Time) *verified.View {
+	if view == nil || state.Index() < view.ClaimIndex {
+		return view
+	}
+	return view.WithoutReplaced(func() *verified.DataGate {
+		return verified.NewDataGate(verified.NewWitness(state, view, now()), verified.NewHoldState(state, now()))
+	})
 }
 
 func runsOnData(state *cluster.Snapshot, deployment string) bool {

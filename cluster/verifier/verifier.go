@@ -348,6 +348,11 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 	if err := v.reconsider(snapshot); err != nil {
 		return err
 	}
+	if view := v.View(); withoutReplaced(view, v.config.State.Read(), v.config.Now) != view { // a hold has ended without a claim
+		if err := v.publish(v.Record(), nil); err != nil {
+			return err
+		}
+	}
 	// All claims from before the current log format are verified now. Any further claim is new, so
 	// require the current format's approval rules from here on.
 	if record, rules := v.Record(), cluster.RulesOf(snapshot.Format()); rules > record.Rules {

@@ -61,6 +61,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
+	view = withoutReplaced(view, v.config.State.Read(), v.config.Now)
 	v.mu.Lock()
 	shareUnchanged(view, v.view)
 	v.view, v.compiled = view, known

@@ -144,3 +144,16 @@ func TestFolderWithEnvironmentsIsRenamedFirst(t *testing.T) {
 	f.follow(remedy.String(), "docs@prod")
 	f.wantVolume("docs", "jaco_wiki_data")
 }
+
+// A folder that stayed in the view would keep the names under which its backups are stored.
+func TestOldFolderLeavesWithItsHold(t *testing.T) {
+	f := newWriterFleet(t, composeFiles{"blog": onHostPath})
+	f.deploy(composeFiles{"blog": "", "wiki": withMounts("image: pg:1", "/srv/b:/pg/data")})
+	if f.verifier.View().Deployments["blog"] == nil {
+		t.Fatal("the view lacks the old folder during the hold")
+	}
+	f.isCopied = true
+	f.settleDisks()
+	f.wantSynced("wiki")
+	f.verifyUntil("the old folder to leave", func(view *verified.View) bool { return view.Deployments["blog"] == nil })
+}

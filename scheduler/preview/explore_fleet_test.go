@@ -317,7 +317,8 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 	for name, a := range view.Deployments {
 		view.Deployments[name] = withTakeOvers(a, &view)
 	}
-	return &view
+	in := w.input(&view)
+	return view.WithoutReplaced(in.DataGate)
 }
 
 // withTakeOvers returns a copy of a revision whose predecessors may not run again if another deployment has their volume.

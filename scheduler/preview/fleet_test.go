@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -201,19 +202,25 @@ func (f *fleet) claim(commit signing.Hash) signing.Reason {
 // judged runs the verifier until it has verified the given claim.
 func (f *fleet) judged(number uint64) {
 	f.t.Helper()
+	f.verifyUntil(fmt.Sprint("claim ", number), func(view *verified.View) bool { return view.Claim >= number })
+}
+
+// verifyUntil runs the verifier until its view meets a condition.
+func (f *fleet) verifyUntil(event string, isDone func(*verified.View) bool) {
+	f.t.Helper()
 	ctx, stop := context.WithTimeout(f.t.Context(), 30*time.Second)
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- f.verifier.Run(ctx) }()
 	for {
 		changed := f.verifier.Changed()
-		if view := f.verifier.View(); view != nil && view.Claim >= number {
+		if view := f.verifier.View(); view != nil && isDone(view) {
 			break
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			f.t.Fatalf("claim %d was not verified", number)
+			f.t.Fatalf("timed out waiting for %s", event)
 		}
 	}
 	stop()

@@ -441,8 +441,6 @@ func TestRenamedFolderKeepsServing(t *testing.T) {
 	f.wantVolume("memos", "jaco_notes_data")
 	f.wantVolume("notes", "")
 	f.wantRoute("memos")
-	f.write("README.md", "the first commit after the old services have stopped")
-	f.submit()
 	if f.verifier.View().Deployments["notes"] != nil {
 		t.Error("the view still has the removed deployment")
 	}

@@ -134,5 +134,7 @@ func (p *planner) nextView() *verified.View {
 			next.Deployments[l.From] = &removed
 		}
 	}
-	return &next
+	in := *p.State
+	in.View = &next
+	return next.WithoutReplaced(in.DataGate)
 }

@@ -149,7 +149,7 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 }
 
 // formerData returns the data of a deployment that was removed too long ago for the verified.DataGate to hold the new
-// volume v, or nil. Of the copies with v's name and environment whose writer matches, it is the most recently used copy.
+// volume v, or nil. Of the copies with v's name, mount path and environment whose writer matches, it is the most recently used copy.
 func (p *planner) formerData(next *verified.View, v *cluster.Volume) (last *cluster.Volume) {
 	a := next.Deployments[v.Deployment]
 	if a == nil {
@@ -162,7 +162,9 @@ func (p *planner) formerData(next *verified.View, v *cluster.Volume) (last *clus
 	for i := range p.State.Volumes {
 		o := &p.State.Volumes[i]
 		_, environment := signing.SplitUnitName(p.Environments, o.Deployment)
-		looksAlike := environment == own && o.Name == v.Name && gate.MayNeed(a.Desired, v.Service, o.DockerName)
+		hasPath := o.Path == v.Path || o.Path == "" || v.Path == ""
+		isSameMount := environment == own && o.Name == v.Name && hasPath
+		looksAlike := isSameMount && gate.MayNeed(a.Desired, v.Service, o.DockerName)
 		isUsable := o.State == cluster.VolumePresent && o.GivenUp.IsZero() && p.isMember(o.Node) && gate.Of(o.DockerName).State != cluster.BindingReplaced
 		isUnused := next.Deployments[o.Deployment] == nil && !gate.HasSuccessor(o.DockerName)
 		if looksAlike && isUsable && isUnused && (last == nil || o.UsedAt.After(last.UsedAt)) {
