@@ -24,10 +24,6 @@ type Writer struct {
 	Target string // the mount path in the container
 }
 
-// Resembles reports whether two containers have the same image repository or the same mount path.
-func (w Writer) Resembles(other Writer) bool {
-	return w.Image == other.Image || w.Target == other.Target
-}
 
 // ForFormat returns the binding as a log of the given format stores it.
 func (b Binding) ForFormat(format uint32) Binding {

@@ -153,7 +153,8 @@ func (g *DataGate) released(a *Accepted, m *mountPoint, own *boundVolume, left [
 		if g.onBranch(v) {
 			c.undecided = own == nil && !isReplaced && g.mayBeReleased(a, m, v)
 			c.sameChange = isReplaced && g.changesWith(a, v.Deployment)
-			isOlder := own == nil || a.Rules >= signing.RulesRelease7 && !own.Found()
+			isOther := own != nil && own != v && !own.Found()
+			isOlder := own == nil || isOther && a.Rules >= signing.RulesRelease7
 			if c.undecided || isReplaced && isOlder {
 				found = append(found, c)
 			}
