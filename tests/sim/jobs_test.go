@@ -55,7 +55,7 @@ func (all ticks) look(p *player) {
 		if r.Phase == cluster.Lost || r.Phase == cluster.Rejected || early(&r) {
 			continue
 		}
-		of := r.Due.Format(time.TimeOnly)
+		of := r.Due.Format(time.DateTime)
 		if r.Request != nil {
 			of = r.Request.Tag
 		}
