@@ -50,7 +50,7 @@ func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 // carryData returns the steps with which the service of a switch gets its earlier data, if a revert is not the only way.
 func (g *DataGate) carryData(a *Accepted, s *Switch) []Remedy {
 	isTaken := slices.ContainsFunc(g.mounts(), func(m DataMount) bool { return m.Deployment != a.Name && overlap(&m, &DataMount{Storage: s.To}) })
-	source := s.From.Storage.String()
+	source := s.From.String()
 	switch {
 	case s.From.Location() == "", s.From.Deployment != a.Name && s.From.Volume != "" && !g.written[s.From.Volume]:
 		source = fmt.Sprintf("a volume with `%s`", a.Desired.TakeOverLine(g.dataName(&s.From)))
