@@ -24,7 +24,6 @@ type Writer struct {
 	Target string // the mount path in the container
 }
 
-
 // ForFormat returns the binding as a log of the given format stores it.
 func (b Binding) ForFormat(format uint32) Binding {
 	if format < FormatRelease5 {
