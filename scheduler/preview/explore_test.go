@@ -129,6 +129,18 @@ func TestLongerHistories(t *testing.T) {
 	}
 }
 
+// TestHeldCopyDelaysNoRename renames a folder and copies it. Only the second writer waits.
+func TestHeldCopyDelaysNoRename(t *testing.T) {
+	e := &explorer{t: t, compiler: compiler{}, counts: map[string]int{}, editsMounts: true}
+	b := e.start(cluster.FormatNewest, app{folder: "shopdb", service: "db", volume: "data", path: "/data", target: "/data", hostPath: "/srv/a"})
+	next := b.layout
+	next[appDB].folder = "orders"
+	next.copyTo("second")
+	if b, _ = e.push(b, "rename and copy", next); b.deployed[appDB].folder != "orders" || b.runs[appCopy] {
+		t.Errorf("the database runs in %s: %v", b.deployed[appDB].folder, b.holds())
+	}
+}
+
 // combined returns the edits, and with n = 2 also their pairs.
 func combined(edits []edit, n int) []edit {
 	all := slices.Clone(edits)

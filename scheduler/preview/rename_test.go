@@ -410,6 +410,13 @@ func TestSplitOffersTheDataInUse(t *testing.T) {
 	}
 }
 
+func TestSplitWaitsForTheApprovalOfItsSource(t *testing.T) {
+	f := splitFleet(t)
+	f.now = f.now.Add(48 * time.Hour) // so that no earlier removal holds it
+	f.submit("shopdb")
+	f.wantVolume("shopdb", "")
+}
+
 func TestEmptyStartEndsTheHoldOfTheSource(t *testing.T) {
 	f := splitFleet(t)
 	f.submit("shopdb", "shop")

@@ -276,6 +276,11 @@ func TestCombinedChangesAreHeld(t *testing.T) {
 			fixed: composeFiles{"blog": strings.Replace(sideBySide, "data: {}", "data: {x-jaco-restore: none}", 1)},
 			held:  "blog", code: verified.WouldUseOldData, advice: "x-jaco-restore: none",
 		},
+		"the volume returns after a host path": {
+			before:  withMounts("image: pg:1, deploy: {placement: {constraints: [node.hostname == node-1]}}", "data:/pg/data"),
+			between: composeFiles{"blog": leaving(onHostPath)}, change: composeFiles{"blog": onVolume}, fixed: composeFiles{"blog": onHostPath},
+			held: "blog", code: verified.WouldUseOldData, advice: "revert the whole change",
+		},
 		"only a helper keeps the mount": {
 			before: fmt.Sprintf(withHelper, "data:/pg/data"),
 			change: composeFiles{"blog": fmt.Sprintf(withHelper, "")},
@@ -300,6 +305,11 @@ func TestHarmlessChangesDoNotWait(t *testing.T) {
 		"the new server gets the name of the removed server": {
 			{"wiki": sideBySide}, {"wiki": strings.Replace(onNewVolume, "{db:", "{db2:", 1)}, {"wiki": onNewVolume},
 		},
+		"one of two writers only reads":          {{"wiki": fmt.Sprintf(withWorker, "data:/files")}, {"wiki": fmt.Sprintf(withWorker, "data:/files:ro")}},
+		"a folder returns after another removal": {{"blog": onHostPath, "shop": onVolume}, {"blog": ""}, {"shop": ""}, {"wiki": onHostPath}},
+		"the data of a removed service stays in use": {
+			{"blog": fmt.Sprintf(withWorker, "data:/files")}, {"blog": onVolume, "wiki": "services: {psql: {image: pg:1}}"},
+		},
 		"two applications share a folder": {{"blog": onHostPath}, {"wiki": "services: {player: {image: player, volumes: ['/srv/a:/media']}}"}},
 		"a cache moves to a tmpfs":        {{"wiki": onVolume}, {"wiki": "services: {db: {image: pg:1, tmpfs: [/pg/data]}}"}},
 		"a pruned volume is dropped":      {{"wiki": strings.Replace(onVolume, "{}", "{x-jaco-prune: true}", 1)}, {"wiki": "services: {db: {image: pg:1}}"}},
@@ -312,6 +322,28 @@ func TestHarmlessChangesDoNotWait(t *testing.T) {
 			f.wantSynced("wiki")
 		})
 	}
+}
+
+// TestLaterRemovalHoldsNoRunningService removes a database while another deployment with that image is still rolling out.
+func TestLaterRemovalHoldsNoRunningService(t *testing.T) {
+	const unfinished = "services: {db: {image: pg:1}, web: {image: web, deploy: {placement: {constraints: [node.hostname == none]}}}}"
+	f := newWriterFleet(t, composeFiles{"blog": onVolume, "wiki": unfinished})
+	f.deploy(composeFiles{"blog": ""})
+	if hold := f.input().DataGate().Check("wiki"); hold != nil {
+		t.Errorf("wiki is held: %s", hold)
+	}
+}
+
+func TestMountOverImageVolumeIsHeld(t *testing.T) {
+	f := newWriterFleet(t, composeFiles{"blog": "services: {db: {image: pg:1}}"})
+	f.apply(&cluster.ApplyPlan{Volumes: []cluster.Volume{{
+		Node: f.running()["blog/db.1"].Node, DockerName: "jaco_blog_db.1_0123abcd", Deployment: "blog", Service: "db", Slot: 1,
+		Target: "/pg/data", State: cluster.VolumePresent, HasData: true,
+	}}})
+	f.deploy(composeFiles{"blog": onHostPath})
+	f.wantHeld("blog", verified.WouldUseOldData, "x-jaco-from: blog/db.1_0123abcd")
+	f.deploy(composeFiles{"blog": onVolume})
+	f.wantHeld("blog", verified.WouldStartEmpty, "x-jaco-from: blog/db.1_0123abcd")
 }
 
 // TestStatusShowsBothAnswers replaces an application in one push. Only a service's name is the same.
