@@ -12,6 +12,9 @@ import (
 // no surface may say that its clients get errors.
 const AgreementPeriod = 3 * time.Minute
 
+// recoveryStreak is the number of served requests in a row that ends a failure. Separate faults do not add up to a period.
+const recoveryStreak = 3
+
 // surfaceInterval is the time between two checks of one node's surfaces.
 const surfaceInterval = 10 * time.Second
 
@@ -61,7 +64,8 @@ func judge(st *Status, d Deployment, routes map[route]*traffic, now time.Time) (
 	for _, n := range st.Nodes {
 		t := routes[route{n.Name, d.Name}]
 		isServed = isServed && t != nil && t.recent.inEachMinute(now, noneFails)
-		if t == nil || !n.Alive() || mustFail != nil || !t.recent.inEachMinute(now, mostFail) {
+		isFailing := t != nil && now.Sub(t.workedAt) >= AgreementPeriod && t.recent.inEachMinute(now, mostFail)
+		if !isFailing || !n.Alive() || mustFail != nil {
 			continue
 		}
 		mustFail = [][]string{{"status", d.Name, "--exit-code"}}

@@ -25,6 +25,8 @@ type traffic struct {
 	streak    []time.Time
 	lastError error
 	recent    history
+	// workedAt is when the route last served recoveryStreak requests in a row, or else the time of its first request.
+	workedAt time.Time
 }
 
 // send sends one request through a machine's ingress. It returns the rest of the response after
@@ -103,7 +105,7 @@ func (o *Observer) recordResult(r route, start time.Time, err error) {
 	defer o.mu.Unlock()
 	t := o.traffic[r]
 	if t == nil {
-		t = &traffic{}
+		t = &traffic{workedAt: start}
 		o.traffic[r] = t
 	}
 	t.recent.add(result{time.Now(), err == nil})
@@ -114,7 +116,9 @@ func (o *Observer) recordResult(r route, start time.Time, err error) {
 		return
 	}
 	t.served++
-	t.streak = append(t.streak, start)
+	if t.streak = append(t.streak, start); len(t.streak) >= recoveryStreak {
+		t.workedAt = start
+	}
 	o.logChange(r.String(), "served")
 }
 
