@@ -117,7 +117,8 @@ func (m match) excludes(other match) bool {
 	case m.evidence < moved || !isStronger:
 		return false
 	case m.next.ServiceKey == other.next.ServiceKey: // a service that was removed later may have newer data
-		return m.old.sameChange || !other.old.removedAt.After(m.old.removedAt)
+		isLatest := m.old.sameChange && (m.old.spec != nil || !other.old.sameChange)
+		return isLatest || !other.old.removedAt.After(m.old.removedAt)
 	case m.old.ServiceKey == other.old.ServiceKey: // the service of another deployment may be a copy
 		return other.evidence < renamed || m.next.Deployment == other.next.Deployment
 	}

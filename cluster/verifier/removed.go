@@ -11,12 +11,13 @@ import (
 )
 
 // retainRemoved puts the removed deployments that may have been renamed back into r.Units, with UnitRecord.Removed
-// set. A retained deployment that returns keeps its earlier revisions. The parameter "before" holds the units before the claim.
+// set. A retained deployment that returns while it still runs keeps its earlier revisions.
+// The parameter "before" holds the units before the claim.
 //
 // Only signed files decide whether a deployment may be retained, so a leader cannot keep any other removed deployment running.
 func (r *Record) retainRemoved(before map[string]UnitRecord, state *cluster.Snapshot) {
 	for name, unit := range before {
-		if returned := r.Units[name].Active; unit.Removed && returned != nil {
+		if returned := r.Units[name].Active; unit.Removed && returned != nil && runsOnData(state, name) {
 			r.Units[name] = unit.next(returned)
 		}
 	}

@@ -12,9 +12,6 @@ import (
 // no surface may say that its clients get errors.
 const AgreementPeriod = 3 * time.Minute
 
-// recoveryStreak is the number of served requests in a row that ends a failure. Separate faults do not add up to a period.
-const recoveryStreak = 3
-
 // surfaceInterval is the time between two checks of one node's surfaces.
 const surfaceInterval = 10 * time.Second
 

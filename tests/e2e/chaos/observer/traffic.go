@@ -26,6 +26,7 @@ type traffic struct {
 	lastError error
 	recent    history
 	// workedAt is when the route last served recoveryStreak requests in a row, or else the time of its first request.
+	// Failures before that time belong to another fault.
 	workedAt time.Time
 }
 
