@@ -101,7 +101,7 @@ func checkData(in *Input) *dataHolds {
 }
 
 // mustStop reports whether a removed deployment cannot keep running. Either its last good revision may not run again, or
-// a deployment that is not held has one of its volumes.
+// another deployment runs on one of its volumes, or may start on it.
 func (h *dataHolds) mustStop(in *Input, name string) bool {
 	a := in.View.Deployments[name]
 	if a == nil || !a.Removed {
@@ -111,7 +111,14 @@ func (h *dataHolds) mustStop(in *Input, name string) bool {
 		return true
 	}
 	running := cmp.Or(a.Find(in.statusOf(name).Converged), a)
-	return h.isTaken(func(engine string) bool { return a.VolumeOf(engine) != nil || running.VolumeOf(engine) != nil })
+	isOwn := func(engine string) bool { return a.VolumeOf(engine) != nil || running.VolumeOf(engine) != nil }
+	return h.isTaken(isOwn) || slices.ContainsFunc(in.Replicas, func(r cluster.Replica) bool {
+		spec, other := h.accepted.Spec(r.Deployment, r.Service, r.SpecHash)
+		if r.Deployment == name || spec == nil || !active(&r) {
+			return false
+		}
+		return slices.ContainsFunc(verified.VolumesOf(other.Desired, spec), func(u verified.VolumeUse) bool { return !u.External && isOwn(u.DockerName) })
+	})
 }
 
 // isTaken reports whether a deployment that may start declares one of the matching Docker volumes.

@@ -113,7 +113,10 @@ type match struct {
 func (m match) excludes(other match) bool {
 	rank := func(m match) int { return rankOf(m.old.Service == m.next.Service, m.old.image == m.next.image) }
 	isStronger := cmp.Or(cmp.Compare(m.evidence, other.evidence), cmp.Compare(rank(m), rank(other))) > 0
+	replacesRunning := m.old.spec != nil && m.old.Service == m.next.Service && m.old.image == m.next.image
 	switch {
+	case replacesRunning && m.old.ServiceKey == other.old.ServiceKey && other.evidence == similar:
+		return true
 	case m.evidence < moved || !isStronger:
 		return false
 	case m.next.ServiceKey == other.next.ServiceKey: // a service that was removed later may have newer data

@@ -40,7 +40,7 @@ func (a *app) usesVolume() bool {
 const (
 	appDB = iota
 	appWeb
-	appAdded // starts absent, and is never removed
+	appAdded // starts absent, and only a revert removes it
 	appCopy  // starts absent, and is then a copy of the database
 	appOther // an unrelated application, which comes and goes
 	appCount

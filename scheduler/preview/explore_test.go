@@ -102,6 +102,8 @@ func TestLongerHistories(t *testing.T) {
 			"restore and break or fix; rename the folder and from shop/data",
 			"rename the service and rename the volume; split or merge and another image",
 			"remove or add the folder and split or merge; remove or add the folder and an image with another path",
+			"rename the folder; split or merge; from shop/data; split or merge",
+			"split or merge; rename the folder; rename the other volume; add a volume",
 			"split or merge; an image with another path and another host path",
 		},
 		"/srv/a": {
@@ -227,7 +229,11 @@ func (e *explorer) walk(b branch, commits int) {
 		return
 	}
 	seen := map[layout]bool{b.layout: true}
-	revert := edit{"revert", func(l *layout) { *l = b.previous }}
+	revert := edit{"revert", func(l *layout) {
+		if *l = b.previous; !e.editsMounts { // checkRemedies assumes that the added app is new
+			l[appAdded] = b.layout[appAdded]
+		}
+	}}
 	for _, change := range append(slices.Clip(e.edits), revert) {
 		next := b.layout
 		if change.apply(&next); seen[next] || e.compiler.compile(&next) == nil {
@@ -293,7 +299,9 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	}
 	for name, hold := range holds {
 		status, _ := b.sim.state.DeploymentStatus(name)
-		if atPush[name] == nil && b.view.Deployments[name].State(status) != verified.Failed {
+		// A release that crashes on a restored volume has spoiled that volume, even if it cannot be rolled back.
+		hasFailed := b.view.Deployments[name].State(status) == verified.Failed || next[appDB].crashes && next[appDB].restore != ""
+		if atPush[name] == nil && !hasFailed {
 			return b, e.failf(&b, "late hold", "%v", hold)
 		}
 	}
@@ -531,6 +539,11 @@ func (e *explorer) checkRemedies(b branch) bool {
 		return false
 	}
 	if still := after.holds(); len(still) > 0 {
+		for name := range still { // an earlier hold has no verdict while another deployment claims its data
+			if recorded, _ := b.sim.state.DeploymentStatus(name); len(still) == 1 && holds[name] == nil && recorded.Hold.NeedsCommit != "" {
+				return e.checkRemedies(after)
+			}
+		}
 		return e.failf(&after, "useless remedy", "first %v, then %v", holds, still)
 	}
 	for i, a := range next {
