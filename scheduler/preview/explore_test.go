@@ -540,7 +540,7 @@ func (e *explorer) checkRemedies(b branch) bool {
 	}
 	if still := after.holds(); len(still) > 0 {
 		for name := range still { // an earlier hold has no verdict while another deployment claims its data
-			if recorded, _ := b.sim.state.DeploymentStatus(name); len(still) == 1 && holds[name] == nil && recorded.Hold.NeedsCommit != "" {
+			if recorded, _ := b.sim.state.DeploymentStatus(name); len(still) == 1 && holds[name] == nil && len(recorded.Hold.Awaits) > 0 {
 				return e.checkRemedies(after)
 			}
 		}
