@@ -275,10 +275,13 @@ func (c *Comparison) sourcesOf(id Hash, content unitContent) (parents []Hash, ch
 }
 
 // TagMessage returns the message of a tag on c.Head that approves exactly this change.
-func (c *Comparison) TagMessage(subject string) string {
+func (c *Comparison) TagMessage(subject string) string { return subject + "\n\n" + c.Trailers() }
+
+// Trailers returns the lines that limit an approval to this change.
+func (c *Comparison) Trailers() string {
 	base := ""
 	if !c.Base.IsZero() {
 		base = fmt.Sprintf("%s: %s\n", BaseTrailer, c.Base)
 	}
-	return fmt.Sprintf("%s\n\n%s%s: %s %s\n", subject, base, ReviewedTrailer, c.From, c.To)
+	return fmt.Sprintf("%s%s: %s %s\n", base, ReviewedTrailer, c.From, c.To)
 }

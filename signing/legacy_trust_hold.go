@@ -18,11 +18,11 @@ type trustHold struct {
 	commit    Hash
 	old, next *Trust
 	paths     []string
-	segment   map[Hash]bool   // the trust change and the mainline commits after it
-	byOld     map[string]bool // approvers who are root signers in the old policy
-	byNew     map[string]bool // approvers who are root signers in the new policy
-	counted   map[Hash]bool   // the approval tags that counted
-	saved     *rangeVerifier  // the state before the change
+	segment   map[Hash]bool       // the trust change and the mainline commits after it
+	byOld     map[string]bool     // approvers who are root signers in the old policy
+	byNew     map[string]bool     // approvers who are root signers in the new policy
+	counted   map[countedTag]bool // the approval tags that counted
+	saved     *rangeVerifier      // the state before the change
 }
 
 // holdTrustChange starts tracking the step's trust change.
@@ -30,7 +30,7 @@ func (rv *rangeVerifier) holdTrustChange(s *legacyStep) {
 	rv.trustHold = &trustHold{
 		commit: s.commit.ID, old: rv.trust, next: s.trust,
 		segment: make(map[Hash]bool), byOld: make(map[string]bool), byNew: make(map[string]bool),
-		counted: make(map[Hash]bool), saved: rv.save(),
+		counted: make(map[countedTag]bool), saved: rv.save(),
 	}
 	if changed, err := rv.history.changes([]surface{s.surface, rv.surface}, same); err == nil {
 		for _, c := range changed {
@@ -58,7 +58,7 @@ func (rv *rangeVerifier) collectTrustApprovals(s *legacyStep) error {
 		return err
 	}
 	if !s.commits[len(s.commits)-1].Proposal {
-		offers = slices.Concat(offers, mergeTags(c))
+		offers = slices.Concat(offers, mergeTags(c, rv.rules.readsLists))
 	}
 	for _, o := range offers {
 		namesChange := o.tag.Object == c.ID || o.mergetag && h.segment[o.tag.Object]
@@ -67,7 +67,7 @@ func (rv *rangeVerifier) collectTrustApprovals(s *legacyStep) error {
 		}
 		added := h.add(rv, o.tag.Payload, o.tag.Signature)
 		if added && !o.mergetag {
-			h.counted[o.id] = true
+			h.counted[countedTag{o.id, o.scope}] = true
 		}
 	}
 	switch {

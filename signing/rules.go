@@ -24,7 +24,8 @@ const (
 	// RulesRelease6 keeps tags with a future date from displacing other tags. A revision that it accepts waits if a service
 	// would leave its data, or would become a second writer of a host path. It adds Trust.NamesInEnvironment and previews.
 	RulesRelease6
-	// RulesRelease7 adds Signer.Images. The withdrawn digest under another tag no longer ends a requested rollback.
+	// RulesRelease7 adds Signer.Images, and tags that list approvals. The withdrawn digest under another tag no longer
+	// ends a requested rollback.
 	RulesRelease7
 )
 
@@ -66,6 +67,9 @@ type ruleSet struct {
 
 	// separatesFutureTags gives tags with a future date their own limit; see tagMatcher.statements.
 	separatesFutureTags bool
+
+	// readsLists counts the entries of a tag with the scope ListScope.
+	readsLists bool
 }
 
 // ruleSet returns the behavior of a version. Each version includes the earlier versions.
@@ -96,6 +100,9 @@ func (r Rules) ruleSet() ruleSet {
 	}
 	if r >= RulesRelease6 {
 		set.separatesFutureTags = true
+	}
+	if r >= RulesRelease7 {
+		set.readsLists = true
 	}
 	return set
 }
@@ -129,6 +136,9 @@ func (r Rules) checkPolicy(t *Trust) error {
 	}
 	return nil
 }
+
+// NeedsRules reports whether the policy has a field that the version before r refuses.
+func (t *Trust) NeedsRules(r Rules) bool { return (r - 1).checkPolicy(t) != nil }
 
 func errNewField(name string) error {
 	return refuse(ReasonTrust, "trust.yaml: the field %s needs a newer version of JACO on every node: finish the upgrade first", name)

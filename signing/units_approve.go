@@ -133,8 +133,8 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 		rv.trust = trust
 		rv.signatures.reset()
 	}
-	for _, id := range s.counted {
-		rv.counted[id] = true
+	for _, tag := range s.counted {
+		rv.counted[tag] = true
 	}
 	rv.commits = append(rv.commits, s.commits...)
 	rv.pulled = s.lastPull()

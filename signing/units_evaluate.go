@@ -83,7 +83,7 @@ func (t *Trust) addsApprover(who Approval, differing []difference) bool {
 // part of a commit.
 func (s *step) countTag(o *tagOffer) {
 	if !o.mergetag {
-		s.counted = append(s.counted, o.id)
+		s.counted = append(s.counted, countedTag{o.id, o.scope})
 	}
 }
 

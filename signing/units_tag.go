@@ -26,7 +26,8 @@ type tagOffer struct {
 	id       Hash
 	scope    string
 	tag      *Tag
-	mergetag bool // the tag is a mergetag header of a commit, and not from Options.Tags
+	mergetag bool       // the tag is a mergetag header of a commit, and not from Options.Tags
+	listed   []tagOffer // the entries of a list; see appendTo
 	trust    *Trust
 	answer   Approval
 	refused  bool
@@ -51,7 +52,11 @@ func newTagOffer(id Hash, data []byte) *tagOffer {
 	if scope == "" {
 		return nil
 	}
-	return &tagOffer{id: id, scope: scope, tag: tag}
+	o := &tagOffer{id: id, scope: scope, tag: tag}
+	if scope == ListScope {
+		o.listed = listedOffers(id, tag)
+	}
+	return o
 }
 
 // signer returns the tag's signer under the policy, and whether the signature counts. It caches the
@@ -73,20 +78,21 @@ func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 
 // tagOffers holds the tags of Options.Tags. They are loaded on first use.
 type tagOffers struct {
-	ids     []Hash
-	cache   *TagCache // may be nil
-	loaded  bool
-	scopes  map[string][]*tagOffer // by scope, sorted by id
-	objects map[Hash][]*tagOffer   // by the commit that they point to
-	units   map[string][]*tagOffer // cache for forUnit
+	ids        []Hash
+	cache      *TagCache // may be nil
+	readsLists bool
+	loaded     bool
+	scopes     map[string][]*tagOffer // by scope, sorted by id
+	objects    map[Hash][]*tagOffer   // by the commit that they point to
+	units      map[string][]*tagOffer // cache for forUnit
 
 	unreadable map[Hash]bool // the tags that Options.SkipUnreadableTags skipped
 }
 
-func newTagOffers(ids []Hash, cache *TagCache) tagOffers {
+func newTagOffers(ids []Hash, cache *TagCache, readsLists bool) tagOffers {
 	sorted := slices.Clone(ids)
 	slices.SortFunc(sorted, func(a, b Hash) int { return bytes.Compare(a[:], b[:]) })
-	return tagOffers{ids: slices.Compact(sorted), cache: cache, unreadable: make(map[Hash]bool)}
+	return tagOffers{ids: slices.Compact(sorted), cache: cache, readsLists: readsLists, unreadable: make(map[Hash]bool)}
 }
 
 // load reads the tags. It returns an error if the source cannot provide a tag, and ignores tags
@@ -100,8 +106,11 @@ func (t *tagOffers) load(h *history) error {
 		return err
 	}
 	scopes, objects := make(map[string][]*tagOffer), make(map[Hash][]*tagOffer, len(offers))
+	all := make([]*tagOffer, 0, len(offers))
 	for i := range offers {
-		o := &offers[i]
+		all = offers[i].appendTo(all, t.readsLists)
+	}
+	for _, o := range all {
 		scopes[o.scope] = append(scopes[o.scope], o)
 		objects[o.tag.Object] = append(objects[o.tag.Object], o)
 	}
@@ -147,12 +156,12 @@ func (t *tagOffers) anyPointsTo(h *history, at site, commits []Hash) (bool, erro
 
 // sortOffers sorts tags by their ids.
 func sortOffers(offers []*tagOffer) []*tagOffer {
-	slices.SortFunc(offers, func(a, b *tagOffer) int { return bytes.Compare(a.id[:], b.id[:]) })
+	slices.SortStableFunc(offers, func(a, b *tagOffer) int { return bytes.Compare(a.id[:], b.id[:]) })
 	return offers
 }
 
 // mergeTags returns the approval tags in a commit's mergetag headers.
-func mergeTags(c *Commit) []*tagOffer {
+func mergeTags(c *Commit, readsLists bool) []*tagOffer {
 	var offers []*tagOffer
 	for _, data := range c.MergeTags {
 		id, err := HashObject(Object{Type: TagObject, Data: data})
@@ -161,7 +170,7 @@ func mergeTags(c *Commit) []*tagOffer {
 		}
 		if o := newTagOffer(id, data); o != nil {
 			o.mergetag = true
-			offers = append(offers, o)
+			offers = o.appendTo(offers, readsLists)
 		}
 	}
 	return offers

@@ -213,6 +213,8 @@ type Verdict struct {
 	// Tags lists the tags of Options.Tags that counted, sorted. Verifying the same range with only
 	// these tags gives the same verdict.
 	Tags []Hash
+	// TagApprovals is the number of those tags, where each counted entry of a list stands for one tag.
+	TagApprovals int `json:"-"`
 	// GiveUps lists the volume copies that root signers discarded with Give-Up trailers in the
 	// newly accepted commits, in order.
 	GiveUps []GiveUp

@@ -115,7 +115,7 @@ type rangeVerifier struct {
 	giveUps  giveUps // Give-Up trailers of all visited commits, even commits that were rolled back
 	approved map[string]bool
 	passed   map[string][]Passed
-	counted  map[Hash]bool // the tags of Options.Tags that counted as approvals
+	counted  map[countedTag]bool // the tags of Options.Tags that counted as approvals
 
 	reapproved map[string]bool
 
@@ -168,8 +168,8 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		notBefore:    from.NotBefore,
 		approved:     make(map[string]bool),
 		reapproved:   make(map[string]bool),
-		counted:      make(map[Hash]bool),
-		tags:         newTagOffers(opts.Tags, opts.TagCache),
+		counted:      make(map[countedTag]bool),
+		tags:         newTagOffers(opts.Tags, opts.TagCache, rules.readsLists),
 		sides:        make(map[Hash][]Hash),
 	}
 	var err error
@@ -212,16 +212,17 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	if _, refused := asRefusal(stopped); stopped != nil && !refused {
 		return nil, stopped
 	}
-	maps.DeleteFunc(rv.counted, func(id Hash, _ bool) bool { return rv.tags.unreadable[id] })
+	maps.DeleteFunc(rv.counted, func(tag countedTag, _ bool) bool { return rv.tags.unreadable[tag.id] })
 	v := &Verdict{
-		Position:   rv.position(),
-		Commits:    rv.commits,
-		Approved:   slices.Sorted(maps.Keys(rv.approved)),
-		Reapproved: slices.Sorted(maps.Keys(rv.reapproved)),
-		Passed:     rv.passed,
-		Tags:       sortedHashes(rv.counted),
-		Reanchored: rv.reanchored,
-		Policies:   rv.policies,
+		Position:     rv.position(),
+		Commits:      rv.commits,
+		Approved:     slices.Sorted(maps.Keys(rv.approved)),
+		Reapproved:   slices.Sorted(maps.Keys(rv.reapproved)),
+		Passed:       rv.passed,
+		Tags:         idsOf(rv.counted),
+		TagApprovals: len(rv.counted),
+		Reanchored:   rv.reanchored,
+		Policies:     rv.policies,
 	}
 	for _, name := range v.Approved {
 		v.Computed = rv.history.exportTree(rv.units[name].tree, v.Computed)

@@ -161,7 +161,7 @@ func (rv *rangeVerifier) jump(to *reanchorTarget) error {
 		rv.reanchored.Signers = append(rv.reanchored.Signers, to.signers[name])
 	}
 	for _, id := range to.counted {
-		rv.counted[id] = true
+		rv.counted[countedTag{id, ReanchorUnit}] = true
 	}
 	rv.commit, rv.surface, rv.anchor = to.commit, surface, true
 	rv.units = unitStates(Position{Units: approvedUnits(exportUnits(rv.units))})

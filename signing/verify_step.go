@@ -27,7 +27,7 @@ type step struct {
 	sources map[sourceKey]moveSources // cache for sourcesOf
 	moved   map[string][]Ground       // cache for movedKeys
 
-	counted         []Hash        // the tags of Options.Tags that counted as approvals
+	counted         []countedTag  // the tags of Options.Tags that counted as approvals
 	covered         bool          // one of these tags covers a change that the unsigned mainline commit makes
 	revisit         bool          // the commit is already accepted, and the step only applies new tags or completes a reanchor
 	awaitedVouchers map[Hash]bool // later mainline commits that vouch for members
@@ -92,7 +92,7 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
 	}
 	proposal := trust.proposes(who.Signer) || who.Signer == ""
-	if tags := mergeTags(c); !proposal && len(s.mergeTags)+len(tags) <= maxStepApprovals {
+	if tags := mergeTags(c, s.verifier.rules.readsLists); !proposal && len(s.mergeTags)+len(tags) <= maxStepApprovals {
 		s.mergeTags = append(s.mergeTags, tags...)
 	}
 	made := SignedCommit{

@@ -71,8 +71,11 @@ func (c Claim) describeTag(src signing.Source, current *signing.Trust, id signin
 	if commit, err := signing.ReadCommit(src, tag.Object); err == nil {
 		subject = quoteSubject(commit)
 	}
-	scope, _, _ := strings.Cut(strings.TrimPrefix(tag.Name, "approve/"), "/")
-	return fmt.Sprintf("%s approved %s for %s", name, subject, Printable(scope)), nil
+	var scopes []string
+	for _, a := range signing.ApprovalsOf(tag) {
+		scopes = append(scopes, a.Scope)
+	}
+	return fmt.Sprintf("%s approved %s for %s", name, subject, Printable(strings.Join(scopes, ", "))), nil
 }
 
 // signerName returns the signer that verify finds, or "". The trust.yaml before the claim may never have been approved,

@@ -181,10 +181,11 @@ func (f *Forecast) earlierApproval(scope string) (signing.Hash, bool) {
 	if f.PullRequest == nil || len(f.PullRequest.Earlier) == 0 || !f.branch.Trust.UnsignedWait {
 		return signing.Hash{}, false
 	}
+	hasScope := func(a signing.TagApproval) bool { return a.Scope == scope }
 	for _, id := range f.Options.Tags {
 		data, _ := signing.ReadObject(f.Source, id, signing.TagObject) // DecodeTag refuses an empty result
 		tag, err := signing.DecodeTag(data)
-		if err == nil && strings.HasPrefix(tag.Name, "approve/"+scope+"/") && slices.Contains(f.PullRequest.Earlier, tag.Object) {
+		if err == nil && slices.Contains(f.PullRequest.Earlier, tag.Object) && slices.ContainsFunc(signing.ApprovalsOf(tag), hasScope) {
 			return tag.Object, true
 		}
 	}
@@ -233,7 +234,7 @@ func (f *Forecast) outcomeOf(unit string, m merge, p *signing.Prediction) Outcom
 		o.State = Unchanged
 	default:
 		o.State, o.Have, o.Effect = Approved, append(o.Have, signerNames(state.Signers)...), effectOf(unit, v)
-		needsTags := len(v.Tags) > len(f.branch.Verdict.Tags)
+		needsTags := v.TagApprovals > f.branch.Verdict.TagApprovals
 		if err := f.checkDeployment(p, p.Trust, unit); err != nil && slices.Contains(v.Approved, unit) {
 			o.State, o.Reason = Refused, oneLine(problemsOf(err)[:1].Error())
 		} else if needsTags && f.PullRequest != nil && f.PullRequest.Stack != nil {

@@ -27,7 +27,7 @@ func (f *Forecast) OutcomeWith(unit, name string, tag signing.PlannedTag) Outcom
 			continue
 		}
 		// A tag that repeats a signer's earlier tag can count in its place, so compare the numbers.
-		counts = counts || len(after[i].Verdict.Tags) > len(f.before[i].Verdict.Tags)
+		counts = counts || after[i].Verdict.TagApprovals > f.before[i].Verdict.TagApprovals
 		accepted = accepted || f.PullRequest == nil || after[i].Verdict.Refusal == nil
 	}
 	o := f.summarize(unit, name, after)

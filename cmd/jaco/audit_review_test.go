@@ -95,7 +95,7 @@ var newRelease = map[string]string{
 
 func TestReviewOfPullRequest(t *testing.T) {
 	p := newPullRequest(t, newRelease)
-	wantParts(t, p.jaco(t, "n\n", "audit review --head HEAD --sign"), "Change of shop@prod", "Change of shop@staging", "publishes its port 5432/tcp",
+	wantParts(t, p.jaco(t, "n\n", "audit review --head HEAD --sign"), "Change of shop@prod, shop@staging from", "publishes its port 5432/tcp",
 		"NOT SIGNED", "api  image: shop:1.4 → 1.5", `+first\x1b[8mconcealed\rthird`, "!\x1b", "error: nothing was signed")
 	wantParts(t, p.jaco(t, "y\n", "audit review shop@staging --head HEAD --sign"), "Pushed the tag approve/shop@staging/", "!shop@prod")
 

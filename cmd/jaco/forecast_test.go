@@ -88,10 +88,10 @@ func TestReviewRefusesAuthorsSecondSignature(t *testing.T) {
 	m.wantWaiting()
 }
 
-func TestReviewAsksForEachEnvironment(t *testing.T) {
+func TestPipedAnswersAreForEachEnvironment(t *testing.T) {
 	withAndWithoutNode(t, teamRules(1), func(t *testing.T, m *team) {
 		m.propose(shopFile, "s/a0/a1/")
-		wantParts(t, m.as("bob").run("n\ny\n", signHead), "Approve these changes of shop@prod?", "Approve these changes of shop@staging?",
+		wantParts(t, m.as("bob").run("n\ny\n", signHead), "Approve these changes of shop@prod, shop@staging?", "approve only shop@staging.",
 			"shop@prod starts", "shop@staging starts", "Pushed the tag approve/shop@staging/", "!approve/shop@prod/")
 		wantParts(t, m.checkPullRequest("--base origin/main"), "shop@prod waits", "shop@staging starts with 1 approval (bob)")
 		m.squash()

@@ -22,7 +22,7 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 	if err := cmp.Or(errNet, errUndone); err != nil {
 		return reviewSection{}, false, err
 	}
-	section := reviewSection{Review: net, title: "Net change of " + c.Scope + commitRange(c)}
+	section := reviewSection{Review: net, kind: "Net change of", commits: commitRange(c)}
 	switch held, err = r.staysRolledBack(ctx, d, c, change); {
 	case err != nil:
 		return reviewSection{}, false, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -44,14 +43,10 @@ func reportApprovals(ctx context.Context, client *rpc.Client, r *clusterReviewer
 // statuses are from before and after the review.
 func supersedingChange(before, after *status.Status, tag reviewTag) *status.Pending {
 	unit, _ := cli.DeploymentIn(before.Cluster.Environments, tag.scope) // the scope was derived from a unit of this cluster
-	at := slices.IndexFunc(before.Sync.Pending, func(p status.Pending) bool {
-		return p.Deployment == unit && p.Revision == tag.commit.String()
-	})
-	newer := after.Sync.PendingOf(unit)
-	if at < 0 || newer == nil {
+	reviewed, newer := before.Sync.PendingOf(unit), after.Sync.PendingOf(unit)
+	if reviewed == nil || newer == nil || tag.infix == reapprovalInfix {
 		return nil
 	}
-	reviewed := &before.Sync.Pending[at]
 	wasApproved := newer.Base != reviewed.Base
 	if wasApproved || newer.Revision == reviewed.Revision {
 		return nil

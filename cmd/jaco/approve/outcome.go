@@ -103,31 +103,34 @@ func renderReleases(out io.Writer, tag reviewTag) {
 	case len(t.releases) == 0 && tag.scope == signing.TrustUnit && t.outcomes[0].State != review.Refused:
 		fmt.Fprint(out, "The new policy releases no waiting or refused change.\n\n")
 	}
+	var sections []reviewSection
 	for _, r := range tag.outcome.releases {
-		renderReview(out, reviewSection{r.Review, "This also releases " + r.Name + " at " + r.Head.Short(), []string{r.Reason}})
+		sections = append(sections, reviewSection{r.Review, "This also releases", " at " + r.Head.Short(), []string{r.Reason}})
 	}
+	renderReview(out, sections...)
 }
 
-// checkSigned verifies signed tags before their push. It predicts their outcome again if git has not used the expected key.
-func checkSigned(out io.Writer, b *branchForecaster, tags []reviewTag, ids []signing.Hash, expected string) error {
-	for i, tag := range tags {
-		if tag.scope == "" {
-			continue
-		}
-		key, err := keyOfTag(b, tag, ids[i])
-		switch {
-		case err != nil && slices.ContainsFunc(tag.outcome.outcomes, func(o review.Outcome) bool { return o.Doubt != "" }):
-			continue // another policy may be in force
-		case err != nil:
-			return unacceptedSignature(tag, err)
-		case key == expected:
-			continue
-		}
-		tag.outcome = predictTag(b, tag, key)
-		renderOutcomes(out, b, []reviewTag{tag}, key)
-		if tag.outcome.cannotCount() {
-			return fmt.Errorf("the tag %s was not pushed, because it would not count", tag.name)
-		}
+// checkSigned verifies the signature of one tag of a question before the push. If git has not used the expected key, it
+// predicts the outcome of the question's approvals again.
+func checkSigned(out io.Writer, b *branchForecaster, approvals []reviewTag, signed reviewTag, id signing.Hash, expected string) error {
+	if isRequest := approvals[0].scope == ""; isRequest {
+		return nil
+	}
+	key, err := keyOfTag(b, signed, id)
+	switch {
+	case err != nil && slices.ContainsFunc(approvals[0].outcome.outcomes, func(o review.Outcome) bool { return o.Doubt != "" }):
+		return nil // another policy may be in force
+	case err != nil:
+		return unacceptedSignature(signed, err)
+	case key == expected:
+		return nil
+	}
+	for i := range approvals {
+		approvals[i].outcome = predictTag(b, approvals[i], key)
+	}
+	renderOutcomes(out, b, approvals, key)
+	if at := slices.IndexFunc(approvals, func(tag reviewTag) bool { return tag.outcome.cannotCount() }); at >= 0 {
+		return fmt.Errorf("the tag %s was not pushed, because it would not count for %s", signed.name, approvals[at].scope)
 	}
 	return nil
 }

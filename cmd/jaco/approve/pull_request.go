@@ -89,7 +89,6 @@ type pullRequestReviewer struct {
 
 	base, merge signing.Hash // the commits before and after the merge
 	groups      []reviewGroup
-	keys        []string // for each group
 }
 
 // useStatus makes the reviews consider the revisions that a cluster runs.
@@ -97,8 +96,7 @@ func (r *pullRequestReviewer) useStatus(st *status.Status) {
 	r.cluster = &clusterReviewer{repo: r.branch.repo, status: st, trust: r.branch.trust, branch: r.branch}
 }
 
-// reviews returns one group for each environment, one for the units that all environments share, and one for the trust
-// policy. An empty name selects all changes.
+// reviews returns one group for the trust policy, and one for everything else. An empty name selects all changes.
 func (r *pullRequestReviewer) reviews(ctx context.Context, name string) ([]reviewGroup, error) {
 	b := r.branch
 	proposed, err := b.changes(r.fork, b.pullRequest.Head)
@@ -161,6 +159,7 @@ func (r *pullRequestReviewer) mergedChanges(ctx context.Context, proposed []flee
 func (r *pullRequestReviewer) addChange(ctx context.Context, c fleet.Change, merged []fleet.Change) error {
 	g, tag := r.groupOf(c), approvalTag(c.Comparison, c.Scope, "")
 	tag.section = len(g.sections)
+	_, tag.part = signing.SplitQualifiedName(c.Scope)
 	if len(merged) == 0 {
 		merged = []fleet.Change{{Scope: c.Scope}}
 	}
@@ -181,7 +180,7 @@ func (r *pullRequestReviewer) addChange(ctx context.Context, c fleet.Change, mer
 		if err != nil {
 			return err
 		}
-		net.title = "Net change of " + m.Scope + " after the merge"
+		net.commits = " after the merge"
 		net.Name = m.Scope
 		net.Head = c.Head
 		net.Commits = slices.DeleteFunc(net.Commits, func(commit review.Commit) bool { return commit.ID == r.merge })
@@ -194,15 +193,12 @@ func (r *pullRequestReviewer) addChange(ctx context.Context, c fleet.Change, mer
 
 // groupOf returns the group with the question for a change.
 func (r *pullRequestReviewer) groupOf(c fleet.Change) *reviewGroup {
-	_, key := signing.SplitQualifiedName(c.Scope)
-	if c.Unit == signing.TrustUnit {
-		key = "/" // not the name of an environment
-	}
-	if !slices.Contains(r.keys, key) {
-		r.keys = append(r.keys, key)
+	at := slices.IndexFunc(r.groups, func(g reviewGroup) bool { return g.isJoinable() })
+	if at < 0 || c.Unit == signing.TrustUnit {
+		at = len(r.groups)
 		r.groups = append(r.groups, reviewGroup{question: "Approve these changes of %s?", next: "To approve them before the merge, add --sign."})
 	}
-	return &r.groups[slices.Index(r.keys, key)]
+	return &r.groups[at]
 }
 
 // section returns the review of a proposed change under the given name. See review.OfMerge for the parameter merged.
@@ -213,7 +209,7 @@ func (r *pullRequestReviewer) section(c fleet.Change, merged *signing.Comparison
 		return reviewSection{}, err
 	}
 	change.Name = name
-	section := reviewSection{Review: change, title: "Change of " + name + commitRange(c.Comparison)}
+	section := reviewSection{Review: change, kind: "Change of", commits: commitRange(c.Comparison)}
 	switch {
 	case pr.Tree.IsZero():
 		change.Dangers = append(change.Dangers, "git cannot merge the pull request here, so its effect on "+pr.Branch+" may differ from this review")

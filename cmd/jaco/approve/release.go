@@ -136,7 +136,8 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 func (r *releaser) describe(d *releaseDraft, trust *signing.Trust, release *images.Release) {
 	source := r.promotion.Source()
 	first := &d.group.sections[0]
-	first.title = fmt.Sprintf("Release of %s, with the images of %s at %s", r.name(), source, r.source.Short())
+	first.kind = "Release of"
+	first.commits = fmt.Sprintf(", with the images of %s at %s", source, r.source.Short())
 	first.notes = append(first.notes, r.otherBuildNotes(d)...)
 	if release.IsOlder {
 		first.Dangers = append(first.Dangers, r.name()+" returns to an older build")
@@ -178,9 +179,7 @@ func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
 		r.printNothingToRelease()
 		return nil
 	}
-	for _, section := range d.group.sections {
-		renderReview(s.out, section)
-	}
+	renderReview(s.out, d.group.sections...)
 	key := s.repo.ConfiguredKey(ctx)
 	if key != "" {
 		if err := r.showOutcome(d, key); err != nil {

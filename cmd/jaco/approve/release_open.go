@@ -3,6 +3,7 @@ package approve
 import (
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,11 +22,12 @@ type openRelease struct {
 // openReleases returns the approvals of changes that start from the same content as a draft.
 func (r *releaser) openReleases(d *releaseDraft) (open []openRelease) {
 	own := d.group.tags[0]
-	reviewed := fmt.Sprintf("\n%s: %s ", signing.ReviewedTrailer, own.change[0])
+	reviewed := fmt.Sprintf("%s: %s ", signing.ReviewedTrailer, own.change[0])
+	hasSameStart := func(a signing.TagApproval) bool { return a.Scope == own.scope && strings.Contains(a.Message, reviewed) }
 	for _, id := range d.branch.Tags {
 		data, _ := signing.ReadObject(r.repo, id, signing.TagObject) // DecodeTag refuses an empty result
 		tag, err := signing.DecodeTag(data)
-		if err != nil || !strings.HasPrefix(tag.Name, "approve/"+own.scope+"/") || !strings.Contains(string(tag.Payload), reviewed) {
+		if err != nil || !slices.ContainsFunc(signing.ApprovalsOf(tag), hasSameStart) {
 			continue
 		}
 		if release, err := r.readOpenRelease(d, tag); err == nil { // the outcome lists the tags that do not count

@@ -11,35 +11,65 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// renderReview prints one review. All text from the repository or the cluster passes through review.Printable.
-func renderReview(out io.Writer, s reviewSection) {
-	colours := terminal.NewTable(out).Colours
-	list := func(heading string, c terminal.Colour, lines []string) {
-		if len(lines) > 0 && heading != "" {
-			fmt.Fprintf(out, "\n%s\n", terminal.Paint(heading, terminal.Bold, colours))
-		}
-		for _, line := range lines {
-			fmt.Fprintf(out, "  %s\n", terminal.Paint(review.Printable(line), c, colours))
-		}
+// renderReview prints the sections. All text from the repository or the cluster passes through review.Printable.
+func renderReview(out io.Writer, sections ...reviewSection) {
+	for _, set := range setsOf(sections) {
+		setPrinter{out: out, colours: terminal.NewTable(out).Colours, set: set}.print()
 	}
-	fmt.Fprintln(out, terminal.Paint(review.Printable(s.title), terminal.Bold, colours))
-	list("", terminal.NoColour, s.notes)
-	list("Dangerous changes:", terminal.Red, s.Dangers)
-	if s.Invalid != "" {
-		list("The new files are invalid:", terminal.Red, strings.Split(s.Invalid, "\n"))
-	}
-	list("Commits:", terminal.NoColour, commitLines(s.Review))
-	list("Effect:", terminal.NoColour, effectLines(s.Review))
-	for _, f := range s.Files {
-		fmt.Fprintf(out, "\n%s\n", terminal.Paint(strings.TrimSuffix("File "+f.Path+" ("+review.Printable(f.Note)+")", " ()"), terminal.Bold, colours))
-		for line := range strings.Lines(cmp.Or(f.ShortDiff, f.Diff)) {
-			fmt.Fprintln(out, terminal.Paint(strings.TrimSuffix(line, "\n"), map[byte]terminal.Colour{'+': terminal.Green, '-': terminal.Red, '@': terminal.Grey}[line[0]], colours))
-		}
-	}
-	fmt.Fprintln(out)
 }
 
-func commitLines(r *review.Review) (lines []string) {
+// setPrinter prints the change of one deployment. It names the environments of each line or file that some of them lack.
+type setPrinter struct {
+	out     io.Writer
+	colours bool
+	set     sectionSet
+}
+
+var diffColours = map[byte]terminal.Colour{'+': terminal.Green, '-': terminal.Red, '@': terminal.Grey}
+
+func (p setPrinter) print() {
+	fmt.Fprintln(p.out, terminal.Paint(review.Printable(p.set.title()), terminal.Bold, p.colours))
+	p.list("", terminal.NoColour, func(s reviewSection) []string { return s.notes })
+	p.list("Dangerous changes:", terminal.Red, func(s reviewSection) []string { return s.Dangers })
+	p.list("The new files are invalid:", terminal.Red, problemLines)
+	p.list("Commits:", terminal.NoColour, commitLines)
+	p.list("Effect:", terminal.NoColour, effectLines)
+	for _, f := range p.set.files() {
+		heading := "File " + f.item.path
+		if len(f.in) < len(p.set) {
+			heading += " in " + f.in.environments()
+		}
+		if f.item.note != "" {
+			heading += " (" + f.item.note + ")"
+		}
+		fmt.Fprintf(p.out, "\n%s\n", terminal.Paint(heading, terminal.Bold, p.colours))
+		for line := range strings.Lines(f.item.diff) {
+			fmt.Fprintln(p.out, terminal.Paint(strings.TrimSuffix(line, "\n"), diffColours[line[0]], p.colours))
+		}
+	}
+	fmt.Fprintln(p.out)
+}
+
+func (p setPrinter) list(heading string, colour terminal.Colour, linesOf func(reviewSection) []string) {
+	lines := p.set.lines(linesOf)
+	if len(lines) > 0 && heading != "" {
+		fmt.Fprintf(p.out, "\n%s\n", terminal.Paint(heading, terminal.Bold, p.colours))
+	}
+	indent, environments := "  ", p.set.environments()
+	for _, line := range lines {
+		if next := line.in.environments(); next != environments {
+			indent, environments = "    ", next
+			fmt.Fprintf(p.out, "  In %s:\n", environments)
+		}
+		fmt.Fprintln(p.out, indent+terminal.Paint(review.Printable(line.item), colour, p.colours))
+	}
+}
+
+func problemLines(s reviewSection) []string {
+	return strings.FieldsFunc(s.Invalid, func(r rune) bool { return r == '\n' })
+}
+
+func commitLines(r reviewSection) (lines []string) {
 	if r.MoreCommits {
 		lines = append(lines, "(earlier commits are not listed, but the diff includes them)")
 	}
@@ -49,7 +79,7 @@ func commitLines(r *review.Review) (lines []string) {
 	return lines
 }
 
-func effectLines(r *review.Review) (lines []string) {
+func effectLines(r reviewSection) (lines []string) {
 	lines = append(lines, r.Summary...)
 	for _, c := range r.Changes {
 		switch {

@@ -31,7 +31,7 @@ func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r
 		if err != nil {
 			return err
 		}
-		renderReview(s.out, reviewSection{Review: change, title: "Change of " + c.Scope + commitRange(c)})
+		renderReview(s.out, reviewSection{Review: change, kind: "Change of", commits: commitRange(c)})
 	}
 	pushed, err := s.presentRequest(ctx, client, &p)
 	if err == nil && s.sign && !pushed {

@@ -59,10 +59,13 @@ With --sign, ask for confirmation, then sign a tag and push it with git. The tag
 approves only the change that was shown. A tag that cannot count is not signed.
 With --yes, sign without asking.
 
+A change of several environments or deployments is shown once, and takes one
+question and one tag. To approve only a part, name it, as in shop@staging.
+
 With --head, review the merge of a pull request into the current branch instead.
 That needs no cluster, but uses the selected cluster's state if a node answers.
-Each environment has its own question. If piped input has only one answer, that
-answer applies to all questions.
+If piped input has only one answer, that answer applies to all questions.
+Several piped answers are read as one for each environment.
 
 With --promote-from, release the images that another environment runs, in a
 signed commit. If the release needs more approvals, push only a tag; the last
@@ -323,9 +326,7 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		return nil, err
 	}
 	for _, g := range groups {
-		for _, section := range g.sections {
-			renderReview(s.out, section)
-		}
+		renderReview(s.out, g.sections...)
 		if len(g.tags) > 0 && g.tags[0].scope != "" {
 			if g.tags = s.showOutcomes(g.tags); len(g.tags) == 0 {
 				continue
@@ -335,16 +336,11 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 			fmt.Fprintf(s.out, "%s\n\n", g.next)
 			continue
 		}
-		if !s.confirm(g) {
+		if g.tags = s.confirmTags(g); len(g.tags) == 0 {
 			continue
 		}
-		ids, err := pushTags(ctx, s.repo, g.tags, func(ids []signing.Hash) error { return checkSigned(s.out, s.branch, g.tags, ids, s.key) })
-		if err != nil {
+		if err := s.signGroup(ctx, g.tags); err != nil {
 			return pushed, err
-		}
-		s.branch.addTags(ids)
-		for _, tag := range g.tags {
-			fmt.Fprintf(s.out, "Pushed the tag %s\n", tag.name)
 		}
 		pushed = append(pushed, g.tags...)
 	}
@@ -356,8 +352,14 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 
 // showOutcomes predicts and prints the effect of approval tags. It returns the tags that may count.
 func (s *reviewSession) showOutcomes(tags []reviewTag) []reviewTag {
+	shown := map[string]bool{}
 	for i := range tags {
 		tags[i].outcome = predictTag(s.branch, tags[i], s.key)
+		// Each tag on an unsigned commit releases the same changes.
+		tags[i].outcome.releases = slices.DeleteFunc(tags[i].outcome.releases, func(r review.Release) bool { return shown[r.Name] })
+		for _, r := range tags[i].outcome.releases {
+			shown[r.Name] = !tags[i].outcome.cannotCount()
+		}
 		renderReleases(s.out, tags[i])
 	}
 	renderOutcomes(s.out, s.branch, tags, s.key)
@@ -386,51 +388,6 @@ func (s *reviewSession) encode(groups []reviewGroup) error {
 	}
 	_, err := cli.EncodeOutput(s.out, s.output, all)
 	return err
-}
-
-// confirm asks whether to sign a group. It repeats the dangerous changes, which a long diff has moved off the screen.
-func (s *reviewSession) confirm(g reviewGroup) bool {
-	for _, section := range g.sections {
-		if section.Invalid != "" {
-			fmt.Fprintf(s.out, "! %s: the new files are invalid, and will not run\n", review.Printable(section.Name))
-		}
-		for _, danger := range section.Dangers {
-			fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(section.Name), review.Printable(danger))
-		}
-	}
-	var scopes []string
-	for _, tag := range g.tags {
-		scopes = append(scopes, tag.scope)
-		for _, r := range tag.outcome.releases {
-			for _, danger := range append([]string{"this also releases the change at " + r.Head.Short()}, r.Dangers...) {
-				fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(r.Name), review.Printable(danger))
-			}
-		}
-	}
-	return s.ask(strings.Replace(g.question, "%s", strings.Join(scopes, ", "), 1))
-}
-
-// ask prints a question, and reports whether the answer is yes.
-func (s *reviewSession) ask(question string) bool {
-	fmt.Fprintf(s.out, "%s [y/N] ", question)
-	if s.yes {
-		fmt.Fprintln(s.out, "yes")
-		return true
-	}
-	answer := s.readAnswer()
-	fmt.Fprintln(s.out)
-	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
-}
-
-// readAnswer returns the next line of the input, or "" at its end.
-func (s *reviewSession) readAnswer() string {
-	answer, _ := s.in.ReadString('\n')
-	if answer != "" {
-		s.answers = append(s.answers, answer)
-	} else if s.repeatAnswer && len(s.answers) == 1 {
-		return s.answers[0]
-	}
-	return answer
 }
 
 // nodeStatus returns the status of the cluster whose state is known, or nil.

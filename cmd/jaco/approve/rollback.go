@@ -65,7 +65,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 	notes = append(notes, r.otherReleases(ctx, d, release.Revision)...)
 	name := r.deploymentName()
 	return []reviewGroup{{
-		sections: []reviewSection{{back, "Rollback of " + name + commitRange(c), notes}},
+		sections: []reviewSection{{back, "Rollback of", commitRange(c), notes}},
 		tags:     []reviewTag{{name: cluster.RollbackTag(name, fmt.Sprint(tagNumber()), hold), message: "Roll back " + name, commit: c.Head}},
 		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, hold),
 	}}, nil

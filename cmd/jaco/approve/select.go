@@ -16,19 +16,12 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// reviewGroup is what one confirmation covers.
-type reviewGroup struct {
-	sections []reviewSection
-	tags     []reviewTag // empty if a tag would not help
-	question string      // %s stands for the scopes of the approval tags
-	next     string      // what to do if the group is not signed now
-}
-
 // reviewSection is one review with its heading.
 type reviewSection struct {
 	*review.Review
-	title string
-	notes []string
+	// kind and commits are the parts of the heading around the name, such as "Change of" and " from A to B".
+	kind, commits string
+	notes         []string
 }
 
 // reviewTag is a tag that has not been signed yet.
@@ -37,8 +30,10 @@ type reviewTag struct {
 	commit        signing.Hash
 	// scope is the unit that an approval tag names. It is "" for a rollback tag, which has no outcome.
 	scope           string
-	staysRolledBack bool // a requested rollback holds the approved change back
-	section         int  // the index of the tag's first review in its group
+	infix, trailers string // the parts of the name and of the message that a list keeps
+	part            string // tags with the same part share one of several piped answers
+	staysRolledBack bool   // a requested rollback holds the approved change back
+	section         int    // the index of the tag's first review in its group
 	outcome         tagOutcome
 	change          [2]signing.Content // the old and the new content that an approval tag names
 }
@@ -51,13 +46,18 @@ func (t reviewTag) planned(key string) signing.PlannedTag {
 // approvalTag returns the tag that approves a comparison.
 func approvalTag(c *signing.Comparison, scope, infix string) reviewTag {
 	return reviewTag{
-		name:    approvalTagName(scope, c.Head, infix),
-		message: c.TagMessage("Approve " + scope),
-		commit:  c.Head,
-		scope:   scope,
-		change:  [2]signing.Content{c.From, c.To},
+		name:     approvalTagName(scope, c.Head, infix),
+		message:  c.TagMessage("Approve " + scope),
+		commit:   c.Head,
+		scope:    scope,
+		infix:    infix,
+		trailers: c.Trailers(),
+		change:   [2]signing.Content{c.From, c.To},
 	}
 }
+
+// reapprovalInfix marks the name of a tag that approves all files again.
+const reapprovalInfix = "again-"
 
 // approvalTagName returns a name that ends with a random number, because several signers may approve at the same time.
 func approvalTagName(scope string, commit signing.Hash, infix string) string {
@@ -83,6 +83,8 @@ type clusterReviewer struct {
 	status *status.Status
 	trust  *signing.Trust
 	unit   string // "" selects all
+	// folder is set if the name has no environment. It then selects the waiting changes of all environments.
+	folder string
 	branch *branchForecaster
 }
 
@@ -98,6 +100,9 @@ func newClusterReviewer(ctx context.Context, repo *cli.Clone, st *status.Status,
 		if r.unit, err = cli.DeploymentIn(st.Cluster.Environments, name); err != nil {
 			return nil, err
 		}
+	}
+	if folder, environment := signing.SplitQualifiedName(name); environment == "" {
+		r.folder = folder
 	}
 	if r.branch, err = newClusterForecaster(ctx, repo, st, node); err != nil {
 		return nil, err
@@ -181,10 +186,16 @@ func (r *clusterReviewer) compare(ctx context.Context, unit, base, environment, 
 	return compare(r.repo, r.trust, request)
 }
 
-// waiting returns a group for each waiting change, and one group for everything that needs a new approval.
+// selects reports whether the review includes the waiting changes of a unit.
+func (r *clusterReviewer) selects(unit string) bool {
+	folder, _ := signing.SplitUnitName(r.status.Cluster.Environments, unit)
+	return r.unit == "" || r.unit == unit || r.folder == folder
+}
+
+// waiting returns a group for each waiting change, wherever it applies, and one group for everything that needs a new approval.
 func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, err error) {
 	for _, p := range r.status.Sync.Pending {
-		if r.unit != "" && p.Deployment != r.unit || p.Deployment == signing.ReanchorUnit {
+		if !r.selects(p.Deployment) || p.Deployment == signing.ReanchorUnit {
 			continue
 		}
 		g, err := r.change(ctx, &p)
@@ -193,23 +204,29 @@ func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, er
 		}
 		groups = append(groups, g)
 	}
+	groups = joinByCommit(groups)
 	var again reviewGroup
 	for _, o := range r.status.Sync.Outdated {
-		if r.unit != "" && o.Deployment != r.unit || o.Command == "" {
+		if !r.selects(o.Deployment) || o.Command == "" {
 			continue
 		}
 		c, all, err := r.compare(ctx, o.Deployment, "", "", o.Revision)
 		if err != nil {
 			return nil, err
 		}
-		again.sections = append(again.sections, reviewSection{all, "All files of " + c.Scope + " at " + c.Head.Short(), []string{string(o.Sync) + ": " + o.Reason}})
-		tag := approvalTag(c, c.Scope, "again-")
+		again.sections = append(again.sections, reviewSection{all, "All files of", " at " + c.Head.Short(), []string{string(o.Sync) + ": " + o.Reason}})
+		tag := approvalTag(c, c.Scope, reapprovalInfix)
 		tag.section = len(again.tags)
 		again.tags = append(again.tags, tag)
 	}
 	if len(again.tags) > 0 {
 		again.question, again.next = "Approve %s again?", "To approve all of this again, add --sign."
 		groups = append(groups, again)
+	}
+	for _, g := range groups {
+		if err := r.alignTags(ctx, g.tags); err != nil {
+			return nil, err
+		}
 	}
 	if _, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit}); len(groups) == 0 && r.deploymentName() != "" {
 		return nil, err
@@ -224,8 +241,9 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 		return reviewGroup{}, err
 	}
 	change.Dangers = append(change.Dangers, rollbacksElsewhere(r.status, p)...)
-	g := reviewGroup{sections: []reviewSection{{change, "Change of " + c.Scope + commitRange(c), []string{p.Reason}}}}
+	g := reviewGroup{sections: []reviewSection{{change, "Change of", commitRange(c), []string{p.Reason}}}}
 	tag := approvalTag(c, c.Scope, "")
+	tag.part = c.Scope
 	if d, err := cli.SelectTarget(r.status, cli.Target{Deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {
 		var net reviewSection
 		if net, tag.staysRolledBack, err = r.netChange(ctx, d, p.Base, p.Revision, change); err != nil {

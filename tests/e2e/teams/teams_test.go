@@ -45,6 +45,8 @@ var steps = []step{
 	{"renamed-workflow", renameWorkflow, func(c choices) bool { return c.approvals == 2 && c.merges == directPush }},
 	{"dependabot", openAsDependabot, func(c choices) bool { return c.approvals == 1 && c.merges == mergeCommit }},
 	{"expiry", expirePreview, func(c choices) bool { return c.approvals == 2 && c.merges == mergeCommit }},
+	{"signatures", countSignatures, reviewsSignedWork},
+	{"ten-previews", countSignaturesWithTenPreviews, reviewsSignedWork},
 	{"audit", verifyAudit, everyTeam},
 }
 

@@ -63,7 +63,7 @@ func selectInvalidTags(invalid []gitsync.InvalidTag, waiting []signing.Pending, 
 		limit := len(examined) + maxExaminedInvalidTags
 		for _, tag := range newestFirst {
 			switch {
-			case !namesUnit(tag.Name, change.Unit, environments):
+			case !isReadableList(tag) && !namesUnit(tag.Name, change.Unit, environments):
 			case tag.CreatedAt.IsZero():
 				ignored = append(ignored, tag.Ignored(change.Unit))
 			case len(examined) < limit:
@@ -72,6 +72,11 @@ func selectInvalidTags(invalid []gitsync.InvalidTag, waiting []signing.Pending, 
 		}
 	}
 	return ignored, examined
+}
+
+// isReadableList reports whether a tag lists its units in its message, which only an examination reads.
+func isReadableList(tag gitsync.InvalidTag) bool {
+	return strings.HasPrefix(tag.Name, "approve/"+signing.ListScope+"/") && !tag.CreatedAt.IsZero()
 }
 
 // namesUnit reports whether a tag's name has the form of an approval of the unit.

@@ -1,0 +1,154 @@
+package approve
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// reviewGroup is what one confirmation covers.
+type reviewGroup struct {
+	sections []reviewSection
+	tags     []reviewTag // empty if a tag would not help
+	question string      // %s stands for the scopes of the approval tags
+	next     string      // what to do if the group is not signed now
+}
+
+// isJoinable reports whether the group may share its question with another group. The trust policy has its own question.
+func (g *reviewGroup) isJoinable() bool {
+	return len(g.tags) > 0 && g.tags[0].scope != signing.TrustUnit
+}
+
+// commits returns the commits that have made the group's waiting changes.
+func (g *reviewGroup) commits() (all []review.Commit) {
+	for _, tag := range g.tags {
+		all = append(all, g.sections[tag.section].Commits...)
+	}
+	return all
+}
+
+func (g *reviewGroup) add(other reviewGroup) {
+	for _, tag := range other.tags {
+		tag.section += len(g.sections)
+		g.tags = append(g.tags, tag)
+	}
+	g.sections = append(g.sections, other.sections...)
+	g.next = "To approve it, add --sign."
+}
+
+// joinByCommit adds each group to the first group that has one of its commits.
+func joinByCommit(groups []reviewGroup) (joined []reviewGroup) {
+	firstWith := map[signing.Hash]int{}
+	for _, g := range groups {
+		if !g.isJoinable() {
+			joined = append(joined, g)
+			continue
+		}
+		at := len(joined)
+		for _, c := range g.commits() {
+			if earlier, found := firstWith[c.ID]; found {
+				at = min(at, earlier)
+			}
+		}
+		if at == len(joined) {
+			joined = append(joined, g)
+		} else {
+			joined[at].add(g)
+		}
+		for _, c := range g.commits() {
+			firstWith[c.ID] = at
+		}
+	}
+	return joined
+}
+
+// alignTags points the tags to one commit, so that one tag can list them. The environments' waiting revisions differ
+// after a bot's commit, but the newest commit has the content of each. A tag's trailers still limit what it approves.
+func (r *clusterReviewer) alignTags(ctx context.Context, tags []reviewTag) error {
+	isElsewhere := func(tag reviewTag) bool { return tag.commit != tags[0].commit }
+	if !slices.ContainsFunc(tags, isElsewhere) || !r.branch.readsLists(tags) {
+		return nil
+	}
+	newest, err := r.repo.FetchCommit(ctx, r.status.Sync.Accepted)
+	if err != nil {
+		return err
+	}
+	for _, tag := range tags {
+		if isUnsigned := r.repo.Contains(ctx, tag.commit, newest); isUnsigned {
+			newest = tag.commit
+		}
+	}
+	for i := range tags {
+		tags[i].commit = newest
+		tags[i].name = approvalTagName(tags[i].scope, newest, tags[i].infix)
+	}
+	return nil
+}
+
+// readsLists reports whether every cluster that the tags concern is known to read a tag that lists them.
+func (b *branchForecaster) readsLists(tags []reviewTag) bool {
+	if b.trust.NeedsRules(signing.RulesRelease7) {
+		return true
+	}
+	if b.Node == nil || b.Node.Rules < signing.RulesRelease7 {
+		return false
+	}
+	runsElsewhere := func(environment string) bool { return !slices.Contains(b.Node.Environments, environment) }
+	return !slices.ContainsFunc(tags, func(tag reviewTag) bool {
+		if _, environment := signing.SplitQualifiedName(tag.scope); environment != "" {
+			return runsElsewhere(environment)
+		}
+		return slices.ContainsFunc(b.trust.Environments, runsElsewhere)
+	})
+}
+
+// listTag returns one tag with the approvals of several tags, which must point to the same commit.
+func listTag(tags []reviewTag) reviewTag {
+	first := tags[0]
+	if len(tags) == 1 {
+		return first
+	}
+	var approvals []signing.TagApproval
+	for _, tag := range tags {
+		approvals = append(approvals, signing.TagApproval{Scope: tag.scope, Message: tag.trailers})
+	}
+	return reviewTag{
+		name:    approvalTagName(signing.ListScope, first.commit, first.infix),
+		message: signing.ListMessage(fmt.Sprintf("Approve %s and %d more", first.scope, len(tags)-1), approvals),
+		commit:  first.commit,
+	}
+}
+
+// signGroup signs and pushes the tags of one question, as one list where the clusters read lists.
+func (s *reviewSession) signGroup(ctx context.Context, tags []reviewTag) error {
+	size := signing.MaxListed
+	if len(tags) > 1 && !s.branch.readsLists(tags) {
+		size = 1
+		fmt.Fprintf(s.out, "Signing %d tags. One tag is enough if the review can ask their cluster, and all of its nodes are upgraded.\n", len(tags))
+	}
+	var lists []reviewTag
+	for some := range slices.Chunk(tags, size) {
+		lists = append(lists, listTag(some))
+	}
+	ids, err := pushTags(ctx, s.repo, lists, func(ids []signing.Hash) error { return checkSigned(s.out, s.branch, tags, lists[0], ids[0], s.key) })
+	if err != nil {
+		return err
+	}
+	s.branch.addTags(ids)
+	for _, tag := range lists {
+		fmt.Fprintf(s.out, "Pushed the tag %s\n", tag.name)
+	}
+	return nil
+}
+
+func scopesOf(tags []reviewTag) string {
+	var scopes []string
+	for _, tag := range tags {
+		scopes = append(scopes, tag.scope)
+	}
+	return strings.Join(scopes, ", ")
+}
