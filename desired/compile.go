@@ -90,6 +90,9 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	if err != nil {
 		return nil, err
 	}
+	if options.NoReachOrSchedules && !options.Ungated {
+		c.refuseReachAndSchedules(over)
+	}
 	rep := c.rep
 	b := &builder{
 		compilation: c, rep: c.fileReport(file), tree: tree, overlay: over,
@@ -277,6 +280,8 @@ func (b *builder) deployment() *Deployment {
 	b.warnOfProjectName(d)
 	b.readReplaces(d)
 	d.Needs = sortedNeeds(b.needs)
+	d.NoSchedules = b.overlay.schedules != nil && b.overlay.schedules.scalar == false
+	d.SharedPorts = b.sharedPorts()
 	previews.finish()
 	return d
 }

@@ -93,6 +93,8 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"x-jaco-timeout":        {a.Timeout, b.Timeout},
 		"x-jaco-backup":         {backupsOf(old, &a.Container), backupsOf(new, &b.Container)},
 		"rebalance":             {!a.NoRebalance, !b.NoRebalance},
+		"preview.reach":         {old.PreviewReach(), new.PreviewReach()},
+		"schedules":             {!old.NoSchedules || len(b.Schedules) == 0, !new.NoSchedules || len(b.Schedules) == 0},
 		"triggers":              {true, a.OnDemand == b.OnDemand && slices.EqualFunc(a.Schedules, b.Schedules, Schedule.Equal)},
 	}))
 	return out

@@ -101,6 +101,10 @@ func fieldText(d *Deployment, service, field string) string {
 		return mapEntryText(s.Container.Labels, key)
 	case "replicas":
 		return strconv.Itoa(s.Replicas)
+	case "schedules":
+		return strconv.FormatBool(!d.NoSchedules)
+	case "preview":
+		return d.PreviewReach().text()
 	case "command":
 		return strings.Join(s.Container.Command, " ")
 	case "entrypoint":

@@ -168,6 +168,8 @@ func (d *Deployment) isMisplaced(n Need) bool {
 func (o *overlay) merge(own *overlay) {
 	o.files, o.environment, o.profiles = cmp.Or(own.files, o.files), cmp.Or(own.environment, o.environment), cmp.Or(own.profiles, o.profiles)
 	o.replaces, o.preview = cmp.Or(own.replaces, o.replaces), cmp.Or(o.preview, own.preview)
+	o.reach = cmp.Or(o.reach, own.reach)
+	o.schedules = cmp.Or(own.schedules, o.schedules)
 	maps.Copy(o.origins, own.origins)
 	for _, s := range own.services {
 		if shared := o.service(s.name); shared.at != nil {

@@ -13,7 +13,9 @@ type overlay struct {
 	environment *value // a file or a list of files; nil selects defaultEnvironment
 	replaces    *value // a project or a list of projects; see Deployment.ReplacedProjects
 	profiles    *value // nil selects the profiles in the environment file
-	preview     *value // nil unless it is true
+	preview     *value // nil unless it is true or a mapping
+	reach       *Reach // nil unless preview is a mapping
+	schedules   *value
 	services    []*overlayService
 	routes      []*overlayRoute
 	// origins holds the file of each value, relative to the deployment's folder.
@@ -61,6 +63,16 @@ func (c *compilation) readOverlay() *overlay {
 		}
 	}
 	return o
+}
+
+// refuseReachAndSchedules implements Options.NoReachOrSchedules.
+func (c *compilation) refuseReachAndSchedules(o *overlay) {
+	if o.reach != nil {
+		c.overlayReport(o, o.preview).addf(o.preview.line, "preview.reach", "%s", needsUpgrade)
+	}
+	if o.schedules != nil {
+		c.overlayReport(o, o.schedules).addf(o.schedules.line, "schedules", "%s", needsUpgrade)
+	}
 }
 
 // overlayReport returns the report for the jaco.yaml that contains v.
@@ -128,9 +140,16 @@ func (o *overlay) read(tree *value, folder string, rep *report) {
 			}
 		},
 		"preview": func(e entry, name string) {
-			if rep.boolean(e.value, name) {
+			if e.value.shape == mapping {
+				o.reach = readPreviewOptions(e.value, name, rep)
+			}
+			if o.reach != nil || rep.boolean(e.value, name) {
 				o.preview = e.value
 			}
+		},
+		"schedules": func(e entry, name string) {
+			rep.boolean(e.value, name)
+			o.schedules = e.value
 		},
 		"services": func(e entry, name string) { o.readServices(e.value, name, rep) },
 		"routes":   func(e entry, name string) { o.readRoutes(e.value, name, rep) },

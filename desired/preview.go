@@ -12,7 +12,7 @@ import (
 // PreviewVariable is the variable of a preview environment's own ImagesFile that holds Preview.ID.
 const PreviewVariable = "JACO_PREVIEW"
 
-// Preview describes an environment with `preview: true`, which runs one pull request at a time. While the environment is
+// Preview describes an environment with `preview` in its jaco.yaml, which runs one pull request at a time. While the environment is
 // free, its deployment has no services, networks, volumes or routes.
 type Preview struct {
 	// ID has the number of the pull request and of the build that opened the preview, as in 123-42. It is "" if the
@@ -20,6 +20,8 @@ type Preview struct {
 	ID string `json:",omitempty"`
 	// URL is the address of the first HTTP route, or "".
 	URL string `json:",omitempty"`
+	// Reach is nil for `preview: true`, which reaches the same addresses as any other deployment.
+	Reach *Reach `json:",omitempty"`
 }
 
 var previewID = regexp.MustCompile(`^[0-9]{1,20}-[0-9]{1,20}$`)
@@ -83,7 +85,7 @@ func (c *compilation) readPreview(over *overlay) {
 			EnvironmentPath("NAME", OverlayFile))
 		return
 	}
-	c.preview = &Preview{}
+	c.preview = &Preview{Reach: over.reach}
 	switch v := c.imageVariables()[PreviewVariable]; {
 	case v.file != EnvironmentPath(c.environmentName, ImagesFile):
 	case previewID.MatchString(v.value):
@@ -150,6 +152,9 @@ func (p previewIsolator) finish() {
 		}
 	}
 	if d.Preview.ID == "" {
+		d.WhenOpen = new(*d)
+		d.WhenOpen.Needs = slices.Clone(d.Needs)
+		d.SharedPorts = nil
 		d.Services, d.Networks, d.Volumes, d.Routes, d.RouteSecrets, d.PasswordFiles = nil, nil, nil, nil, nil, nil
 		d.Needs = slices.DeleteFunc(d.Needs, func(n Need) bool { return n.Privilege == UnpinnedImage })
 	}

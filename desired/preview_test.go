@@ -1,6 +1,8 @@
 package desired
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -27,6 +29,9 @@ func TestPreviewIsEmptyWhileFree(t *testing.T) {
 		d := mustCompileIn(t, folder, "shop--pr1", "pr1")
 		if len(d.Services)+len(d.Volumes)+len(d.Networks)+len(d.Routes) > 0 || *d.Preview != (Preview{URL: "https://www.pr1.test"}) {
 			t.Errorf("%s: %+v, preview %+v", name, d, d.Preview)
+		}
+		if len(d.WhenOpen.Routes) != 2 || len(d.WhenOpen.Services) != 2 {
+			t.Errorf("%s: the open preview would be %+v", name, d.WhenOpen)
 		}
 		if err := d.Gate(Options{ImagesPinned: true}); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -98,5 +103,57 @@ func TestPreviewRefusals(t *testing.T) {
 		if err := d.Gate(options); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("with %+v: got %v, want %q", options, err, want)
 		}
+	}
+}
+
+func TestReachAndSchedules(t *testing.T) {
+	compile := func(overlay string, isOld bool) (*Deployment, error) {
+		folder := files(
+			"compose.yaml", "services: {web: {image: web}}\njobs: {mail: {image: mail, triggers: {schedule: [{cron: '0 3 * * *'}]}}}",
+			"env/pr1/images.env", "JACO_PREVIEW=1-1",
+			"env/pr1/jaco.yaml", overlay)
+		return CompileWith(folder, "shop--pr1", "deployments/shop", Options{Environment: "pr1", NoReachOrSchedules: isOld})
+	}
+	plain, err := compile("preview: true", true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for overlay, want := range map[string]string{
+		"preview: {reach: []}":                               "false 2[preview.reach: unlimited → []]",
+		"preview: {reach: [10.1.2.3, ingress, 10.0.0.0/24]}": "→ [10.0.0.0/24, 10.1.2.3/32, ingress]",
+		"preview: true\nschedules: false":                    "true 1[schedules: true → false]",
+		"preview: true\nschedules: true":                     "false 0",
+		"preview: true\nschedules: never":                    "must be true or false",
+		"preview: {}":                                        "reach is missing",
+		"preview: {reach: [ingress, lan]}":                   `reach[1]: "lan" is neither`,
+		"preview: {reach: ['fd00::/8']}":                     "only IPv4",
+	} {
+		d, err := compile(overlay, false)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(d.NoSchedules, len(Diff(plain, d)))
+			for _, change := range Diff(plain, d) {
+				got += fmt.Sprint(change.Values(plain, d))
+			}
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%q: got %s, want %s", overlay, got, want)
+		}
+		if _, err := compile(overlay, true); d != nil && !strings.Contains(fmt.Sprint(err), needsUpgrade) {
+			t.Errorf("%q during an upgrade: %v", overlay, err)
+		}
+	}
+}
+
+func TestSharedPorts(t *testing.T) {
+	folder := files(
+		"compose.yaml", `services: {web: {image: web, ports: ["9000:80", "${A:-9001}:81", "${B}:82", "${C}:83", {published: 9004, target: 84}, "85"]}}`,
+		".env", "B=9002\nC=9003\n",
+		"env/staging/.env", "C=9103\n",
+		"env/staging/jaco.yaml", "files: [compose.yaml, o.yaml]",
+		"env/staging/o.yaml", `services: {web: {ports: ["9106:86"]}}`)
+	got := mustCompileIn(t, folder, "shop--staging", "staging").SharedPorts
+	if want := []uint16{9000, 9001, 9002, 9004}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -40,6 +40,9 @@ type Options struct {
 	KeepProxyLabels bool
 	// NoPreviews refuses `preview: true`, which the releases up to log format 15 do not accept.
 	NoPreviews bool
+	// NoReachOrSchedules refuses `preview.reach` and `schedules` in jaco.yaml, which the releases up to log format 16 do not
+	// accept. Gate ignores this field.
+	NoReachOrSchedules bool
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,

@@ -364,22 +364,29 @@ func readPrefixes(v *value, name string, rep *report) []netip.Prefix {
 	}
 	var out []netip.Prefix
 	for i, item := range v.items {
-		here := fmt.Sprintf("%s[%d]", name, i)
-		prefix, err := netip.ParsePrefix(item.text)
-		if address, errAddress := netip.ParseAddr(item.text); errAddress == nil && address.Zone() == "" {
-			prefix, err = netip.PrefixFrom(address, address.BitLen()), nil
-		}
-		switch {
-		case err != nil:
-			rep.addf(item.line, here, "%s is neither an address nor a prefix such as 10.0.0.0/8", quoted(item.text))
-		case prefix.Addr().Is4In6():
-			rep.addf(item.line, here, "%s is an IPv4-mapped IPv6 address; write it as IPv4", quoted(item.text))
-		case prefix != prefix.Masked():
-			rep.addf(item.line, here, "%s has host bits set; write %s", quoted(item.text), prefix.Masked())
-		default:
+		if prefix, ok := readPrefix(item, fmt.Sprintf("%s[%d]", name, i), rep); ok {
 			out = append(out, prefix)
 		}
 	}
 	slices.SortFunc(out, netip.Prefix.Compare)
 	return slices.Compact(out)
+}
+
+// readPrefix reads an address or a prefix.
+func readPrefix(v *value, name string, rep *report) (netip.Prefix, bool) {
+	prefix, err := netip.ParsePrefix(v.text)
+	if address, errAddress := netip.ParseAddr(v.text); errAddress == nil && address.Zone() == "" {
+		prefix, err = netip.PrefixFrom(address, address.BitLen()), nil
+	}
+	switch {
+	case err != nil:
+		rep.addf(v.line, name, "%s is neither an address nor a prefix such as 10.0.0.0/8", quoted(v.text))
+	case prefix.Addr().Is4In6():
+		rep.addf(v.line, name, "%s is an IPv4-mapped IPv6 address; write it as IPv4", quoted(v.text))
+	case prefix != prefix.Masked():
+		rep.addf(v.line, name, "%s has host bits set; write %s", quoted(v.text), prefix.Masked())
+	default:
+		return prefix, true
+	}
+	return netip.Prefix{}, false
 }

@@ -148,8 +148,11 @@ var overlayDescriptions = map[string]string{
 	"environment": "The file or files with the values for ${VAR}. A *.sops.env file is encrypted. The default is .env.",
 	"replaces":    "A Compose project or Swarm stack, or a list of them. Replicas wait for the cutover.",
 	"files":       "The compose files, instead of the default file. Later files override earlier files.",
-	"preview":     "If true, this environment runs one pull request at a time, with disposable data. Only for env/NAME/jaco.yaml.",
+	"preview":     "If true or a mapping, this environment runs one pull request at a time, with disposable data. Only for env/NAME/jaco.yaml.",
 	"profiles":    "The active compose profiles. They override COMPOSE_PROFILES.",
+	"schedules":   "If false, jobs with a schedule run only on demand. The default is true.",
+
+	"preview.reach": "The IPv4 addresses and prefixes that the preview may reach, in addition to public addresses. The word ingress allows ports 80 and 443 of the nodes.",
 
 	"services":             "Settings for services of the compose file.",
 	"services[].hosts":     "The nodes that may run the service. Only allowed with placement: hosts.",

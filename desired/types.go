@@ -15,8 +15,15 @@ type Deployment struct {
 	// its folder below deployments/.
 	Folder      string `json:",omitempty"`
 	Environment string `json:",omitempty"`
-	// Preview is nil unless the environment has `preview: true`.
+	// Preview is nil unless the environment is a preview environment.
 	Preview *Preview `json:",omitempty"`
+	// WhenOpen holds the services, networks, volumes and routes that a free preview environment would have with a pull
+	// request. Its image tags are placeholders. It is nil for any other deployment, and if the files are invalid.
+	WhenOpen *Deployment `json:"-"`
+	// NoSchedules is set by `schedules: false`. The jobs keep Service.Schedules, but run only on demand.
+	NoSchedules bool `json:",omitempty"`
+	// SharedPorts lists the published host ports that a further environment inherits from the shared files, sorted.
+	SharedPorts []uint16 `json:"-"`
 	// Size counts all files in the folder, including files that no service uses.
 	Size Size `json:"-"`
 	// NearLimits lists the limits that the deployment has almost reached.

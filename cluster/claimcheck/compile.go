@@ -36,6 +36,7 @@ func CompileOptions(rules signing.Rules, trust *signing.Trust, at signing.Positi
 	options.Strict = rules >= signing.RulesChanges
 	options.Legacy = rules < signing.RulesChanges
 	options.NoPreviews = rules < signing.RulesRelease6
+	options.NoReachOrSchedules = rules < signing.RulesRelease7
 	return options
 }
 
