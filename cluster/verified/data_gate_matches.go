@@ -41,6 +41,7 @@ func (g *DataGate) findAllMatches() (all []match) {
 			if !MayShareData(g.view.Environments, name, old.Deployment) {
 				continue
 			}
+			old.inOtherEnvironment = g.environmentOf(old.Deployment) != g.environmentOf(name)
 			old.sameChange = g.isRemovedWith(a, &old)
 			if old.sameChange && old.spec != nil && g.view.Deployments[old.Deployment].Leaving {
 				old.inRenamedFolder = MayContinue(g.running(old.Deployment), g.running(name), a.Desired)
@@ -65,6 +66,11 @@ func (g *DataGate) findAllMatches() (all []match) {
 	return slices.DeleteFunc(append(all, waiting...), func(m match) bool {
 		return m.old.ServiceKey != m.next.ServiceKey && g.view.HasService(m.old.ServiceKey)
 	})
+}
+
+func (g *DataGate) environmentOf(deployment string) string {
+	_, environment := signing.SplitUnitName(g.view.Environments, deployment)
+	return environment
 }
 
 // isRemovedWith reports whether a service is removed together with a revision of a that has not converged.

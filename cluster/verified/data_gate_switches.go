@@ -50,10 +50,8 @@ func (g *DataGate) pathMatches(a *Accepted, s *desired.Service) []match {
 	isPlaced := func(r cluster.Replica) bool {
 		return r.Deployment == a.Name && r.Service == s.Name && r.SpecHash == s.SpecHash && !r.Phase.Final()
 	}
-	_, environment := signing.SplitUnitName(g.view.Environments, a.Name)
 	return slices.DeleteFunc(g.matches(a, s), func(m match) bool {
-		_, itsEnvironment := signing.SplitUnitName(g.view.Environments, m.old.Deployment)
-		return itsEnvironment != environment || !m.isLocalUpdate() && slices.ContainsFunc(g.state.Replicas, isPlaced)
+		return m.old.inOtherEnvironment || !m.isLocalUpdate() && slices.ContainsFunc(g.state.Replicas, isPlaced)
 	})
 }
 

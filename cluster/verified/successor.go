@@ -51,6 +51,8 @@ type formerService struct {
 	sameChange bool
 	// inRenamedFolder is set if that change may also rename the service's folder to the other service's folder.
 	inRenamedFolder bool
+	// inOtherEnvironment is set if the two services are in different environments.
+	inOtherEnvironment bool
 }
 
 // evidence is the reason to take a service for the successor of another. A greater value is stronger.
@@ -115,6 +117,8 @@ func (m match) excludes(other match) bool {
 	isStronger := cmp.Or(cmp.Compare(m.evidence, other.evidence), cmp.Compare(rank(m), rank(other))) > 0
 	replacesRunning := m.old.spec != nil && m.old.Service == m.next.Service && m.old.image == m.next.image
 	switch {
+	case m.old.inOtherEnvironment && m.next.Deployment != other.next.Deployment: // staging does not replace production
+		return false
 	case replacesRunning && m.old.ServiceKey == other.old.ServiceKey && other.evidence == similar:
 		return true
 	case m.evidence < moved || !isStronger:
