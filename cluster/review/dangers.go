@@ -18,6 +18,7 @@ func dangers(before, after *desired.Deployment) []string {
 	}
 	before, after = cmp.Or(before, &desired.Deployment{}), cmp.Or(after, &desired.Deployment{})
 	list = slices.Concat(list, loginDangers(before, after), privilegeDangers(before, after), portDangers(before, after), dataDangers(before, after))
+	list = append(list, previewDangers(before, after)...)
 	list = append(list, PasswordWarnings(before, after)...)
 	for _, change := range desired.ImageChanges(before, after) {
 		if warning := change.Warning(); warning != "" {
@@ -30,6 +31,30 @@ func dangers(before, after *desired.Deployment) []string {
 		}
 	}
 	return slices.Compact(list)
+}
+
+// previewDangers lists the changes that give unreviewed code more access.
+func previewDangers(before, after *desired.Deployment) (list []string) {
+	was, is := before.PreviewReach(), after.PreviewReach()
+	wasUnlimited := before.IsPreview() && was == nil
+	switch {
+	case before.IsPreview() && !after.IsPreview() && after.Name != "":
+		return []string{"the environment is no longer a preview, so it loses a preview's limits"}
+	case !after.IsPreview(), wasUnlimited:
+		return nil
+	case is == nil:
+		return []string{"the preview can reach the nodes and private addresses"}
+	}
+	was = cmp.Or(was, &desired.Reach{})
+	if is.Ingress && !was.Ingress {
+		list = append(list, "the preview can reach the cluster's routes")
+	}
+	for _, prefix := range is.Prefixes {
+		if !slices.Contains(was.Prefixes, prefix) {
+			list = append(list, "the preview can reach "+prefix.String())
+		}
+	}
+	return list
 }
 
 func loginDangers(before, after *desired.Deployment) (list []string) {

@@ -1,6 +1,7 @@
 package review
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -166,6 +167,31 @@ func TestNewImageOnHostPathIsDangerous(t *testing.T) {
 		}
 		if got := dangers(withImage("mariadb:10.6"), withImage("mariadb:11.4")); !slices.Equal(got, want) {
 			t.Errorf("%s: dangers = %q, want %q", mount, got, want)
+		}
+	}
+}
+
+func TestPreviewDangers(t *testing.T) {
+	preview := func(reach *desired.Reach) *desired.Deployment {
+		return &desired.Deployment{Name: "shop--a", Preview: &desired.Preview{Reach: reach}}
+	}
+	unlimited, public := preview(nil), preview(&desired.Reach{})
+	database := preview(&desired.Reach{Prefixes: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")}})
+	for _, test := range []struct {
+		before, after *desired.Deployment
+		want          string
+	}{
+		{nil, public, ""},
+		{unlimited, database, ""},
+		{database, database, ""},
+		{public, nil, "the deployment is removed"},
+		{public, database, "the preview can reach 10.1.0.0/24"},
+		{public, preview(&desired.Reach{Ingress: true}), "the preview can reach the cluster's routes"},
+		{public, unlimited, "the preview can reach the nodes and private addresses"},
+		{public, &desired.Deployment{Name: "shop--a"}, "the environment is no longer a preview, so it loses a preview's limits"},
+	} {
+		if got := strings.Join(dangers(test.before, test.after), "; "); got != test.want {
+			t.Errorf("got %q, want %q", got, test.want)
 		}
 	}
 }
