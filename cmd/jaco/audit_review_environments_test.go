@@ -73,7 +73,7 @@ func TestOneTagApprovesEverythingAgain(t *testing.T) {
 
 func TestOneTagAdmitsAnUnsignedCommit(t *testing.T) {
 	m := newTeamWithEnvironments(t)
-	m.commit(t, nil, map[string]string{shopFile: strings.Replace(teamShop, "a0", "a1", 1)})
+	m.edit(shopFile, "s/a0/a1/").sh("git commit -q --amend --no-edit --no-gpg-sign")
 	m.push()
 	for _, name := range []string{"alice", "bob"} {
 		wantOnce(t, m.as(name).run("y\n", "audit review --sign"), "+      A: a1", "Pushed the tag")

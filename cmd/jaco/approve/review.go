@@ -21,7 +21,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/gitsync/images"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // reviewFlags holds the flags of "jaco audit review".

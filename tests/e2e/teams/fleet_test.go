@@ -155,9 +155,10 @@ func (f *fleet) pushTrust(root *person) {
 // approvers returns as many of the people as a change needs.
 func (f *fleet) approvers(people ...*person) []*person { return people[:f.approvals] }
 
-// reviewers returns the approvers who must sign a tag for the author's signed commit. A squash drops the author's signature.
+// reviewers returns the approvers who must sign a tag for the author's signed commit. A squash drops the author's signature,
+// unless the pull request has a tag.
 func (f *fleet) reviewers(author, colleague *person) []*person {
-	if f.merges == squash {
+	if f.merges == squash && f.approvals == 1 {
 		return f.approvers(author, colleague)
 	}
 	return f.approvers(author, colleague)[1:]

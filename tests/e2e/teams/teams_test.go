@@ -24,6 +24,8 @@ type step struct {
 
 func everyTeam(choices) bool { return true }
 
+func needsReviews(c choices) bool { return c.approvals == 2 }
+
 // proposesReleases selects the teams whose people cannot push a release, once the bots' exception excludes production.
 func proposesReleases(c choices) bool { return c.protected && c.merges != directPush && !c.botReleases }
 
@@ -45,8 +47,8 @@ var steps = []step{
 	{"renamed-workflow", renameWorkflow, func(c choices) bool { return c.approvals == 2 && c.merges == directPush }},
 	{"dependabot", openAsDependabot, func(c choices) bool { return c.approvals == 1 && c.merges == mergeCommit }},
 	{"expiry", expirePreview, func(c choices) bool { return c.approvals == 2 && c.merges == mergeCommit }},
-	{"signatures", countSignatures, reviewsSignedWork},
-	{"ten-previews", countSignaturesWithTenPreviews, reviewsSignedWork},
+	{"signatures", countSignatures, needsReviews},
+	{"ten-previews", countSignaturesWithTenPreviews, needsReviews},
 	{"audit", verifyAudit, everyTeam},
 }
 
