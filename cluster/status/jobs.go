@@ -74,7 +74,11 @@ func jobStatuses(in Input) []Job {
 		}
 		for i := range a.Desired.Services {
 			if spec := &a.Desired.Services[i]; spec.Job {
-				out = append(out, jobStatus(in, name, spec, runs[cluster.ServiceKey{Deployment: name, Service: spec.Name}]))
+				job := jobStatus(in, name, spec, runs[cluster.ServiceKey{Deployment: name, Service: spec.Name}])
+				if a.Desired.NoSchedules {
+					job.Next = nil
+				}
+				out = append(out, job)
 			}
 		}
 	}

@@ -106,6 +106,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.plan.Warn(status.CodeRiskyField, ambiguousNames(p.old, p.next, p.removed)...)
 	p.plan.Warn(status.CodeRiskyField, namesOfProduction(after, nextFleet.trust)...)
 	p.plan.Warn(status.CodeNearLimit, limitWarnings(p.policy, settings, after, p.next, p.verifyOptions().Rules)...)
+	newFleetChange(p).addWarnings(p.plan)
 	p.searchVolumes(ctx)
 	p.leftVolumes()
 	p.addDeployments()
@@ -538,7 +539,11 @@ func (p *planner) checkConflicts() {
 	}
 	refused := takeOvers.Conflicts(stays, p.next, terms)
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
-		p.refuseIfInvalid(name, refused[name])
+		if isExistingClash(p.old[name], p.next[name], refused[name]) { // the change is not at fault; see DomainClashes
+			p.refused[name] = refused[name].Error()
+		} else {
+			p.refuseIfInvalid(name, refused[name])
+		}
 		delete(p.next, name)
 	}
 }

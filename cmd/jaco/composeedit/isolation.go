@@ -19,6 +19,15 @@ type Isolation struct {
 	Text []byte
 	// Differences describes each setting that the environment does not inherit.
 	Differences []string
+	// Replaced names the variables that get the environment's domain.
+	Replaced []string
+}
+
+// IsolationOptions holds the options of Isolate.
+type IsolationOptions struct {
+	HasLabelFile bool // the shared files use label_file
+	Preview      bool
+	Hosts        Hosts
 }
 
 // isolator builds an Isolation.
@@ -32,9 +41,8 @@ type isolator struct {
 }
 
 // Isolate returns the override file for a deployment that was compiled from the shared files, with desired.Options.KeepProxyLabels.
-// The parameter hasLabelFile is set if those files use label_file.
-func Isolate(d *desired.Deployment, hasLabelFile bool) (result Isolation, err error) {
-	i := &isolator{deployment: d, hasLabelFile: hasLabelFile, volumes: map[string]string{}}
+func Isolate(d *desired.Deployment, options IsolationOptions) (result Isolation, err error) {
+	i := &isolator{deployment: d, hasLabelFile: options.HasLabelFile, volumes: map[string]string{}}
 	for _, s := range d.Services {
 		for _, m := range s.Container.Mounts {
 			if m.Kind == desired.BindMount && !m.ReadOnly && !isSystemPath(m.Source) {
@@ -50,6 +58,10 @@ func Isolate(d *desired.Deployment, hasLabelFile bool) (result Isolation, err er
 			i.removePorts(&d.Services[at])
 			i.removeProxySettings(&d.Services[at])
 			i.replaceMounts(&d.Services[at])
+			result.Replaced = append(result.Replaced, i.replaceHosts(&d.Services[at], options.Hosts)...)
+			if options.Preview {
+				i.limitResources(&d.Services[at])
+			}
 		}
 		i.resetVolumes()
 		i.resetNetworks()
@@ -105,6 +117,63 @@ func (i *isolator) removeProxySettings(s *desired.Service) {
 		i.set(i.service(s), "label_file", reset())
 	}
 	i.notef("%s has no labels for other proxies", s.Name)
+}
+
+// replaceHosts overrides the variables that name a domain of production, whichever file sets them, and lists them. An encrypted
+// variable stays a reference, and a value that looks like a secret is not copied.
+func (i *isolator) replaceHosts(s *desired.Service, hosts Hosts) (replaced []string) {
+	values := map[string]string{} // in the syntax of a compose file
+	emptied := proxyimport.HostVariables(s.Container.Environment)
+	for name, value := range s.Container.Environment {
+		if !desired.LooksSecret(name, value) && !slices.Contains(emptied, name) {
+			values[name] = verbatim(value).Value
+		}
+	}
+	cannotCopy := func(part desired.SecretPart) bool { return part.Operator != "" || desired.LooksSecret("", part.Text) }
+	for name, text := range s.Container.SecretValues {
+		if !slices.ContainsFunc(text, cannotCopy) {
+			values[name] = text.String()
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if value := hosts.Replace(values[name]); value != values[name] {
+			i.set(i.mapping(i.service(s), "environment"), name, word(value))
+			replaced = append(replaced, s.Name+": "+name+"="+desired.HideSecrets("environment."+name, value))
+		}
+	}
+	return replaced
+}
+
+// The limits of a preview's containers, unless the shared files set others.
+const (
+	previewMemoryMiB = 512
+	previewPids      = "512"
+)
+
+// limitResources adds the missing limits, and removes the reservations. It also resets fields that the shared files do not have
+// yet, because a later value under deploy.resources would conflict with these limits.
+func (i *isolator) limitResources(s *desired.Service) {
+	service := i.service(s)
+	limits := flowMapping()
+	if s.Container.Resources.MemoryLimit == 0 {
+		limit := fmt.Sprintf("%dm", max(previewMemoryMiB, s.Container.Resources.MemoryReservation>>20))
+		i.set(service, "mem_limit", scalar(limit))
+		i.set(limits, "memory", reset())
+		i.notef("%s has `mem_limit: %s`", s.Name, limit)
+	}
+	if s.Container.Resources.PidsLimit == 0 {
+		i.set(service, "pids_limit", scalar(previewPids))
+		i.set(limits, "pids", reset())
+	}
+	i.set(service, "mem_reservation", reset())
+	if !s.Triggered() { // a job has no deploy section
+		i.set(i.mapping(service, "deploy"), "resources", flowMapping(scalar("reservations"), reset(), scalar("limits"), limits))
+	}
+}
+
+// flowMapping returns a mapping on one line. The arguments alternate between keys and values.
+func flowMapping(content ...*yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: content}
 }
 
 // replaceMounts mounts a volume in place of each host path that holds production's data. It also removes x-jaco-backup from mounts.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -56,25 +57,40 @@ func SetFiles(text []byte, files []string) ([]byte, error) {
 	return edit(text, func(d *document) { d.set(d.root, "files", flowList(files...)) })
 }
 
+// LimitReach limits a preview to public addresses, given its jaco.yaml.
+func LimitReach(text []byte) ([]byte, error) { return edit(text, (*document).limitReach) }
+
+func (d *document) limitReach() { d.set(d.root, "preview", flowMapping(scalar("reach"), flowList())) }
+
 // Overlay describes the jaco.yaml of a new environment.
 type Overlay struct {
 	Files   []string // nil if the shared jaco.yaml has the right list
 	Preview bool
 	// Domain returns the new environment's domain for a domain of production.
 	Domain func(string) string
+	Hosts  Hosts // for the options of routes
+	// NoReachOrSchedules omits those fields, for a cluster that would refuse them.
+	NoReachOrSchedules bool
+	OneReplica         []string // the services to scale down
 }
 
 // Derive returns the file, given production's own jaco.yaml. Each HTTP route keeps its protection. It loses its redirects and its
 // own certificate, which belong to production's domains. TCP routes are left out, because their ports are in use.
-func (o Overlay) Derive(production []byte) ([]byte, error) {
+// Derive also lists the route options that get the environment's domain.
+func (o Overlay) Derive(production []byte) (text []byte, replaced []string, err error) {
 	source, err := parse(production)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	source = expand(source)
-	return edit(nil, func(d *document) {
-		if o.Preview {
+	text, err = edit(nil, func(d *document) {
+		if o.Preview && o.NoReachOrSchedules {
 			d.set(d.root, "preview", scalar("true"))
+		} else if o.Preview {
+			d.limitReach()
+		}
+		if !o.NoReachOrSchedules {
+			d.set(d.root, "schedules", scalar("false"))
 		}
 		if o.Files != nil {
 			d.set(d.root, "files", flowList(o.Files...))
@@ -84,15 +100,54 @@ func (o Overlay) Derive(production []byte) ([]byte, error) {
 				d.set(d.root, key, value)
 			}
 		}
+		for _, name := range o.OneReplica {
+			d.set(d.overlayService(name), "replicas", scalar("1"))
+		}
 		routes := &yaml.Node{Kind: yaml.SequenceNode}
 		for _, item := range cmp.Or(ownValue(source, "routes"), &yaml.Node{}).Content {
 			if route := d.flatten(item); ownValue(route, "domain") != nil {
 				o.moveRoute(d, route)
+				replaced = append(replaced, o.replaceHosts(d, route)...)
 				routes.Content = append(routes.Content, route)
 			}
 		}
 		d.set(d.root, "routes", routes)
 	})
+	return text, replaced, err
+}
+
+// overlayService returns a service's entry in a jaco.yaml without aliases, and creates it if necessary.
+func (d *document) overlayService(name string) *yaml.Node {
+	if ownValue(d.root, "services") == nil {
+		d.set(d.root, "services", &yaml.Node{Kind: yaml.SequenceNode})
+	}
+	list := ownValue(d.root, "services")
+	for _, entry := range list.Content {
+		if ownValue(d.flatten(entry), "name").Value == name {
+			return entry
+		}
+	}
+	entry := flowMapping(scalar("name"), word(name))
+	list.Content = append(list.Content, entry)
+	return entry
+}
+
+// replaceHosts replaces production's domains in the options of a route, and lists those options. It skips the rules of
+// auth.oidc, whose domains belong to e-mail addresses.
+func (o Overlay) replaceHosts(d *document, route *yaml.Node) (replaced []string) {
+	for _, keys := range [][]string{{"headers"}, {"request_headers"}, {"auth", "cors_origins"}, {"auth", "forward", "path"}} {
+		option := route
+		for _, key := range keys {
+			option = cmp.Or(ownValue(d.flatten(option), key), &yaml.Node{})
+		}
+		before := clone(option)
+		walk(option, func(n *yaml.Node) { n.Value = o.Hosts.Replace(n.Value) })
+		if !equal(before, option) {
+			key := ownValue(route, "domain").Value + cmp.Or(ownValue(route, "path"), scalar("/")).Value
+			replaced = append(replaced, "the route "+key+": "+strings.Join(keys, "."))
+		}
+	}
+	return replaced
 }
 
 func (o Overlay) moveRoute(d *document, route *yaml.Node) {

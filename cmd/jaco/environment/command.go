@@ -42,9 +42,14 @@ print the commands that commit the edits. Production does not restart.
 
 Production's secrets and routes move to its own folder. A new environment gets
 its own domains with the same protection, and empty volumes. It inherits no
-host port, proxy label, shared network, backup or restore.`,
+host port, proxy label, shared network, backup or restore. Its variables and
+headers get its own domains, and its scheduled jobs run only on demand.
+
+A preview also gets one replica, limits for memory and processes, and access
+to public addresses only. Pull requests take any free preview, so choose names
+without numbers.`,
 		Example: "  jaco bootstrap environment add shop staging --domain staging.example.com\n" +
-			"  jaco bootstrap environment add shop pr1 pr2 pr3 --preview --domain '{env}.example.net'",
+			"  jaco bootstrap environment add shop amber blue coral --preview --domain 'shop-{env}.example.net'",
 		Args: cli.UsageArgs(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.deployment, r.names = args[0], args[1:]

@@ -1,10 +1,14 @@
 package environment
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"golang.org/x/net/publicsuffix"
+
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -71,6 +75,28 @@ func parseDomains(values []string, production *desired.Deployment, environments 
 		}
 	}
 	return m, nil
+}
+
+// hosts returns an environment's counterparts of all domains of production. A domain that only redirects has the counterpart of its target.
+func (m domainMap) hosts(production *desired.Deployment, environment string) composeedit.Hosts {
+	hosts := composeedit.Hosts{}
+	for i := range production.Routes {
+		if r := &production.Routes[i]; r.Domain != "" {
+			hosts[r.Domain] = m.domain(cmp.Or(r.RedirectTo(), r.Domain), environment)
+		}
+	}
+	return hosts
+}
+
+// sharedSite returns a registrable domain, such as example.co.uk, below which both deployments have a route, or "".
+func sharedSite(a, b *desired.Deployment) string {
+	for _, domain := range httpDomains(a) {
+		site, err := publicsuffix.EffectiveTLDPlusOne(domain)
+		if err == nil && slices.ContainsFunc(httpDomains(b), func(other string) bool { return strings.HasSuffix("."+other, "."+site) }) {
+			return site
+		}
+	}
+	return ""
 }
 
 // domain returns an environment's counterpart of a domain of production.

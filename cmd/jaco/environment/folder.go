@@ -131,41 +131,53 @@ type addition struct {
 	// deployment is compiled with production's encrypted files in place of the files that the user must still set.
 	deployment  *desired.Deployment
 	differences []string
-	secrets     []desired.EncryptedFile // those files
+	replaced    []string                // the settings that get the environment's domain
+	secrets     []desired.EncryptedFile // the files that the user must still set
 	// granted lists the privileges that the edit grants, and ungranted the other privileges that the files need.
 	granted, ungranted []string
 }
 
 // addEnvironment writes the folder of a new environment.
-func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainMap) (*addition, error) {
+func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainMap, rules signing.Rules) (*addition, error) {
 	overlayFile, overrideFile := desired.EnvironmentPath(name, desired.OverlayFile), desired.EnvironmentPath(name, f.override)
 	if f.has(overlayFile) || f.has(overrideFile) {
 		return nil, policyedit.Refuse(f.production.Path()+" already has the environment "+name, "To start again, delete "+f.path(name, "")+".")
 	}
 	f.files[overrideFile] = []byte("services: {}\n")
-	overlay := composeedit.Overlay{Files: f.filesOf(name), Domain: func(old string) string { return domains.domain(old, name) }}
+	overlay := composeedit.Overlay{
+		Files:              f.filesOf(name),
+		Domain:             func(old string) string { return domains.domain(old, name) },
+		Hosts:              domains.hosts(f.production, name),
+		NoReachOrSchedules: rules < signing.RulesRelease7,
+	}
 	productionOverlay := f.files[desired.EnvironmentPath(f.first, desired.OverlayFile)]
+	var routeOptions []string
 	var err error
-	if f.files[overlayFile], err = overlay.Derive(productionOverlay); err != nil {
+	if f.files[overlayFile], routeOptions, err = overlay.Derive(productionOverlay); err != nil {
 		return nil, err
 	}
 	inherited, err := f.compileTrial(name, fleet.Draft.CompileWithProxyLabels)
 	if err != nil {
 		return nil, err
 	}
-	isolation, err := composeedit.Isolate(inherited, f.mentions("label_file"))
+	isolation, err := composeedit.Isolate(inherited, composeedit.IsolationOptions{HasLabelFile: f.mentions("label_file"), Preview: isPreview, Hosts: overlay.Hosts})
 	if err != nil {
 		return nil, err
 	}
 	f.files[overrideFile] = isolation.Text
-	a := &addition{name: name, differences: isolation.Differences}
+	a := &addition{name: name, differences: isolation.Differences, replaced: slices.Concat(isolation.Replaced, routeOptions)}
 	if a.deployment, err = f.compileTrial(name, fleet.Draft.Compile); err != nil {
 		return nil, err
 	}
 	a.findNeeds(f)
 	tags, ownTags := desired.EnvironmentPath(f.first, desired.ImagesFile), desired.EnvironmentPath(name, desired.ImagesFile)
 	if overlay.Preview = isPreview; isPreview {
-		f.files[overlayFile], err = overlay.Derive(productionOverlay)
+		for _, s := range inherited.Services {
+			if s.Replicas > 1 {
+				overlay.OneReplica = append(overlay.OneReplica, s.Name)
+			}
+		}
+		f.files[overlayFile], _, err = overlay.Derive(productionOverlay)
 	} else if f.has(tags) && !f.has(ownTags) {
 		f.files[ownTags] = f.files[tags]
 	}

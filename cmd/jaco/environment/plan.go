@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -57,6 +58,9 @@ func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position, tree []pre
 	if err := p.editFolder(tree, before); err != nil {
 		return nil, err
 	}
+	if err := p.checkDomains(before); err != nil {
+		return nil, err
+	}
 	if err := p.editPolicy(); err != nil {
 		return nil, err
 	}
@@ -94,13 +98,42 @@ func (p *plan) editFolder(tree []preview.File, drafts map[string]fleet.Draft) er
 		return policyedit.Refuse(err.Error(), "Move production's routes to "+p.folder.path(p.first, desired.OverlayFile)+", and run the command again.")
 	}
 	for _, name := range p.names {
-		added, err := p.folder.addEnvironment(name, p.preview, domains)
+		added, err := p.folder.addEnvironment(name, p.preview, domains, p.node.Rules)
 		if err != nil {
 			return err
 		}
 		p.additions = append(p.additions, added)
 	}
 	return nil
+}
+
+// checkDomains returns an error if a preview could not open because of the new environments' domains.
+func (p *plan) checkDomains(existing map[string]fleet.Draft) error {
+	all := map[string]*desired.Deployment{}
+	for name, draft := range existing {
+		if d, err := draft.Compile(); err == nil {
+			all[name] = d
+		}
+	}
+	var added []string
+	for _, a := range p.additions {
+		d := *a.deployment
+		if p.preview { // a.deployment was compiled without that line
+			d.Preview = &desired.Preview{}
+		}
+		if slices.Contains(p.assigned(), a.name) {
+			all[d.Name] = &d
+			added = append(added, d.Name)
+		}
+	}
+	if clashes := preview.DomainClashes(all, added); len(clashes) > 0 {
+		return policyedit.Refuse(strings.Join(clashes, "\n"), "Choose another domain, as in "+p.exampleDomain()+".")
+	}
+	return nil
+}
+
+func (p *plan) exampleDomain() string {
+	return "--domain '" + p.deployment + "-" + environmentPlaceholder + ".example.net'"
 }
 
 // secretsOfOthers returns the paths of the encrypted files that the further environments of a folder use.

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -27,14 +28,23 @@ func (p *plan) print(out io.Writer) {
 	first := p.additions[0] // the others differ only in their names
 	fmt.Fprintln(out)
 	r.List("Its volumes start empty, and have no backups. It also differs from production in these ways:", p.differences(first))
-	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.folder.path(first.name, p.folder.override)),
-		inheritedRisks(first.deployment, p.production))
+	r.List("These settings now have its own domain in place of production's:", first.replaced)
+	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.ownFiles(p.folder.override)),
+		preview.InheritedRisks(first.deployment, p.production))
 	r.List("Note:", p.notes(first))
 	r.List("These services restart, because they mount an edited file:", p.restarts)
 	if len(p.restarts) == 0 {
 		fmt.Fprintln(out, "Production does not restart.")
 	}
 	p.printSteps(r)
+}
+
+// ownFiles returns a shell pattern for a file of all new environments.
+func (p *plan) ownFiles(name string) string {
+	if len(p.names) == 1 {
+		return p.folder.path(p.names[0], name)
+	}
+	return p.folder.path("{"+strings.Join(p.names, ",")+"}", name)
 }
 
 func (p *plan) printAddress(out io.Writer, a *addition) {
@@ -48,9 +58,18 @@ func (p *plan) printAddress(out io.Writer, a *addition) {
 // differences lists the settings and files of production that an environment lacks.
 func (p *plan) differences(a *addition) []string {
 	list := slices.Clone(a.differences)
+	if p.preview {
+		list = append(list, "each service has one replica, a pids_limit and no reservations")
+	}
+	if p.preview && p.node.Rules >= signing.RulesRelease7 {
+		list = append(list, "it reaches only public addresses; if it calls its own domain, write `reach: [ingress]` in its jaco.yaml")
+	}
+	if a.deployment.NoSchedules {
+		list = append(list, "scheduled jobs run only on demand; to enable them, write `schedules: true` in "+p.ownFiles(desired.OverlayFile))
+	}
 	for i := range p.production.Routes {
 		switch r := &p.production.Routes[i]; {
-		case r.Listen != 0:
+		case r.Listen != 0 || r.RedirectTo() != "":
 			list = append(list, "it has no route for "+r.Key())
 		case r.TLS.Mode == desired.TLSSecret:
 			list = append(list, "its route for "+r.Key()+" gets a public certificate")
@@ -80,6 +99,16 @@ func (p *plan) notes(a *addition) (notes []string) {
 	}
 	if p.preview && !p.policy.After.RestrictsMetadata {
 		notes = append(notes, "previews can read the node's cloud credentials, unless trust.yaml has `cloud_metadata: restricted`")
+	}
+	if site := sharedSite(a.deployment, p.production); p.preview && site != "" {
+		notes = append(notes, "previews can read and set production's cookies for "+site+"; prefer a separate domain, as in "+p.exampleDomain())
+	}
+	if p.node.Rules < signing.RulesRelease7 {
+		const when = "; once every node has a newer version of JACO, write "
+		notes = append(notes, "scheduled jobs run as in production"+when+"`schedules: false` in "+p.ownFiles(desired.OverlayFile))
+		if p.preview {
+			notes = append(notes, "previews reach the nodes and your LAN"+when+"`preview: {reach: []}` there")
+		}
 	}
 	return notes
 }

@@ -294,6 +294,8 @@ type patchJob struct {
 	scope *patchScope
 	// node is set if the patch replaces outdated bot rules.
 	node *rpc.Position
+	// reachFolder names the folder of deployments/ whose previews the patch may limit, or is "".
+	reachFolder string
 }
 
 // printHint prints the job's command if a patch exists.
@@ -363,6 +365,13 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		}
 		steps = append(steps, more...)
 	}
+	subject := "Select the data of volumes"
+	if len(j.tree.changed()) == 0 && j.reachFolder != "" { // the fix for another problem must not cut off previews
+		subject = "Limit the reach of previews"
+		if steps, err = patchReach(j.tree, j.reachFolder); err != nil {
+			return err
+		}
+	}
 	if len(j.tree.changed()) == 0 {
 		menu.print(notes)
 		return cli.WithHint(errors.New("no patch: JACO found nothing to edit in this clone"),
@@ -374,11 +383,11 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	for _, step := range steps {
 		printWrapped(notes, "", step)
 	}
-	j.printNextCommands(notes)
+	j.printNextCommands(notes, subject)
 	return nil
 }
 
-func (j *patchJob) printNextCommands(notes io.Writer) {
+func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
 	git, command := "git", j.command
 	if !j.tree.isCurrentDirectory() { // git apply skips the files outside of its directory
 		git += " -C " + status.ShellQuote(j.tree.dir)
@@ -394,6 +403,6 @@ func (j *patchJob) printNextCommands(notes io.Writer) {
 	}
 	if changed[0] != trustFile {
 		fmt.Fprintf(notes, "Check the result with `jaco status plan`, and push it:\n"+
-			"  %s add deployments && %[1]s commit -S -m 'Select the data of volumes' && %[1]s push\n", git)
+			"  %s add deployments && %[1]s commit -S -m '%[2]s' && %[1]s push\n", git, subject)
 	}
 }

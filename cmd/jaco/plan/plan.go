@@ -59,7 +59,8 @@ environments that trust.yaml declares, unless you pass --environment.
 
 With --patch, print only the edit that fixes a missing privilege, a forgotten
 policy version or a wait for data. If the remedy is a choice, list the options.
-The patch covers your own changes, and a deployment whose folder is DIR.`,
+The patch covers your own changes, and a deployment whose folder is DIR. If
+nothing else needs an edit, it limits the reach of that deployment's previews.`,
 		Example: "  jaco status plan\n  jaco status plan --patch | git apply",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
@@ -98,6 +99,9 @@ The patch covers your own changes, and a deployment whose folder is DIR.`,
 			if patch.enabled {
 				if job.clusters, err = planProblems(cmd.Context(), global, job.tree, how, plan.Plan); err != nil {
 					return err
+				}
+				if job.scope.folder != "" && (how.Offline || acceptsReach(cmd.Context(), global)) {
+					job.reachFolder = job.scope.folder
 				}
 				return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}

@@ -36,6 +36,8 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 			)
 		}
 		switch {
+		case j.Next == nil && len(j.Schedule) > 0 && !j.OnDemand:
+			addUpcoming(nil, "off", "", cmp.Or(j.Reason, "jaco.yaml has `schedules: false`, and the job has `manual: false`"))
 		case j.Next != nil || len(j.Runs) == 0 && !j.OnDemand:
 			addUpcoming(j.Next, "scheduled", "", j.Reason)
 		case len(j.Runs)+len(j.Waiting) == 0:
