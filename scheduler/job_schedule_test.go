@@ -251,3 +251,29 @@ func TestScheduleFormat(t *testing.T) {
 	m.elapse(90 * time.Second)
 	m.want("in the newest format", "12:06")
 }
+
+func TestSchedulesOff(t *testing.T) {
+	backup := svc("backup", "v1", 1, every("*/5 * * * *"), onDemand)
+	m := newJobSim(t, backup)
+	m.elapse(6 * time.Minute)
+	m.want("with schedules", "12:05")
+
+	m.accept("shop", backup)
+	m.view.Deployments["shop"].Desired.NoSchedules = true
+	m.elapse(10 * time.Minute)
+	m.want("without schedules")
+	if wake := m.plan().Wake; !wake.IsZero() {
+		t.Errorf("the scheduler wakes at %s", wake)
+	}
+	m.takes = 6 * time.Minute
+	m.requestRun()
+	m.elapse(10 * time.Minute)
+	m.want("on request", "12:16")
+
+	m.accept("shop", backup)
+	m.elapse(5 * time.Minute)
+	m.want("with schedules again", "12:30")
+	if len(m.eventLog) > 0 {
+		t.Errorf("got the events %v, want none", m.eventLog)
+	}
+}

@@ -2,12 +2,14 @@ package main
 
 import (
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -86,7 +88,7 @@ func (m *team) approved(name string, gate bool) (*desired.Deployment, error) {
 		objects[object.ID] = object.Object
 	}
 	src, at := objects.Over(noObjects{}), m.node.at
-	options := claimcheck.CompileOptions(signing.RulesRelease6, rig.Must[*signing.Trust](m.t)(at.Trust(src)), at, name)
+	options := claimcheck.CompileOptions(signing.RulesRelease7, rig.Must[*signing.Trust](m.t)(at.Trust(src)), at, name)
 	options.Ungated = !gate
 	return claimcheck.Compile(signing.NewTreeFS(src, at.Units[name].Tree), name, at.Units[name], options)
 }
@@ -101,8 +103,8 @@ func TestEnvironmentAdd(t *testing.T) {
 	before := m.mustBeApproved("shop", false)
 	out := m.run("", "bootstrap environment add shop staging")
 	wantParts(t, out, "shop@staging needs a DNS record for staging.api.shop.example.com, staging.shop.example.com.",
-		"web: SITE=https://shop.example.com", "web: SMTP_HOST=mail.example.com",
-		"mail: this job runs on the same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
+		"web: SITE=https://staging.shop.example.com", "web: SMTP_HOST=mail.example.com",
+		"scheduled jobs run only on demand", "!same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
 		"secret deployments/shop/env/staging/app.sops.env DB\n", "For users.sops.txt, enter the output of: htpasswd")
 	if strings.Contains(out, "CACHE_HOST") || strings.Contains(out, "DATABASE_URL") {
 		t.Errorf("an address inside the environment is listed:\n%s", out)
@@ -196,4 +198,129 @@ func TestEnvironmentAddRefusals(t *testing.T) {
 	m.pushAll("root")
 	wantParts(t, m.as("root").run("", "bootstrap environment add shop staging"), "deployments/blog/env would become")
 	m.wantClean()
+}
+
+func TestEnvironmentAddReplacesDomains(t *testing.T) {
+	m := newImportedTeam(t)
+	check(t, m.Write(map[string]string{
+		"deployments/shop/.env":    "DOMAIN=shop.example.com\n",
+		"deployments/shop/web.env": "ALLOWED_HOSTS=www.shop.example.com,api.shop.example.com\n",
+		"deployments/shop/compose.yaml": `services:
+  web:
+    image: web
+    command: [serve, "${DOMAIN}"]
+    env_file: web.env
+    environment:
+      - APP_URL=https://${DOMAIN}/$$page
+      - HOOK=https://app:${DB}@${DOMAIN}
+      - PLAIN=https://app:hunter2@${DOMAIN}
+      - MIXED=https://app:hunter2@${DOMAIN}/${DB}
+      - SENDER=info@${DOMAIN}
+      - RELAY=mail.${DOMAIN}
+`,
+		"deployments/shop/jaco.yaml": `environment: [.env, app.sops.env]
+routes:
+  - {domain: shop.example.com, service: web, port: 80, redirect_from: [www.shop.example.com], headers: {Link: "<https://cdn.shop.example.com>"}}
+  - domain: api.shop.example.com
+    service: web
+    port: 81
+    headers: {Access-Control-Allow-Origin: "http://shop.example.com"}
+    auth: {forward: {service: web, port: 82, path: "/check?rd=https://shop.example.com"}, cors_origins: ["https://shop.example.com"]}
+`,
+	}))
+	m.pushAll("root")
+	out := m.as("root").run("", "bootstrap environment add shop qa demo --domain {env}.test")
+	replaced, inherited, _ := strings.Cut(out, "These settings are inherited")
+	wantParts(t, replaced, "web: APP_URL=https://qa.test", "the route api.qa.test/: headers", "no route for www.shop.example.com")
+	wantParts(t, inherited, "env/{qa,demo}/override.yaml", "PLAIN", "MIXED", "SENDER", "RELAY", "the command", "the route qa.test/", "!APP_URL", "!HOOK", "!ALLOWED_HOSTS", "!api.qa.test")
+	wantParts(t, out+m.sh("cat deployments/shop/env/qa/*"), "!hunter2")
+	m.followSteps(out)
+	for _, name := range []string{"qa", "demo"} {
+		d := m.mustBeApproved("shop--"+name, true)
+		web := d.Service("web").Container
+		api := d.Routes[0]
+		for _, value := range []struct{ got, want string }{
+			{web.Environment["APP_URL"], "https://ENV.test/$page"},
+			{web.Environment["ALLOWED_HOSTS"], "ENV.test,api.ENV.test"},
+			{web.Environment["SENDER"], "info@shop.example.com"},
+			{web.Environment["RELAY"], "mail.shop.example.com"},
+			{web.SecretValues["HOOK"].String(), "https://app:${DB}@ENV.test"},
+			{api.Options.Headers[0].Value, "http://ENV.test"},
+			{api.Auth.CORS.Origins[0], "https://ENV.test"},
+			{api.Auth.Forward.Path, "/check?rd=https://ENV.test"},
+		} {
+			if want := strings.ReplaceAll(value.want, "ENV", name); value.got != want {
+				t.Errorf("got %q, want %q", value.got, want)
+			}
+		}
+	}
+}
+
+func TestEnvironmentAddLimitsPreviews(t *testing.T) {
+	m := newImportedTeam(t)
+	check(t, m.Write(map[string]string{
+		"deployments/blog/compose.yaml": `services:
+  web: {image: web, deploy: {replicas: 3, resources: {limits: {memory: 2g, pids: 9}, reservations: {memory: 1g, cpus: "2"}}}}
+  db: {image: db, mem_reservation: 1g}
+  idle: {image: idle, scale: 0}
+jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
+`,
+		"deployments/blog/jaco.yaml": "services: [{name: db, replicas: 2}]\nroutes: [{domain: blog.example.co.uk, service: web, port: 80}]\n",
+	}))
+	m.pushAll("root")
+	out := m.as("root").run("", "bootstrap environment add blog amber --preview --domain {env}.other.co.uk")
+	t.Log(out, m.sh("cat deployments/blog/env/amber/*"))
+	wantParts(t, out, "idle has `mem_limit: 512m`", "write `schedules: true` in deployments/blog/env/amber/jaco.yaml", "!cookies")
+	m.followSteps(out)
+	m.edit("deployments/blog/compose.yaml", "s/scale: 0/&, deploy: {resources: {limits: {memory: 4g}, reservations: {memory: 3g}}}/").push()
+
+	free := m.mustBeApproved("blog--amber", true)
+	d := free.WhenOpen
+	if d == nil || !d.NoSchedules || d.Preview.Reach == nil {
+		t.Fatalf("the preview is %+v", free)
+	}
+	for name, want := range map[string]struct {
+		replicas        int
+		memoryMiB, pids int64
+	}{"web": {1, 2048, 9}, "db": {1, 1024, 512}, "idle": {0, 512, 512}, "mail": {1, 512, 512}} {
+		s := d.Service(name)
+		if s.Replicas != want.replicas || !reflect.DeepEqual(s.Container.Resources, desired.Resources{MemoryLimit: want.memoryMiB << 20, PidsLimit: want.pids}) {
+			t.Errorf("%s has %d replicas with %+v, want %+v", name, s.Replicas, s.Container.Resources, want)
+		}
+	}
+
+	out = m.run("", "bootstrap environment add shop amber --preview --domain {env}.other.co.uk")
+	wantParts(t, out, "error: ", "amber.other.co.uk (blog@amber, shop@amber)", "--domain 'shop-{env}.example.net'")
+	m.wantClean()
+	wantParts(t, m.run("", "bootstrap environment add blog blue --preview"), "production's cookies for example.co.uk")
+}
+
+// The command writes no field that an upgrading cluster would refuse. The plan's remedies add the reach later.
+func TestEnvironmentAddDuringUpgrade(t *testing.T) {
+	const warning = "your LAN from shop@amber, shop@blue\n"
+	m := newTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
+	m.as("root").sh("git branch -qu origin/main")
+	n := upgradingNode{m.node}
+	server := rpc.NewServer(n, n)
+	server.Attach(n, n, n, n)
+	m.listen(server)
+	out := m.run("", "bootstrap environment add shop amber blue --preview")
+	wantParts(t, out, "scheduled jobs run as in production", "previews reach the nodes", "!only on demand", "!only public")
+	wantParts(t, m.sh("cat deployments/shop/env/amber/jaco.yaml"), "preview: true", "!schedules")
+	m.followSteps(out)
+	m.wantNoPatch("status plan deployments/shop --patch", "nothing to edit")
+
+	m.sh("echo '# edited' >> deployments/shop/compose.yaml")
+	warnings := func() string { return strings.Join(m.offlinePlan("").Warnings, "\n") }
+	wantParts(t, warnings(), warning, "jaco status plan deployments/shop --patch | git apply", "`preview: {reach: [0.0.0.0/0]}`")
+	m.wantNoPatch("status plan --offline --patch", "nothing to edit")
+	m.sh("sed -i 's|preview: true|preview: {reach: [0.0.0.0/0]}|' deployments/shop/env/blue/jaco.yaml")
+	m.applyPatch("status plan deployments/shop --offline --patch")
+	m.wantCleanPlan()
+	m.pushAll("root")
+	for name, prefixes := range map[string]int{"shop--amber": 0, "shop--blue": 1} {
+		if reach := m.mustBeApproved(name, true).Preview.Reach; reach == nil || len(reach.Prefixes) != prefixes {
+			t.Errorf("%s has the reach %+v", name, reach)
+		}
+	}
 }

@@ -157,3 +157,17 @@ func TestOldFolderLeavesWithItsHold(t *testing.T) {
 	f.wantSynced("wiki")
 	f.verifyUntil("the old folder to leave", func(view *verified.View) bool { return view.Deployments["blog"] == nil })
 }
+
+func TestJobWithoutSchedules(t *testing.T) {
+	f := newRenameFleet(t)
+	f.deploy("wiki", "", "prod", "qa")
+	f.edit("deployments/wiki/compose.yaml", "\nvolumes", "\njobs: {mail: {image: mail, triggers: {schedule: ['* * * * *']}}}\nvolumes")
+	f.write("deployments/wiki/env/qa/jaco.yaml", "schedules: false\n")
+	f.submit("wiki@prod", "wiki@qa")
+	if jobs := f.status().Jobs; len(jobs) != 2 || jobs[0].Next == nil || jobs[1].Next != nil {
+		t.Errorf("only production must have a next run: %+v", jobs)
+	}
+	if err := f.verifier.View().CheckOnDemand("wiki--qa", "mail"); err != nil {
+		t.Error(err)
+	}
+}

@@ -20,7 +20,7 @@ func isProtected(r *desired.Route) bool  { return hasLogin(r) || hasAllowList(r)
 func bypassRisks(fleet openFleet) (risks []risk) {
 	for _, d := range fleet {
 		for _, r := range routesWith(d, isProtected) {
-			for _, entrance := range slices.Concat(openRoutes(d, r, isProtected), openPorts(d, r)) {
+			for _, entrance := range slices.Concat(openRoutes(d, r, isProtected), publishedPorts(d, r)) {
 				risks = append(risks, risk{
 					problem: routeTarget(d, r) + " is protected on one route, but open through",
 					subject: entrance,
@@ -105,8 +105,8 @@ func matchesPath(r *desired.Route, request string) bool {
 	return strings.HasPrefix(request+"/", strings.TrimSuffix(r.Path, "/")+"/")
 }
 
-// openPorts describes the published ports through which other hosts reach the port of a route.
-func openPorts(d *desired.Deployment, r *desired.Route) (ports []string) {
+// publishedPorts describes the published ports through which other hosts reach the port of a route.
+func publishedPorts(d *desired.Deployment, r *desired.Route) (ports []string) {
 	for _, p := range cmp.Or(d.Service(r.Service), &desired.Service{}).Container.Ports {
 		address, _ := netip.ParseAddr(p.HostIP) // "" means all addresses
 		switch {

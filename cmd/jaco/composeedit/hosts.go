@@ -11,7 +11,7 @@ type Hosts map[string]string
 
 // hostUse matches a host name with its context. The groups are the prefix, the scheme within it, the host and the port. The prefix
 // is the start of a URL up to its host, or a character that shows a different use of the name.
-var hostUse = regexp.MustCompile(`(?i)((?:([a-z][a-z0-9+]*):)?//(?:[^/@\s,]*@)?|[/@]|\}\.?)?([\w*-]+(?:\.[\w-]+)+)(:\d+)?`)
+var hostUse = regexp.MustCompile(`(?i)((?:([a-z][a-z0-9+]*):)?//(?:[^/@\s,?#"]*@)?|[/@]|\}\.?)?([\w*-]+(?:\.[\w-]+)+)(:\d+)?`)
 
 // Replace replaces the whole host names in a text. It keeps e-mail addresses, file paths, and addresses with another protocol or
 // port than a route's. For example, postgres://shop.example.com would still reach production's port under any name of the nodes.

@@ -97,7 +97,7 @@ func (p *plan) notes(a *addition) (notes []string) {
 	if p.preview && !isSetByCI {
 		notes = append(notes, "no service has `x-jaco-update: {tag: set}`, so a pipeline cannot choose an image yet (docs/deploy/pipeline.md)")
 	}
-	if p.preview && !p.policy.After.RestrictsMetadata {
+	if p.preview && p.node.Rules < signing.RulesRelease7 && !p.policy.After.RestrictsMetadata {
 		notes = append(notes, "previews can read the node's cloud credentials, unless trust.yaml has `cloud_metadata: restricted`")
 	}
 	if site := sharedSite(a.deployment, p.production); p.preview && site != "" {
