@@ -4,6 +4,8 @@ package secret
 
 import (
 	"bytes"
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -19,11 +21,13 @@ import (
 
 // flags holds the flags of the command.
 type flags struct {
-	show, remove, rotate        bool
-	environments, readers, keys []string
+	show, remove, rotate, generate bool
+	environments, readers, keys    []string
 }
 
 func (f flags) namesReaders() bool { return len(f.environments)+len(f.readers)+len(f.keys) > 0 }
+
+func (f flags) takesNoValue() bool { return f.show || f.remove || f.rotate }
 
 // settingUnits maps the arguments for values of cluster.yaml to their keys.
 var settingUnits = map[string]string{"cluster": identity.ClusterUnit, "backup": identity.BackupUnit}
@@ -40,6 +44,9 @@ comes from a prompt or from standard input. The command commits nothing.
 FILE.sops.txt holds one value. FILE.sops.env, .sops.yaml and .sops.json hold
 variables, and NAME selects one. Changing a variable needs your private key.
 
+A FILE in deployments/DEPLOYMENT/env/@previews/ selects that file in each of the
+deployment's previews.
+
 A new file is for its deployment, and for the people who may approve it. An
 approved file keeps its readers, without former signers.
 
@@ -47,6 +54,7 @@ With "cluster", print an encrypted value for cluster.yaml. For that file's
 section "backup", use "backup".`,
 		Example: "  jaco bootstrap secret deployments/shop/token.sops.txt\n" +
 			"  pass smtp | jaco bootstrap secret deployments/shop/app.sops.env SMTP_PASSWORD\n" +
+			"  jaco bootstrap secret deployments/shop/env/@previews/db.sops.txt --generate\n" +
 			"  jaco bootstrap secret cluster < slack-url",
 		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -59,7 +67,7 @@ section "backup", use "backup".`,
 			}
 			defer func() { _ = file.repo.Close() }() // it is only read
 			if f.show {
-				return file.show(cmd.Context(), cmd.OutOrStdout())
+				return file.show(cmd.OutOrStdout())
 			}
 			return cli.WithClient(global, func(client *rpc.Client) error {
 				if f.rotate {
@@ -70,6 +78,7 @@ section "backup", use "backup".`,
 		},
 	}
 	cmd.Flags().BoolVar(&f.show, "show", false, "print the plaintext of the file or the variable")
+	cmd.Flags().BoolVar(&f.generate, "generate", false, "use 64 random hexadecimal digits, which differ for each environment")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "delete the variable")
 	cmd.Flags().BoolVar(&f.rotate, "rotate", false, "encrypt an approved file for the new cluster secret; needs sops")
 	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
@@ -80,15 +89,20 @@ section "backup", use "backup".`,
 
 // printSetting prints an encrypted value for cluster.yaml.
 func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []string, f flags) error {
-	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.show || f.remove || f.rotate {
-		return cli.Usagef("a value for cluster.yaml takes no NAME, and no flag but --age")
+	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.takesNoValue() {
+		return cli.Usagef("a value for cluster.yaml takes no NAME, and no flag but --age and --generate")
 	}
 	return cli.WithClient(global, func(client *rpc.Client) error {
 		recipient, err := client.Recipient(cmd.Context(), unit)
 		if err != nil {
 			return err
 		}
-		value, err := readValue(cmd)
+		var value []byte
+		if f.generate {
+			value, err = generateValue()
+		} else {
+			value, err = readValue(cmd)
+		}
 		if err != nil {
 			return err
 		}
@@ -103,6 +117,9 @@ func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []str
 			return err
 		}
 		fmt.Fprint(cmd.OutOrStdout(), armored)
+		if f.generate {
+			fmt.Fprintf(cmd.ErrOrStderr(), "Store this value, because JACO cannot show it again: %s\n", value)
+		}
 		reader := "the cluster"
 		if unit == identity.BackupUnit {
 			reader += " (only for backups)"
@@ -110,6 +127,13 @@ func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []str
 		fmt.Fprintln(cmd.ErrOrStderr(), "Readers:", joinReaders(append([]string{reader}, describeKeys(f.keys)...)))
 		return nil
 	})
+}
+
+// generateValue returns 256 random bits as text that needs no quoting in a URL, a shell or an env file.
+func generateValue() ([]byte, error) {
+	random := make([]byte, 32)
+	_, err := rand.Read(random)
+	return hex.AppendEncode(nil, random), err
 }
 
 // readValue reads the plaintext from a prompt or from standard input.

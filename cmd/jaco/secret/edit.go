@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -32,53 +35,88 @@ type content struct {
 	nonces map[string]string // of the unchanged values
 }
 
-// edit sets or removes a value. It asks for the value last, so that the user types no secret in vain.
+// update is a file whose readers and other values are known.
+type update struct {
+	*file
+	readers *readerList
+	content *content
+}
+
+// edit sets or removes a value in all files that the path selects, or in none. It asks for the value last, so that the user
+// types no secret in vain.
 func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error {
-	ctx, out := cmd.Context(), cmd.OutOrStdout()
-	cluster, err := f.openCluster(ctx, client)
+	ctx := cmd.Context()
+	files, err := f.expand()
 	if err != nil {
 		return err
+	}
+	updates := make([]*update, len(files))
+	for i, selected := range files {
+		if updates[i], err = selected.prepare(ctx, client, options); err != nil {
+			return err
+		}
+		if l := updates[i].readers; selected != f && l.cluster.IsApprovedAsNonPreview(l.at) {
+			return cli.WithHint(fmt.Errorf("%s is a preview in your clone, but not in its approved revision", l.deployments[0].name),
+				"To see who changed that, run: git log -p -G preview")
+		}
+	}
+	nextValue := sync.OnceValues(func() ([]byte, error) { return f.askValue(cmd) })
+	if options.generate {
+		nextValue = generateValue
+	}
+	changes := make([]cli.FileChange, len(updates))
+	for i, u := range updates {
+		if options.remove {
+			err = u.remove(u.content)
+		} else {
+			err = u.set(u.content, nextValue)
+		}
+		if err != nil {
+			return err
+		}
+		if changes[i], err = u.encrypt(); err != nil {
+			return err
+		}
+	}
+	before := secretfile.Compile(ctx, f.root, updates[0].readers.at.Folder)
+	if err := cli.WriteChanges(f.root, changes); err != nil {
+		return err
+	}
+	printReaders(cmd.OutOrStdout(), f, updates)
+	printUsers(ctx, cmd.OutOrStdout(), updates, before)
+	return nil
+}
+
+// prepare chooses the file's readers, and decrypts its other values.
+func (f *file) prepare(ctx context.Context, client *rpc.Client, options flags) (*update, error) {
+	cluster, err := f.openCluster(ctx, client)
+	if err != nil {
+		return nil, err
 	}
 	current, err := f.parseForEdit(options.remove)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	readers, err := chooseReaders(ctx, f, cluster, current, options)
 	if err != nil {
-		return err
-	}
-	c, err := f.contentToKeep(ctx, cluster, current, readers.deployments)
-	if err != nil {
-		return err
-	}
-	if options.remove {
-		err = f.remove(c)
-	} else {
-		err = f.set(cmd, c)
-	}
-	if err != nil {
-		return err
-	}
-	data, err := secretfile.Encrypt(f.format, c.values, readers.recipients(), c.nonces)
-	if err == nil {
-		_, err = sops.Parse(f.path, data) // checks the size
-	}
-	if err != nil {
-		return fmt.Errorf("encrypt %s: %w", f.path, err)
+		return nil, err
 	}
 	if _, err := os.Stat(filepath.Join(f.root, "deployments", readers.at.Folder)); err != nil {
 		readers.notes = append(readers.notes, "The folder deployments/"+readers.at.Folder+" is new, so check its name.")
 	}
-	before := secretfile.Compile(ctx, f.root, readers.at.Folder)
-	if err := cli.WriteChanges(f.root, []cli.FileChange{{Path: f.path, Data: data, IsNew: f.data == nil}}); err != nil {
-		return err
+	c, err := f.contentToKeep(ctx, cluster, current, readers.deployments)
+	return &update{file: f, readers: readers, content: c}, err
+}
+
+func (u *update) encrypt() (cli.FileChange, error) {
+	data, err := secretfile.Encrypt(u.format, u.content.values, u.readers.recipients(), u.content.nonces)
+	if err == nil {
+		_, err = sops.Parse(u.path, data) // checks the size
 	}
-	fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(f.path), joinReaders(readers.names()))
-	for _, note := range readers.notes {
-		fmt.Fprintln(out, terminal.Sanitize(note))
+	if err != nil {
+		return cli.FileChange{}, fmt.Errorf("encrypt %s: %w", u.path, err)
 	}
-	f.printUsers(ctx, out, readers.at, before)
-	return nil
+	return cli.FileChange{Path: u.path, Data: data, IsNew: u.data == nil}, nil
 }
 
 // acceptTimeout limits the wait for a trust policy that was just pushed, and acceptInterval is the time between checks.
@@ -151,7 +189,7 @@ func (f *file) contentToKeep(ctx context.Context, cluster *secretfile.Cluster, c
 			return nil, fmt.Errorf("cannot change %s: %w", f.path, err)
 		}
 	}
-	plain, err := f.decrypt(ctx, current)
+	plain, err := f.decrypt(current)
 	if err != nil {
 		return nil, err
 	}
@@ -169,22 +207,28 @@ func (f *file) remove(c *content) error {
 	return nil
 }
 
-func (f *file) set(cmd *cobra.Command, c *content) error {
-	value, err := readValue(cmd)
+func (f *file) set(c *content, nextValue func() ([]byte, error)) error {
+	value, err := nextValue()
 	if err != nil {
 		return err
 	}
-	line := withoutLineBreak(value)
-	if f.format != sops.Binary {
-		delete(c.nonces, f.variable)
-		c.values[f.variable], err = f.stored(string(line))
-		return err
+	if f.format == sops.Binary {
+		c.values = sops.SingleValue(value)
+		return nil
 	}
-	if len(line) < len(value) && !bytes.Contains(line, []byte("\n")) {
+	delete(c.nonces, f.variable)
+	c.values[f.variable], err = f.stored(string(withoutLineBreak(value)))
+	return err
+}
+
+// askValue is like readValue, and warns about a line break that the user probably did not intend.
+func (f *file) askValue(cmd *cobra.Command) ([]byte, error) {
+	value, err := readValue(cmd)
+	line := withoutLineBreak(value)
+	if f.format == sops.Binary && len(line) < len(value) && !bytes.Contains(line, []byte("\n")) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: the value ends with a line break, which the file keeps. To omit it, use the prompt, or printf instead of echo.")
 	}
-	c.values = sops.SingleValue(value)
-	return nil
+	return value, err
 }
 
 // stored returns the text that gives the variable a value, and that survives `sops edit`.
@@ -204,21 +248,55 @@ func (f *file) stored(value string) (string, error) {
 	return text, nil
 }
 
-// printUsers prints which services restart, or how to use the file.
-func (f *file) printUsers(ctx context.Context, out io.Writer, at secretfile.Location, before secretfile.Compiled) {
-	if len(localgit.WouldIgnore(ctx, f.root, []string{f.path})) > 0 {
-		fmt.Fprintln(out, "Warning: git ignores the file. To add it, run: git add -f", f.quotedPath())
+// printReaders prints one line for all files that the same people can read, and each note once.
+func printReaders(out io.Writer, named *file, updates []*update) {
+	var notes []string
+	deployments := map[string][]string{} // by the other readers of their files
+	for _, u := range updates {
+		others := joinReaders(u.readers.namesOf(u.readers.keys))
+		deployments[others] = append(deployments[others], u.readers.deployments[0].name)
+		notes = append(notes, slices.DeleteFunc(u.readers.notes, func(note string) bool { return slices.Contains(notes, note) })...)
 	}
+	if len(updates) == 1 {
+		fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(updates[0].path), joinReaders(updates[0].readers.names()))
+	} else {
+		for _, others := range slices.Sorted(maps.Keys(deployments)) {
+			fmt.Fprintf(out, "Wrote %s for %s. Readers of each file: its preview, %s\n",
+				terminal.Sanitize(path.Base(named.path)), joinReaders(deployments[others]), others)
+		}
+	}
+	for _, note := range notes {
+		fmt.Fprintln(out, terminal.Sanitize(note))
+	}
+}
+
+// printUsers prints which services restart, or how to use the files.
+func printUsers(ctx context.Context, out io.Writer, updates []*update, before secretfile.Compiled) {
+	var ignored []string
+	running := secretfile.Compiled{} // a new environment is invalid until it has all secrets, but has nothing to restart
+	for _, u := range updates {
+		if len(localgit.WouldIgnore(ctx, u.root, []string{u.path})) > 0 {
+			ignored = append(ignored, u.quotedPath())
+		}
+		if u.data != nil {
+			maps.Copy(running, before.UsersOf(u.readers.cluster, u.readers.at))
+		}
+	}
+	if len(ignored) > 0 {
+		fmt.Fprintln(out, "Warning: git ignores the file. To add it, run: git add -f", strings.Join(ignored, " "))
+	}
+	f := updates[0] // the other files differ only in their environments
+	at := f.readers.at
 	after := secretfile.Compile(ctx, f.root, at.Folder)
 	name := strings.TrimPrefix(strings.TrimPrefix(f.path, "deployments/"+at.Folder+"/"), "env/"+at.Environment+"/")
 	secretName, _, _ := strings.Cut(path.Base(name), ".sops.")
 	name, secretName = terminal.Sanitize(name), terminal.Sanitize(secretName)
-	switch restarts := before.Replaced(after); {
+	switch restarts := running.Replaced(after); {
 	case !after.MayUse(f.path) && f.format == sops.Binary:
 		fmt.Fprintf(out, "No service uses it yet. Add this to compose.yaml, and `secrets: [%s]` to a service:\n  secrets: {%[1]s: {file: %s}}\n", secretName, name)
 	case !after.MayUse(f.path):
 		fmt.Fprintf(out, "No service uses it yet. To use its variables in compose.yaml, list it in jaco.yaml:\n  environment: [%s]\n", name)
-	case f.data != nil && len(restarts) > 0:
+	case len(restarts) > 0:
 		fmt.Fprintln(out, "Once you push it, these services restart:", terminal.Sanitize(strings.Join(restarts, ", ")))
 	}
 }

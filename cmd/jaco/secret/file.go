@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -31,6 +32,8 @@ type file struct {
 	format   sops.Format
 	variable string // "" for the whole file
 	data     []byte // nil if the file does not exist
+	// identities returns the user's private keys. The files of one command share them, so a passphrase is needed once.
+	identities func() secretfile.Identities
 }
 
 // openFile checks the arguments, and reads the file. The caller must close its clone.
@@ -55,6 +58,10 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 	}
 	relative, _ := filepath.Rel(f.root, absolute) // the root is a parent
 	f.path = filepath.ToSlash(relative)
+	if f.environmentFolder() == secretfile.AllPreviews && (options.show || options.rotate) {
+		return nil, cli.Usagef("--show and --rotate take one file, so replace %s with an environment", secretfile.AllPreviews)
+	}
+	f.identities = sync.OnceValue(func() secretfile.Identities { return secretfile.FindIdentities(cmd.Context(), f.root) })
 	if f.data, err = f.read(); err != nil {
 		return nil, err
 	}
@@ -67,6 +74,10 @@ func (f *file) checkArguments(hasName bool, options flags) error {
 	switch {
 	case (options.show || options.rotate) && (options.remove || options.show == options.rotate || options.namesReaders()):
 		return cli.Usagef("--show and --rotate take no other flag")
+	case options.generate && options.takesNoValue():
+		return cli.Usagef("--generate cannot be combined with --show, --remove or --rotate")
+	case options.generate && len(options.environments) > 1:
+		return cli.Usagef("--generate gives each environment its own value, so run it for a file in each env/NAME/")
 	case options.rotate && hasName:
 		return cli.Usagef("--rotate takes no NAME")
 	case hasName && f.format == sops.Binary:
@@ -129,8 +140,8 @@ func (f *file) parse() (*sops.File, error) {
 	return parsed, nil
 }
 
-func (f *file) decrypt(ctx context.Context, parsed *sops.File) (*sops.Plaintext, error) {
-	plain, err := secretfile.FindIdentities(ctx, f.root).Decrypt(parsed)
+func (f *file) decrypt(parsed *sops.File) (*sops.Plaintext, error) {
+	plain, err := f.identities().Decrypt(parsed)
 	if errors.Is(err, secretfile.ErrNoIdentity) {
 		return nil, cli.WithHint(fmt.Errorf("cannot read %s: %w", f.path, err), secretfile.IdentityHint+
 			"\nIf you are not a reader, put the secret in a new file, which needs no private key.")
@@ -141,12 +152,12 @@ func (f *file) decrypt(ctx context.Context, parsed *sops.File) (*sops.Plaintext,
 }
 
 // show prints the file as a container gets it, or the value of the variable and a line break.
-func (f *file) show(ctx context.Context, out io.Writer) error {
+func (f *file) show(out io.Writer) error {
 	parsed, err := f.parse()
 	if err != nil {
 		return err
 	}
-	plain, err := f.decrypt(ctx, parsed)
+	plain, err := f.decrypt(parsed)
 	if err != nil {
 		return err
 	}

@@ -14,12 +14,14 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"testing/fstest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -54,6 +56,9 @@ func OpenCluster(ctx context.Context, client *rpc.Client, repo *cli.Clone) (*Clu
 	return &Cluster{Node: client, Position: position, Trust: trust, clone: repo}, nil
 }
 
+// AllPreviews replaces NAME in env/NAME/ to select all preview environments. No environment can have this name.
+const AllPreviews = "@previews"
+
 // Location is the place of a file in the repository.
 type Location struct {
 	Path   string
@@ -87,6 +92,18 @@ func (c *Cluster) Users(at Location) (deployments []string) {
 		}
 	}
 	return slices.Compact(deployments)
+}
+
+// IsApprovedAsNonPreview reports whether a location's environment has an approved revision that is not known to be a preview.
+// Anyone who can push can mark production as a preview in the files of a clone.
+func (c *Cluster) IsApprovedAsNonPreview(at Location) bool {
+	folder := "deployments/" + at.Folder
+	overlay := desired.EnvironmentPath(at.Environment, desired.OverlayFile)
+	return slices.ContainsFunc(c.Users(at), func(deployment string) bool {
+		data, _ := c.Approved(deployment, folder+"/"+overlay) // an unreadable or invalid file declares no preview
+		isPreview, _ := desired.IsPreviewEnvironment(fstest.MapFS{overlay: {Data: data}}, folder, at.Environment)
+		return !isPreview
+	})
 }
 
 // DisplayName returns the name of a deployment as users write it.

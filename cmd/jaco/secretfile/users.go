@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Compiled holds deployments of the working tree by their display names. A deployment that is invalid or cannot be read is
@@ -48,6 +49,18 @@ func readDrafts(ctx context.Context, dir string) (map[string]fleet.Draft, error)
 		return nil, err
 	}
 	return tree.AllDrafts()
+}
+
+// UsersOf omits the cluster's environments that cannot use the file at a location, or that have no approved files.
+func (c Compiled) UsersOf(cluster *Cluster, at Location) Compiled {
+	users := maps.Clone(c)
+	pinned := cluster.Position.Environments
+	for _, environment := range pinned {
+		if !slices.Contains(cluster.Users(at), signing.UnitName(pinned, at.Folder, environment)) {
+			delete(users, signing.QualifiedName(at.Folder, environment))
+		}
+	}
+	return users
 }
 
 // Replaced lists the services whose replicas are replaced if the files change from c to after.
