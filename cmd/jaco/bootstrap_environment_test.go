@@ -144,7 +144,14 @@ func TestEnvironmentAdd(t *testing.T) {
 	wantParts(t, m.run("x", "bootstrap secret deployments/shop/app.sops.env DB --environment prod"), "error: ", "deployments/shop/env/prod/app.sops.env")
 
 	out = m.run("", "bootstrap environment add shop pr1 pr2 --preview --domain {env}.example.net")
-	wantParts(t, out, "api.pr2.example.net, pr2.example.net")
+	wantParts(t, out, "api.pr2.example.net, pr2.example.net", "secret deployments/shop/env/@previews/app.sops.env DB\n")
+	if count := strings.Count(out, "jaco bootstrap secret"); count != 2 {
+		t.Errorf("two secrets take %d commands", count)
+	}
+	m.followSteps(strings.Replace(out, " DB\n", " DB --generate\n", 1))
+	m.wantWaiting()
+	out = m.run("", "bootstrap environment add shop coral --preview")
+	wantParts(t, out, "secret deployments/shop/env/coral/app.sops.env DB\n", "!@previews")
 	m.followSteps(out)
 	m.wantWaiting()
 	if p := m.mustBeApproved("shop--pr2", true).Preview; p == nil || p.URL != "https://pr2.example.net" {
@@ -235,6 +242,7 @@ routes:
 	wantParts(t, inherited, "env/{qa,demo}/override.yaml", "PLAIN", "MIXED", "SENDER", "RELAY", "the command", "the route qa.test/", "!APP_URL", "!HOOK", "!ALLOWED_HOSTS", "!api.qa.test")
 	wantParts(t, out+m.sh("cat deployments/shop/env/qa/*"), "!hunter2")
 	m.followSteps(out)
+	m.wantWaiting()
 	for _, name := range []string{"qa", "demo"} {
 		d := m.mustBeApproved("shop--"+name, true)
 		web := d.Service("web").Container
@@ -269,7 +277,6 @@ jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
 	}))
 	m.pushAll("root")
 	out := m.as("root").run("", "bootstrap environment add blog amber --preview --domain {env}.other.co.uk")
-	t.Log(out, m.sh("cat deployments/blog/env/amber/*"))
 	wantParts(t, out, "idle has `mem_limit: 512m`", "write `schedules: true` in deployments/blog/env/amber/jaco.yaml", "!cookies")
 	m.followSteps(out)
 	m.edit("deployments/blog/compose.yaml", "s/scale: 0/&, deploy: {resources: {limits: {memory: 4g}, reservations: {memory: 3g}}}/").push()
@@ -295,12 +302,16 @@ jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
 	wantParts(t, m.run("", "bootstrap environment add blog blue --preview"), "production's cookies for example.co.uk")
 }
 
-// The command writes no field that an upgrading cluster would refuse. The plan's remedies add the reach later.
+// upgradingPlanner is an upgradingNode that computes plans.
+type upgradingPlanner struct{ *planningNode }
+
+func (n upgradingPlanner) Position() rpc.Position { return upgradingNode{n.verifyingNode}.Position() }
+
+// The command writes no field that an upgrading cluster would refuse.
 func TestEnvironmentAddDuringUpgrade(t *testing.T) {
-	const warning = "your LAN from shop@amber, shop@blue\n"
 	m := newTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
 	m.as("root").sh("git branch -qu origin/main")
-	n := upgradingNode{m.node}
+	n := upgradingPlanner{m.planningNode()}
 	server := rpc.NewServer(n, n)
 	server.Attach(n, n, n, n)
 	m.listen(server)
@@ -309,14 +320,20 @@ func TestEnvironmentAddDuringUpgrade(t *testing.T) {
 	wantParts(t, m.sh("cat deployments/shop/env/amber/jaco.yaml"), "preview: true", "!schedules")
 	m.followSteps(out)
 	m.wantNoPatch("status plan deployments/shop --patch", "nothing to edit")
+}
 
+func TestPatchLimitsReach(t *testing.T) {
+	const warning = "your LAN from shop@amber, shop@blue\n"
+	m := newTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n", "prod", "amber", "blue")
+	m.sh("for e in amber blue; do echo 'preview: true' > deployments/shop/env/$e/jaco.yaml; done")
+	m.pushAll("root")
+	m.servePlans()
 	m.sh("echo '# edited' >> deployments/shop/compose.yaml")
-	warnings := func() string { return strings.Join(m.offlinePlan("").Warnings, "\n") }
-	wantParts(t, warnings(), warning, "jaco status plan deployments/shop --patch | git apply", "`preview: {reach: [0.0.0.0/0]}`")
-	m.wantNoPatch("status plan --offline --patch", "nothing to edit")
+	wantParts(t, m.run("", "status plan"), warning, "jaco status plan deployments/shop --patch | git apply", "`preview: {reach: [0.0.0.0/0]}`")
+	m.wantNoPatch("status plan --patch", "nothing to edit")
 	m.sh("sed -i 's|preview: true|preview: {reach: [0.0.0.0/0]}|' deployments/shop/env/blue/jaco.yaml")
-	m.applyPatch("status plan deployments/shop --offline --patch")
-	m.wantCleanPlan()
+	m.applyPatch("status plan deployments/shop --patch")
+	wantParts(t, m.run("", "status plan"), "!your LAN", "!error: ")
 	m.pushAll("root")
 	for name, prefixes := range map[string]int{"shop--amber": 0, "shop--blue": 1} {
 		if reach := m.mustBeApproved(name, true).Preview.Reach; reach == nil || len(reach.Prefixes) != prefixes {

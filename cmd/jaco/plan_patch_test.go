@@ -22,19 +22,23 @@ type planningNode struct {
 }
 
 func (m *team) servePlans() {
+	n := m.planningNode()
+	server := rpc.NewServer(n, n)
+	server.Attach(n, n, n, n)
+	listener := rig.Must[net.Listener](m.t)(net.Listen("unix", m.socket))
+	m.background(func(ctx context.Context) error { return server.Serve(ctx, listener) })
+}
+
+func (m *team) planningNode() *planningNode {
 	objects, at := maps.Clone(m.node.computed), m.node.at
 	for _, object := range allObjects(m.t, m.origin) {
 		objects[object.ID] = object.Object
 	}
 	src := objects.Over(noObjects{})
-	n := &planningNode{m.node, preview.Input{
+	return &planningNode{m.node, preview.Input{
 		Trust: rig.Must[*signing.Trust](m.t)(at.Trust(src)), Policy: at.Policy, Accepted: src, Against: at.Commit, Units: at.Units, Now: time.Now(),
-		Base: rig.Must[*signing.Commit](m.t)(signing.ReadCommit(src, at.Commit)).Tree,
+		Base: rig.Must[*signing.Commit](m.t)(signing.ReadCommit(src, at.Commit)).Tree, Environments: at.Environments,
 	}}
-	server := rpc.NewServer(n, n)
-	server.Attach(n, n, n, n)
-	listener := rig.Must[net.Listener](m.t)(net.Listen("unix", m.socket))
-	m.background(func(ctx context.Context) error { return server.Serve(ctx, listener) })
 }
 
 func (n *planningNode) StatusOf([]string) *status.Status {

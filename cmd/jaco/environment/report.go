@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -114,16 +115,13 @@ func (p *plan) notes(a *addition) (notes []string) {
 }
 
 func (p *plan) printSteps(r *policyedit.Report) {
-	var references, secrets []string
+	var references []string
 	for _, a := range p.additions {
 		references = append(references, a.deployment.Reference())
-		for _, file := range a.secrets {
-			secrets = append(secrets, secretCommands(file)...)
-		}
 	}
 	r.PrintPolicySteps("Declare " + cli.DescribeEnvironments(p.names))
-	if len(secrets) > 0 {
-		r.Step("Set the secrets. Do not use production's values:", secrets...)
+	if secrets := p.allSecretCommands(); len(secrets) > 0 {
+		r.Step("Set the secrets. Do not use production's values. For a random value, add --generate:", secrets...)
 		for _, file := range p.additions[0].deployment.PasswordFiles {
 			fmt.Fprintf(r.Out, "   For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
 		}
@@ -151,9 +149,27 @@ func (p *plan) printPrivilegeStep(r *policyedit.Report) {
 	}
 }
 
+// allSecretCommands returns the commands that set the secrets of the new environments. One command covers all previews, unless it
+// would replace a value that some preview already has.
+func (p *plan) allSecretCommands() (commands []string) {
+	coversAll := p.preview && !p.folder.hadPreviewFiles(p.names)
+	for _, a := range p.additions {
+		for _, file := range a.secrets {
+			if coversAll {
+				file.Path = p.folder.path(secretfile.AllPreviews, strings.TrimPrefix(file.Path, p.folder.path(a.name, "")+"/"))
+			}
+			commands = append(commands, secretCommands(file)...)
+		}
+		if coversAll {
+			break
+		}
+	}
+	return commands
+}
+
 // secretCommands returns the commands that set each value of an encrypted file.
 func secretCommands(file desired.EncryptedFile) (commands []string) {
-	command := "jaco bootstrap secret " + status.ShellQuote(terminal.Sanitize(file.Path))
+	command := "jaco bootstrap secret " + status.ShellName(terminal.Sanitize(file.Path))
 	parsed, err := sops.Parse(file.Path, []byte(file.Data))
 	if err != nil || parsed.Format() == sops.Binary {
 		return []string{command}

@@ -160,7 +160,7 @@ func describeServices(p *project) (notes []string) {
 			notes = append(notes, fmt.Sprintf("%s is exported from revision %.12s, which it runs", s.Name, s.revision.commit))
 		}
 		switch run := "docker compose run --rm " + s.Name; {
-		case len(s.Schedules) > 0:
+		case len(s.Schedules) > 0 && !p.base.NoSchedules:
 			notes = append(notes, fmt.Sprintf("job %s is no longer scheduled at %v; in cron, use: %s", s.Name, s.Schedules, run))
 		case s.isManual():
 			notes = append(notes, "job "+s.Name+" runs only with: "+run)

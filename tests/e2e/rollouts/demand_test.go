@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -77,4 +78,34 @@ func asked(st *status.Status, tag string) (n int) {
 		}
 	}
 	return n
+}
+
+// TestStagingJobRunsOnDemand adds staging with the printed commands. Its job must ignore the schedule, and run with the tag that
+// status prints.
+func TestStagingJobRunsOnDemand(t *testing.T) {
+	stage.Full(t)
+	const tag = "run/shop@staging/mail/NAME"
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{stage.NewPeerImage(t)}})
+	c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(`jobs:
+  mail: {image: %s, pull_policy: never, entrypoint: [/peer, -resolve, localhost], triggers: {schedule: ["* * * * *"]}}
+`, stage.PeerImage)})
+	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)
+	printed := shell.Run("jaco bootstrap environment add shop staging")
+	for _, line := range regexp.MustCompile(`(?m)^ {5}(git|jaco) .*`).FindAllString(printed, -1) {
+		shell.Run("yes | { " + line + "\n}")
+	}
+	shell.Run("jaco status shop@staging --wait")
+	added := time.Now()
+	c.Eventually(3*time.Minute, "a scheduled run in production", func(st *status.Status) (bool, string) {
+		runs := st.Jobs[0].Runs
+		return len(runs) > 0 && runs[0].Due.After(added), fmt.Sprintf("%+v", st.Jobs)
+	})
+	if out := shell.Run("jaco status jobs"); !strings.Contains(out, tag) {
+		t.Fatalf("status does not show how to run staging's job:\n%s", out)
+	}
+	shell.Run("git tag -s -m Test " + tag + " && git push origin " + tag + " && jaco status shop@staging --wait")
+	st := c.Any().Status()
+	if job := st.Jobs[1]; asked(st, tag) != 1 || len(job.Runs) != 1 || job.Next != nil {
+		t.Errorf("want only the requested run: %+v", job)
+	}
 }
