@@ -47,9 +47,9 @@ type slotWriter interface {
 // triggered reports whether s is a job that runs by a schedule or on request.
 func (s *service) triggered() bool { return s.spec != nil && s.spec.Triggered() }
 
-// schedules returns the schedules that start runs of the job s. With `schedules: false` it has none, so enabling them counts as a
+// activeSchedules returns the schedules that start runs of the job s. With `schedules: false` it has none, so enabling them counts as a
 // changed schedule, which makes up for no earlier run.
-func (s *service) schedules() []desired.Schedule {
+func activeSchedules(s *service) []desired.Schedule {
 	if s.accepted.Desired.NoSchedules {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (sl *slot) running() *cluster.Replica {
 // alreadyRan prevents runs that started early from being repeated.
 func (s *service) adoptSchedule(now time.Time) {
 	var all []string
-	for _, schedule := range s.schedules() {
+	for _, schedule := range activeSchedules(s) {
 		all = append(all, schedule.String())
 	}
 	sum := sha256.Sum256([]byte(strings.Join(all, "\n")))
@@ -128,7 +128,7 @@ func (s *service) adoptSchedule(now time.Time) {
 func (s *service) dueRun(sl *slot, running *cluster.Replica, now time.Time, out *builder) (decided, start time.Time) {
 	decided = s.rec.Decided
 	queued := false
-	for _, schedule := range s.schedules() {
+	for _, schedule := range activeSchedules(s) {
 		if next := schedule.Next(now); !next.IsZero() {
 			out.wakeAt(next)
 		}
@@ -233,7 +233,7 @@ func (j *jobRunner) watchRun(s *service, sl *slot, r *cluster.Replica) {
 		since = r.CreatedAt
 	}
 	due := func(schedule desired.Schedule) bool { return schedule.Next(at.Add(-time.Nanosecond)).Equal(at) }
-	if at.After(since) && slices.ContainsFunc(s.schedules(), due) {
+	if at.After(since) && slices.ContainsFunc(activeSchedules(s), due) {
 		s.addReason(reasonRun, reasonf(cluster.ServiceRunSkipped, "the run scheduled for %s was skipped, because %s is still in progress on node %s",
 			scheduleTime(at), runText(r), r.Node))
 	}

@@ -294,8 +294,8 @@ type patchJob struct {
 	scope *patchScope
 	// node is set if the patch replaces outdated bot rules.
 	node *rpc.Position
-	// reachFolder names the folder of deployments/ whose previews the patch may limit, or is "".
-	reachFolder string
+	// limitsReach is set if the patch may limit the reach of the previews in scope.folder.
+	limitsReach bool
 }
 
 // printHint prints the job's command if a patch exists.
@@ -366,9 +366,9 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		steps = append(steps, more...)
 	}
 	subject := "Select the data of volumes"
-	if len(j.tree.changed()) == 0 && j.reachFolder != "" { // the fix for another problem must not cut off previews
+	if len(j.tree.changed()) == 0 && j.limitsReach { // the fix for another problem must not cut off previews
 		subject = "Limit the reach of previews"
-		if steps, err = patchReach(j.tree, j.reachFolder); err != nil {
+		if steps, err = patchReach(j.tree, j.scope.folder); err != nil {
 			return err
 		}
 	}
