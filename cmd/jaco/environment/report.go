@@ -10,9 +10,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -27,14 +29,23 @@ func (p *plan) print(out io.Writer) {
 	first := p.additions[0] // the others differ only in their names
 	fmt.Fprintln(out)
 	r.List("Its volumes start empty, and have no backups. It also differs from production in these ways:", p.differences(first))
-	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.folder.path(first.name, p.folder.override)),
-		inheritedRisks(first.deployment, p.production))
+	r.List("These settings now have its own domain in place of production's:", first.replaced)
+	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.ownFiles(p.folder.override)),
+		preview.InheritedRisks(first.deployment, p.production))
 	r.List("Note:", p.notes(first))
 	r.List("These services restart, because they mount an edited file:", p.restarts)
 	if len(p.restarts) == 0 {
 		fmt.Fprintln(out, "Production does not restart.")
 	}
 	p.printSteps(r)
+}
+
+// ownFiles returns a shell pattern for a file of all new environments.
+func (p *plan) ownFiles(name string) string {
+	if len(p.names) == 1 {
+		return p.folder.path(p.names[0], name)
+	}
+	return p.folder.path("{"+strings.Join(p.names, ",")+"}", name)
 }
 
 func (p *plan) printAddress(out io.Writer, a *addition) {
@@ -48,9 +59,18 @@ func (p *plan) printAddress(out io.Writer, a *addition) {
 // differences lists the settings and files of production that an environment lacks.
 func (p *plan) differences(a *addition) []string {
 	list := slices.Clone(a.differences)
+	if p.preview {
+		list = append(list, "each service has one replica, a pids_limit and no reservations")
+	}
+	if p.preview && p.node.Rules >= signing.RulesRelease7 {
+		list = append(list, "it reaches only public addresses; if it calls its own domain, write `reach: [ingress]` in its jaco.yaml")
+	}
+	if a.deployment.NoSchedules {
+		list = append(list, "scheduled jobs run only on demand; to enable them, write `schedules: true` in "+p.ownFiles(desired.OverlayFile))
+	}
 	for i := range p.production.Routes {
 		switch r := &p.production.Routes[i]; {
-		case r.Listen != 0:
+		case r.Listen != 0 || r.RedirectTo() != "":
 			list = append(list, "it has no route for "+r.Key())
 		case r.TLS.Mode == desired.TLSSecret:
 			list = append(list, "its route for "+r.Key()+" gets a public certificate")
@@ -78,23 +98,30 @@ func (p *plan) notes(a *addition) (notes []string) {
 	if p.preview && !isSetByCI {
 		notes = append(notes, "no service has `x-jaco-update: {tag: set}`, so a pipeline cannot choose an image yet (docs/deploy/pipeline.md)")
 	}
-	if p.preview && !p.policy.After.RestrictsMetadata {
+	if p.preview && p.node.Rules < signing.RulesRelease7 && !p.policy.After.RestrictsMetadata {
 		notes = append(notes, "previews can read the node's cloud credentials, unless trust.yaml has `cloud_metadata: restricted`")
+	}
+	if site := sharedSite(a.deployment, p.production); p.preview && site != "" {
+		notes = append(notes, "previews can read and set production's cookies for "+site+"; prefer a separate domain, as in "+p.exampleDomain())
+	}
+	if p.node.Rules < signing.RulesRelease7 {
+		const when = "; once every node has a newer version of JACO, write "
+		notes = append(notes, "scheduled jobs run as in production"+when+"`schedules: false` in "+p.ownFiles(desired.OverlayFile))
+		if p.preview {
+			notes = append(notes, "previews reach the nodes and your LAN"+when+"`preview: {reach: []}` there")
+		}
 	}
 	return notes
 }
 
 func (p *plan) printSteps(r *policyedit.Report) {
-	var references, secrets []string
+	var references []string
 	for _, a := range p.additions {
 		references = append(references, a.deployment.Reference())
-		for _, file := range a.secrets {
-			secrets = append(secrets, secretCommands(file)...)
-		}
 	}
 	r.PrintPolicySteps("Declare " + cli.DescribeEnvironments(p.names))
-	if len(secrets) > 0 {
-		r.Step("Set the secrets. Do not use production's values:", secrets...)
+	if secrets := p.allSecretCommands(); len(secrets) > 0 {
+		r.Step("Set the secrets. Do not use production's values. For a random value, add --generate:", secrets...)
 		for _, file := range p.additions[0].deployment.PasswordFiles {
 			fmt.Fprintf(r.Out, "   For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
 		}
@@ -122,9 +149,27 @@ func (p *plan) printPrivilegeStep(r *policyedit.Report) {
 	}
 }
 
+// allSecretCommands returns the commands that set the secrets of the new environments. One command covers all previews, unless it
+// would replace a value that some preview already has.
+func (p *plan) allSecretCommands() (commands []string) {
+	coversAll := p.preview && !p.folder.hadPreviewFiles(p.names)
+	for _, a := range p.additions {
+		for _, file := range a.secrets {
+			if coversAll {
+				file.Path = p.folder.path(secretfile.AllPreviews, strings.TrimPrefix(file.Path, p.folder.path(a.name, "")+"/"))
+			}
+			commands = append(commands, secretCommands(file)...)
+		}
+		if coversAll {
+			break
+		}
+	}
+	return commands
+}
+
 // secretCommands returns the commands that set each value of an encrypted file.
 func secretCommands(file desired.EncryptedFile) (commands []string) {
-	command := "jaco bootstrap secret " + status.ShellQuote(terminal.Sanitize(file.Path))
+	command := "jaco bootstrap secret " + status.ShellName(terminal.Sanitize(file.Path))
 	parsed, err := sops.Parse(file.Path, []byte(file.Data))
 	if err != nil || parsed.Format() == sops.Binary {
 		return []string{command}
