@@ -83,16 +83,22 @@ func (f *previewFlags) describe(p *images.Preview, waits bool) string {
 	switch isClosing := f.close != ""; {
 	case p.State == images.PreviewOpen && isClosing:
 		return fmt.Sprintf("Superseded: preview %d stays in %s, because a later build has updated it.", p.PullRequest, p.Target)
+	case p.State == images.PreviewOpen && waits:
+		return fmt.Sprintf("Preview %d does not run this build until the waiting change of %s is approved.", p.PullRequest, p.Target)
+	case p.State == images.PreviewOpen && !p.IsConfirmed:
+		return strings.TrimSuffix(fmt.Sprintf("Preview %d uses %s once the cluster accepts the commit: %s", p.PullRequest, p.Target, p.URL), ": ")
 	case p.State == images.PreviewOpen:
 		return strings.TrimSuffix(fmt.Sprintf("Preview %d uses %s: %s", p.PullRequest, p.Target, p.URL), ": ")
 	case !isClosing:
-		return fmt.Sprintf("Superseded: preview %d was closed after this build started. To open it again, start a new build.", p.PullRequest)
-	case p.Target.Environment == "":
+		return fmt.Sprintf("Superseded: a later run has asked to close preview %d. To open it again, start a new build.", p.PullRequest)
+	case !p.IsConfirmed:
+		return fmt.Sprintf("Preview %d closes once the cluster accepts the commit. To check that, run: jaco status", p.PullRequest)
+	case !p.WasRunning:
 		return fmt.Sprintf("Preview %d is closed.", p.PullRequest)
 	case waits:
 		return fmt.Sprintf("Preview %d keeps running in %s until the waiting change is approved.", p.PullRequest, p.Target)
 	}
-	return fmt.Sprintf("Preview %d is closed, and %s is free.", p.PullRequest, p.Target)
+	return fmt.Sprintf("Preview %d is closed, and no longer uses %s.", p.PullRequest, p.Target)
 }
 
 // previewResult is the output of --preview with --output.
@@ -103,6 +109,7 @@ type previewResult struct {
 	Environment string              `json:"environment"`
 	URL         string              `json:"url"`
 	Revision    string              `json:"revision"` // "" in a dry run
+	Waits       bool                `json:"waits,omitempty"`
 }
 
 // newPreviewResult returns nil for a run without --preview.
@@ -112,6 +119,7 @@ func newPreviewResult(report *images.Report) *previewResult {
 		return nil
 	}
 	result := &previewResult{PullRequest: p.PullRequest, State: p.State, Deployment: p.Target.String(), Environment: p.Target.Environment, URL: p.URL}
+	result.Waits = len(report.Waiting) > 0
 	if !report.Revision.IsZero() {
 		result.Revision = report.Revision.String()
 	}

@@ -77,7 +77,7 @@ func TestBuildsRunAgainAfterARevert(t *testing.T) {
 	m.bot("--preview 7 " + m.build("shop/TAG", "a"))
 	rejected := m.pushAsGuest(teamCompose, "s/a0/a1/")
 	wantParts(t, m.bot(m.build("shop@staging/TAG", "b")), "shop@staging waits", "!Pushed the tag")
-	wantParts(t, m.bot("--preview 7 --close shop --order 100"), "shop@pr1 waits", "keeps running", "!is free")
+	wantParts(t, m.bot("--preview 7 --close shop --order 100"), "shop@pr1 waits", "keeps running", "!is closed")
 	m.as("alice").sh("git revert --no-edit " + rejected)
 	m.push()
 
@@ -127,4 +127,89 @@ func TestBotWorksWithoutItsCluster(t *testing.T) {
 
 	m.sh("printf '#!/bin/sh\\necho protected >&2; exit 1\\n' | install -m 755 /dev/stdin " + m.origin + "/hooks/pre-receive")
 	wantParts(t, m.bot(m.build("shop@staging/TAG", "b")), "error: ", "protected", "#let-the-bot-push")
+}
+
+func TestPreviewRunsProductionsOtherImages(t *testing.T) {
+	m := newPipelineTeam(t, 1)
+	release := func(tag string) string {
+		m.setImages("alice", "TAG=1\nAPI="+tag+"\n")
+		return m.tip()
+	}
+	wantAPI := func(bot func(string) string, pullRequest, want string) {
+		t.Helper()
+		wantParts(t, bot("--preview "+pullRequest+" "+m.build("shop/TAG", "pr")), "!error", "!waits")
+		wantParts(t, m.approvedImages("pr1"), "TAG=pr@", "API="+want)
+	}
+	good := release("2")
+	slow := m.build("shop/API", "own")
+	wantAPI(m.bot, "7", "2")
+	release("3")
+	wantAPI(m.botWithoutToken, "7", "3")
+
+	release("4")
+	m.setImages("bot", "TAG=1\nAPI=unapproved\n")
+	wantAPI(m.botWithoutToken, "7", "4")
+	m.node.held = map[string]string{"shop": good}
+	wantAPI(m.bot, "7", "2")
+	m.node.held = nil
+
+	// The pull request's second pipeline started first, and ends last.
+	m.bot("--preview 7 " + slow)
+	wantParts(t, m.approvedImages("pr1"), "TAG=pr@", "API=own@")
+	wantAPI(m.bot, "7", "own@")
+
+	m.bot("--preview 7 --close shop --order 100")
+	wantAPI(m.bot, "8", "4")
+}
+
+func TestBotReportsThePreviewThatRuns(t *testing.T) {
+	const closeIt = "--preview 7 --close shop --order 100"
+	m := newPipelineTeam(t, 1)
+	wantParts(t, m.bot("--preview 7 "+m.build("shop/TAG", "a")), "uses shop@pr1\n")
+	rejected := m.pushAsGuest(teamCompose, "s/a0/a1/")
+	wantParts(t, m.botWithoutToken(closeIt), "closes once the cluster accepts", "!is closed")
+	wantParts(t, m.bot(closeIt), "keeps running in shop@pr1", "!is closed", "!Pushed")
+	wantParts(t, m.bot("--preview 8 -o json "+m.build("shop/TAG", "b")), "does not run this build", `"waits": true`, "!uses")
+	wantParts(t, m.bot("--preview 8 --close shop --order 101"), "Preview 8 is closed.", "!keeps running")
+
+	m.as("alice").sh("git revert --no-edit " + rejected)
+	m.push()
+	wantParts(t, m.bot(closeIt), "Preview 7 is closed", "!waits")
+	wantParts(t, m.approvedImages("pr1"), "!JACO_PREVIEW")
+}
+
+func TestTwoPipelinesRunAgainAfterARevert(t *testing.T) {
+	m := newPipelineTeam(t, 1)
+	buildAround := func(script, tag string) string {
+		rejected := m.pushAsGuest(teamCompose, script)
+		m.bot(m.build("shop@staging/API", tag))
+		m.as("alice").sh("git revert --no-edit " + rejected)
+		m.push()
+		return m.bot(m.build("shop@staging/TAG", tag))
+	}
+	wantParts(t, buildAround("s/a0/a1/", "a"), "Pushed the tag", "!waits")
+	wantParts(t, buildAround(`s/"api:/"other:/`, "b"), "shop@staging waits", "!Pushed the tag") // the digest is for another image
+	wantParts(t, m.approvedImages("staging"), "TAG=a@", "API=a@")
+}
+
+func TestBuildEndsTheWaitOfAnotherPreviewsClose(t *testing.T) {
+	m := newPipelineTeam(t, 1, "pr2")
+	m.as("root").sh("git branch -qu origin/main")
+	m.followSteps(m.run("", "bootstrap environment add shop pr2 --preview"))
+	m.as("alice").run("y\n", "audit review shop@pr2 --sign")
+	m.wantWaiting()
+	m.bot("--preview 7 " + m.build("shop/TAG", "a"))
+	m.bot("--preview 8 " + m.build("shop/TAG", "a"))
+	rejected := m.pushAsGuest(teamCompose, "s/a0/a1/")
+	m.bot("--preview 7 --close shop --order 100")
+	m.as("alice").sh("git revert --no-edit " + rejected)
+	m.push()
+	m.wantWaiting("shop--pr1")
+	m.bot("--preview 8 " + m.build("shop/TAG", "b"))
+	m.wantWaiting()
+
+	m.bot("--preview 9 " + m.build("shop/TAG", "a"))
+	m.pushAsGuest("deployments/shop/env/pr1/images.env", "/=/d")
+	m.bot("--preview 8 " + m.build("shop/TAG", "c"))
+	m.wantWaiting("shop--pr1")
 }

@@ -3,8 +3,10 @@ package images
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	fleetstate "github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -34,6 +36,10 @@ func (u *Updater) reportOutcome(ctx context.Context, head *snapshot, report *Rep
 			}
 			continue
 		}
+		if report.Preview != nil { // such a run has one edit
+			report.Preview.IsConfirmed = true
+			u.approveEarlierCloses(ctx, head, t, report)
+		}
 		pending := c.Status.Sync.PendingOf(c.unit(t))
 		if pending == nil {
 			continue
@@ -47,6 +53,24 @@ func (u *Updater) reportOutcome(ctx context.Context, head *snapshot, report *Rep
 			continue
 		}
 		report.Tags = append(report.Tags, tag)
+	}
+}
+
+// approveEarlierCloses approves the signed closes that still wait in the other previews of a target's folder. A closed pull
+// request has no further build that could do so.
+func (u *Updater) approveEarlierCloses(ctx context.Context, head *snapshot, t Target, report *Report) {
+	slots, _ := head.previewSlots(t.Folder) // the run has read them before
+	for _, s := range slots {
+		pending := head.cluster.Status.Sync.PendingOf(head.cluster.unit(s.target))
+		isWaitingClose := pending != nil && s.target != t && s.file.isFree()
+		if !isWaitingClose || checkSigners(head, s.target, u.Now()) != nil {
+			continue
+		}
+		if tag, err := u.approveOwnChange(ctx, head, editOf(s.target, s.text), pending, report.signer); err != nil {
+			u.warnf("cannot approve the change of %s with a tag: %v", s.target, err)
+		} else if tag != "" {
+			report.Tags = append(report.Tags, tag)
+		}
 	}
 }
 
@@ -86,7 +110,7 @@ func (s shortfall) String() string {
 	return fmt.Sprintf("approval by %d of: %s", s.missing, strings.Join(s.others, ", "))
 }
 
-// approveOwnChange pushes an approval tag if a waiting change has only the lines that this run has written. It returns the
+// approveOwnChange pushes an approval tag if a waiting change has only the lines of this run and of other signed builds. It returns the
 // tag's name, or "". The bot's commits otherwise keep waiting after the revert of the unapproved change that preceded them.
 func (u *Updater) approveOwnChange(ctx context.Context, head *snapshot, e *edit, pending *status.Pending, signer string) (string, error) {
 	t := e.target
@@ -120,6 +144,7 @@ func (u *Updater) approveOwnChange(ctx context.Context, head *snapshot, e *edit,
 		return "", err
 	}
 	after, err := waiting.text(t)
+	e = e.withSignedBuilds(waiting, before, u.Now())
 	if err != nil || after != e.text() || !e.explains(before, approved.isPreview(t)) {
 		return "", err
 	}
@@ -132,6 +157,22 @@ func (u *Updater) approveOwnChange(ctx context.Context, head *snapshot, e *edit,
 		return "", err
 	}
 	return name, nil
+}
+
+// withSignedBuilds returns a copy of the edit that also sets the waiting builds of other images, if their commits need no further
+// approval. Otherwise two pipelines that each set one image would block each other.
+func (e *edit) withSignedBuilds(waiting *snapshot, approved string, now time.Time) *edit {
+	all := *e
+	all.tags = maps.Clone(e.tags)
+	all.orders = maps.Clone(e.orders)
+	for variable, tag := range desired.ImageTags(e.base) {
+		isOtherBuild := e.tags[variable] == "" && e.recorded[variable] > readOrders(approved)[variable]
+		if isOtherBuild && checkSignersOf(waiting, e.target, []string{variable}, now) == nil {
+			all.tags[variable] = tag
+			all.orders[variable] = e.recorded[variable]
+		}
+	}
+	return &all
 }
 
 // explains reports whether the edit's text differs from another text only in the lines that this run has written. In a preview,

@@ -31,6 +31,10 @@ type Preview struct {
 	// Target has no environment if the pull request had no preview.
 	Target Target
 	URL    string // "" if the preview is closed, or has no HTTP route
+	// IsConfirmed is set if the cluster has seen the run's result. Otherwise the commit may wait although Report.Waiting is empty.
+	IsConfirmed bool
+	// WasRunning is set by ClosePreview if the cluster's approved files had the preview.
+	WasRunning bool
 }
 
 // previewSlot is a preview environment, with its file at the branch head.
@@ -86,6 +90,21 @@ func findSlot(head *snapshot, folder string, pullRequest uint64) (all []previewS
 	return all, own, err
 }
 
+// approvedSlot returns the environment whose approved file has a pull request. It returns nil if the cluster reports none.
+func (s *snapshot) approvedSlot(all []previewSlot, pullRequest uint64) *previewSlot {
+	for i, slot := range all {
+		if s.cluster.unit(slot.target) == "" {
+			continue
+		}
+		if approved, err := s.approved(slot.target); err == nil && approved != nil {
+			if text, err := approved.text(slot.target); err == nil && parsePreviewFile(text).opened.pullRequest == pullRequest {
+				return &all[i]
+			}
+		}
+	}
+	return nil
+}
+
 // SetPreview is like Set for the preview of a pull request. The assignments must name one folder, without an environment. It uses
 // the pull request's environment, or else the environment that has been free longest. It changes no file if a build with the same or
 // a higher number has closed the preview.
@@ -116,6 +135,9 @@ func (u *Updater) SetPreview(ctx context.Context, pullRequest uint64, assignment
 			if err := u.assign(ctx, head, e, a, order, digests); err != nil {
 				return nil, err
 			}
+		}
+		if err := u.inheritTags(head, e); err != nil {
+			u.warnf("cannot give %s production's tags for its other images: %v", slot.target, err)
 		}
 		url, err := head.previewURL(slot.target)
 		if err != nil {
@@ -166,9 +188,15 @@ func (u *Updater) ClosePreview(ctx context.Context, pullRequest uint64, folder s
 			return nil, err
 		}
 		result := Preview{PullRequest: pullRequest, State: PreviewClosed, Target: Target{Folder: folder}}
+		running := head.approvedSlot(all, pullRequest)
+		result.WasRunning = running != nil
 		var file previewFile
 		switch {
+		case slot == nil && running != nil: // an earlier close waits
+			slot, file = running, running.file
+			result.Target = running.target
 		case slot == nil && slices.ContainsFunc(all, func(s previewSlot) bool { return s.file.closes(this) }):
+			result.IsConfirmed = head.cluster.unit(all[0].target) != ""
 			return &Report{Revision: head.commit.ID, Preview: &result}, nil
 		case slot == nil:
 			slot, file = &all[0], all[0].file
@@ -179,7 +207,9 @@ func (u *Updater) ClosePreview(ctx context.Context, pullRequest uint64, folder s
 		default:
 			result.Target, file = slot.target, slot.file.freed(u.Now())
 		}
-		file.closed = append(file.closed, this)
+		if !file.closes(this) {
+			file.closed = append(file.closed, this)
+		}
 		return u.pushPreview(ctx, head, slot.edit(file, fmt.Sprint("close the preview of pull request ", pullRequest)), result)
 	})
 }

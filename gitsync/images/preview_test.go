@@ -65,7 +65,7 @@ func TestPreviewsUseTheEnvironmentThatIsFreeLongest(t *testing.T) {
 	if got, want := strings.Join(used, " "), "pr1 pr2 pr1 pr3 pr2 pr1"; got != want {
 		t.Errorf("the builds used %s, want %s", got, want)
 	}
-	if tags := f.previewTags("pr1"); tags[desired.PreviewVariable] != "5-9" || tags["API"] != "" {
+	if tags := f.previewTags("pr1"); tags[desired.PreviewVariable] != "5-9" || tags["API"] != "0" {
 		t.Errorf("the next pull request has %v", tags)
 	}
 }

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/jaco-sh/jaco/signing"
@@ -40,6 +41,19 @@ func (c replayCheck) isApproved() bool {
 		}
 	}
 	return false
+}
+
+// approvedRevision returns the target's newest revision for which the history shows an approval, or zero.
+func (c replayCheck) approvedRevision() signing.Hash {
+	start, err := c.findStart()
+	if err != nil || start == nil {
+		return signing.Hash{}
+	}
+	verdict, err := c.verifyFrom(start)
+	if err != nil || verdict.Position.Units[c.target.Folder].Tree.IsZero() {
+		return signing.Hash{}
+	}
+	return cmp.Or(verdict.Position.Units[c.target.Folder].Revision, start.ID)
 }
 
 // findStart returns a commit by a root signer that is checkedCommits old, and that has another

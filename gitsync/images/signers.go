@@ -16,7 +16,12 @@ func checkSigners(source *snapshot, t Target, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	open := slices.Sorted(maps.Keys(desired.ImageTags(text))) // the variables whose commit has not been found yet
+	return checkSignersOf(source, t, slices.Sorted(maps.Keys(desired.ImageTags(text))), now)
+}
+
+// checkSignersOf is like checkSigners for some of the file's variables.
+func checkSignersOf(source *snapshot, t Target, variables []string, now time.Time) error {
+	open := slices.Clone(variables) // the variables whose commit has not been found yet
 	for from, isNewest := source, true; isNewest || len(open) > 0; isNewest = false {
 		change, err := readLastChange(from, t)
 		if err != nil {
@@ -65,7 +70,8 @@ func checkChosenBySigner(change, source *snapshot, t Target, variables []string)
 	}
 	for _, image := range now {
 		wasSet := slices.ContainsFunc(then, func(u desired.ImageUpdate) bool {
-			return u.Variable == image.Variable && u.Image == image.Image && u.Chooser != desired.ChosenByPolling
+			isPolled := u.Chooser == desired.ChosenByPolling && !change.isPreview(t) // a preview inherits such tags
+			return u.Variable == image.Variable && u.Image == image.Image && !isPolled
 		})
 		if slices.Contains(variables, image.Variable) && !wasSet {
 			return fmt.Errorf("commit %s changed %s, but not with --set for the image %s", change.commit.ID.Short(), image.Variable, image.Image)
