@@ -113,7 +113,7 @@ func (t *tracker) selectNew(facts []fact, of scope, now time.Time) (send []fact,
 		known, ever := t.sent[f.subject]
 		switch due := t.dueTime(f, known, now); {
 		case f.keepLast || known.value == f.value:
-		case f.unsubscribed, f.healthy && !ever && (f.recoveryOnly || !t.started):
+		case f.unsubscribed, f.isCovered, f.healthy && !ever && (f.recoveryOnly || !t.started):
 			t.set(f.subject, delivery{f.value, known.index, known.queued})
 		case now.Before(due):
 			continue

@@ -53,9 +53,11 @@ type fact struct {
 	// unsubscribed marks a kind of notice that the receiver has not subscribed to. The fact counts as
 	// sent, but is not delivered.
 	unsubscribed bool
-	notice       notice
-	status       commitStatus
-	previous     delivery // the subject's previous delivery
+	// isCovered marks a fact that another fact's notice reports. It counts as sent too.
+	isCovered bool
+	notice    notice
+	status    commitStatus
+	previous  delivery // the subject's previous delivery
 }
 
 // notice is the content of a notification to a channel.
@@ -75,6 +77,8 @@ type input struct {
 	view   *verified.View
 	nodes  []cluster.Node
 	drift  []cluster.RecordedEvent // drift corrections that are new to the receiver
+	// waiting groups the waiting changes. Unlike status, it includes previews, so that its commands approve them too.
+	waiting []status.PendingGroup
 	// content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	content func(unit string) string
 }
@@ -113,10 +117,7 @@ func channelFacts(in input) []fact {
 			})
 			continue
 		}
-		add("pending/"+p.Deployment, "awaiting "+in.pendingID(p), notice{
-			Kind: desired.NoticeAwaiting, Deployment: p.Deployment, Revision: p.Revision, Command: p.NextStep(),
-			Text: fmt.Sprintf("%s at %s needs approval: %s", unitName(in.status.Cluster.DisplayName(p.Deployment)), short(p.Revision), describeApprovals(p)),
-		})
+		facts = append(facts, pendingFact(&in, p))
 	}
 	if invalid := in.status.Sync.Invalid; invalid != nil {
 		add("invalid/"+signing.ClusterUnit, "invalid "+invalid.Revision, notice{
@@ -156,7 +157,6 @@ func channelFacts(in input) []fact {
 			add("expiry/"+string(e.Kind)+"/"+cmp.Or(e.ID, e.Name), e.At.Format(time.RFC3339), notice{Kind: desired.NoticeExpiring, Text: e.Warning})
 		}
 	}
-	facts = slices.DeleteFunc(facts, in.concernsPreview)
 	if len(in.drift) > 0 {
 		facts = append(facts, driftFact(in.drift))
 	}
@@ -214,9 +214,28 @@ func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 	return facts
 }
 
-// concernsPreview reports whether a fact is about the state of a preview, which its pipeline reports.
-func (in input) concernsPreview(f fact) bool {
-	return f.notice.Kind != desired.NoticeAwaiting && in.view.IsPreview(f.notice.Deployment)
+// pendingFact returns the notification that a change waits. If its commit waits in several environments, the first of
+// them reports it for all.
+func pendingFact(in *input, p status.Pending) fact {
+	f := fact{subject: "pending/" + p.Deployment, value: "awaiting " + in.pendingID(p)}
+	group := status.PendingGroup{Changes: []status.Pending{p}}
+	for _, g := range in.waiting {
+		if slices.ContainsFunc(g.Changes, func(other status.Pending) bool { return other.Deployment == p.Deployment }) {
+			group = g
+		}
+	}
+	same := without(group.Changes, func(other status.Pending) bool {
+		return other.Revision != p.Revision || in.status.Sync.PendingOf(other.Deployment) == nil
+	})
+	f.isCovered = same[0].Deployment != p.Deployment
+	f.notice = notice{
+		Kind: desired.NoticeAwaiting, Deployment: p.Deployment, Revision: p.Revision, Command: group.NextStep(),
+		Text: fmt.Sprintf("%s at %s needs approval: %s", unitName(in.status.Cluster.DisplayName(p.Deployment)), short(p.Revision), describeApprovals(p)),
+	}
+	for _, other := range same[1:] {
+		f.notice.Text += fmt.Sprintf("\nIt also waits in %s: %s", in.status.Cluster.DisplayName(other.Deployment), describeApprovals(other))
+	}
+	return f
 }
 
 // reapprovalCommand returns the command that approves a deployment's running revision again, or ""

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // evaluateInterval is the minimum interval between two evaluations of the cluster state.
@@ -46,6 +47,8 @@ type Config struct {
 	Statuses Statuses
 	// Content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	Content func(unit string) string
+	// Source returns the repository's objects, with the unapproved files if this node has them.
+	Source func(ctx context.Context) signing.Source
 	// Record appends events to the raft log and returns the index of their entry.
 	Record  func(ctx context.Context, events []cluster.Event) (index uint64, err error)
 	Secrets Secrets
@@ -98,7 +101,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 	for {
 		state, views := n.config.State.Changed(), n.config.Views.Changed()
 		n.syncReceivers(ctx, &working)
-		next := n.evaluate()
+		next := n.evaluate(ctx)
 		if len(n.receivers) == 0 {
 			state = nil // without receivers, only a new cluster.yaml matters
 		}
@@ -194,10 +197,13 @@ func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *act
 	n.scoper = scoper{} // the new receiver needs all facts
 }
 
+// sourceTimeout limits how long an evaluation waits for the git host.
+const sourceTimeout = 5 * time.Second
+
 // evaluate computes the facts that may have changed, and queues for each receiver the facts that are
 // new to it. It returns the time at which the next evaluation is due even without a change, or the zero
 // time.
-func (n *Notifier) evaluate() (next time.Time) {
+func (n *Notifier) evaluate(ctx context.Context) (next time.Time) {
 	if len(n.receivers) == 0 {
 		return next
 	}
@@ -209,6 +215,10 @@ func (n *Notifier) evaluate() (next time.Time) {
 	}
 	in.scope = n.scoper.next(snapshot, in.view, append(due, n.provisional...), now)
 	in.status = n.scoper.status(n.config.Statuses, in.scope, now)
+	in.waiting = in.status.Cluster.GroupPending(in.status.Sync.Pending)
+	reading, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	in.status, drift = previewFilter{view: in.view, status: in.status, source: n.config.Source(reading)}.apply(drift)
 	next = n.scheduleRecheck(in.status, now)
 	for _, r := range n.receivers {
 		first := slices.IndexFunc(drift, func(e cluster.RecordedEvent) bool { return e.Number > r.scanned })

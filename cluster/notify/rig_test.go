@@ -35,6 +35,7 @@ var (
 // rig provides a Notifier's dependencies. It has a real cluster.State and records outgoing
 // requests.
 type rig struct {
+	source  signing.Source
 	t       *testing.T
 	state   *cluster.State
 	logged  *bytes.Buffer
@@ -253,6 +254,7 @@ func (r *rig) lead() (stop func()) {
 		State: r.state, Views: r, Secrets: r, Transport: r, Now: time.Now,
 		Logger:   slog.New(slog.NewTextHandler(r.logged, nil)),
 		Statuses: r,
+		Source:   func(context.Context) signing.Source { return r.source },
 		Content: func(string) string {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 
 // DisplayName returns the deployment's name as users write it, such as shop@prod.
 func (d *Deployment) DisplayName() string {
-	return signing.QualifiedName(cmp.Or(d.Folder, d.Name), d.Environment)
+	return signing.QualifiedName(d.FolderName(), d.Environment)
 }
 
 // DisplayName returns the name that users write for a value of a field "deployment": shop@prod for shop, and
@@ -64,6 +64,10 @@ func (c *Cluster) DisplayRecord(r cluster.AuditRecord) cluster.AuditRecord {
 		names[i] = c.DisplayName(name)
 	}
 	r.Message, r.Deployment = strings.Join(words, " "), strings.Join(names, ",")
+	repeating := []cluster.EventType{cluster.EventAwaitingApproval, cluster.EventConverged, cluster.EventInvalid, cluster.EventPolicyOutdated}
+	if len(names) > 1 && slices.Contains(repeating, cluster.EventType(r.Type)) {
+		r.Message = mergeRepeats(r.Message, names)
+	}
 	return r
 }
 

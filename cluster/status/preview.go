@@ -29,7 +29,9 @@ func (p *Preview) String() string {
 	return strings.TrimSuffix("pull request "+p.PullRequest+" at "+p.URL, " at ")
 }
 
-// IsFreePreview reports whether the deployment is a preview environment that has no pull request and no problem.
+// IsFreePreview reports whether the deployment is a valid preview environment without a pull request or containers. A change may
+// wait for it, which Sync.Pending reports.
 func (d *Deployment) IsFreePreview() bool {
-	return d.Preview != nil && d.Preview.PullRequest == "" && d.Sync == AxisSynced && d.Health == HealthSuspended
+	isUnused := d.Preview != nil && d.Preview.PullRequest == "" && len(d.Services) == 0
+	return isUnused && d.Sync != AxisInvalid
 }

@@ -49,6 +49,9 @@ func (a *Accepted) WhyNoRollback(s cluster.DeploymentStatus) string {
 		return ""
 	}
 	good := a.Previous.Find(s.Converged)
+	if good == nil && a.Desired.IsPreview() { // see ChangesPreview
+		return "no earlier build of this pull request was healthy"
+	}
 	if good == nil { // an earlier version of JACO has dropped it
 		return "this node no longer has revision " + s.Converged.Short()
 	}

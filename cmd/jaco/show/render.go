@@ -44,8 +44,8 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		return err
 	}
 	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
-	for i := range st.Deployments {
-		d := &st.Deployments[i]
+	folders := status.GroupEnvironments(st.Deployments)
+	for _, d := range slices.Concat(folders...) {
 		if d.IsFreePreview() && !wide {
 			continue
 		}
@@ -62,11 +62,16 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	renderPreviews(out, st.Deployments)
+	renderPreviews(out, folders)
 	writer := newProblemWriter(out, wide)
-	for i := range st.Deployments {
-		d := &st.Deployments[i]
+	grouped := renderPendingGroups(out, st, wide)
+	for _, d := range slices.Concat(folders...) {
 		problems := d.Explain()
+		if grouped[d.Name] && d.Sync == status.AxisAwaitingApproval && len(problems) > 0 {
+			if problems = problems[1:]; len(problems) == 0 { // renderPendingGroups prints the first
+				continue
+			}
+		}
 		if outdated := d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect; outdated && len(problems) > 0 {
 			problems = problems[1:] // renderOutdated prints the first
 		}
@@ -89,20 +94,49 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 }
 
 // renderPreviews prints the pull request and the address of each preview, and the number of free preview environments.
-func renderPreviews(out io.Writer, deployments []status.Deployment) {
-	prefix, free := "\n", 0
-	for i := range deployments {
-		switch d := &deployments[i]; {
-		case d.IsFreePreview():
-			free++
-		case d.Preview != nil && d.Preview.PullRequest != "":
-			fmt.Fprintf(out, "%sPreview  %s: %s\n", prefix, d.DisplayName(), d.Preview)
+func renderPreviews(out io.Writer, folders [][]*status.Deployment) {
+	prefix := "\n"
+	for _, environments := range folders {
+		free := 0
+		for _, d := range environments {
+			if d.IsFreePreview() {
+				free++
+			} else if d.Preview != nil && d.Preview.PullRequest != "" {
+				fmt.Fprintf(out, "%sPreview  %s: %s\n", prefix, d.DisplayName(), d.Preview)
+				prefix = ""
+			}
+		}
+		if free > 0 {
+			fmt.Fprintf(out, "%sPreview  %s: %d preview %s free.\n",
+				prefix, environments[0].FolderName(), free, cluster.OneOrMany(free, "environment is", "environments are"))
 			prefix = ""
 		}
 	}
-	if free > 0 {
-		fmt.Fprintf(out, "%s%d preview %s free.\n", prefix, free, cluster.OneOrMany(free, "environment is", "environments are"))
+}
+
+// renderPendingGroups prints the changes that wait in several environments, with one command for each folder, and returns
+// their deployments. Wide output groups nothing.
+func renderPendingGroups(out io.Writer, st *status.Status, wide bool) map[string]bool {
+	grouped := map[string]bool{}
+	w := newProblemWriter(out, wide)
+	for _, group := range st.Cluster.GroupPending(st.Sync.Pending) {
+		if len(group.Changes) == 1 || wide {
+			continue
+		}
+		fmt.Fprintln(out)
+		for _, line := range group.Lines() {
+			w.problem(st.Cluster.DisplayList(line.Deployments), &status.Problem{
+				Summary: "commit " + terminal.ShortID(line.Revision) + " is waiting for approval",
+				Details: []string{line.Reason},
+			})
+		}
+		w.step(status.Step{Text: "To approve it", Command: group.NextStep()})
+		for _, p := range group.Changes {
+			renderIgnoredTags(out, st.Sync.IgnoredTagsOf(p.Deployment), wide)
+			grouped[p.Deployment] = true
+		}
 	}
+	return grouped
 }
 
 // renderWarnings prints the cluster's warnings. They are never truncated, because the user must act
@@ -146,7 +180,11 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 	if s.Invalid != nil {
 		fmt.Fprintf(out, "\nInvalid  cluster.yaml at %s; the last valid version stays in force\n%s\n", terminal.ShortID(s.Invalid.Revision), terminal.Indent(s.Invalid.Reason))
 	}
+	grouped := renderPendingGroups(out, st, wide)
 	for _, p := range s.Pending {
+		if grouped[p.Deployment] {
+			continue
+		}
 		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", st.Cluster.DisplayName(p.Deployment), terminal.ShortID(p.Revision), p.Reason)
 		renderNextStep(out, &p, wide)
 		if p.Review != "" && wide {

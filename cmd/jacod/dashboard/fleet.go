@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// fleetPage is the data of fleet.html: one page of the deployment list, most urgent first.
+// fleetPage is the data of fleet.html: one page of the deployment list, with the most urgent folder first.
 type fleetPage struct {
 	Pending  []pendingCard
 	Problems []problemCard
@@ -21,6 +21,7 @@ type fleetPage struct {
 	Rows     []fleetRow
 	// Healthy is the number of healthy deployments, regardless of the filters. Total omits free preview environments.
 	Healthy, Total int
+	FreePreviews   int
 	Matches        int // number of matching deployments on all pages
 	// Previous and Next are the URLs of the previous and next page, or "" if there is none.
 	Previous, Next string
@@ -29,8 +30,10 @@ type fleetPage struct {
 // fleetRow is one deployment in the list.
 type fleetRow struct {
 	*status.Deployment
-	Route      *status.Route // the first route that a browser can open, or else the first route; nil without routes
-	MoreRoutes int
+	Route        *status.Route // the first route that a browser can open, or else the first route; nil without routes
+	MoreRoutes   int
+	IsFurther    bool // the row above has another environment of the same folder
+	FreePreviews int  // of the folder; set only in its first row
 }
 
 func newFleetRow(d *status.Deployment, routes []*status.Route) fleetRow {
@@ -39,6 +42,11 @@ func newFleetRow(d *status.Deployment, routes []*status.Route) fleetRow {
 	}
 	i := slices.IndexFunc(routes, func(r *status.Route) bool { return r.URL() != "" && r.RedirectTo == "" })
 	return fleetRow{Deployment: d, Route: routes[max(i, 0)], MoreRoutes: len(routes) - 1}
+}
+
+// ShowsReason reports whether the row has a line with its reason. One card reports a waiting change for all environments.
+func (r fleetRow) ShowsReason() bool {
+	return r.Reason != "" && (r.Environment == "" || r.Sync != status.AxisAwaitingApproval)
 }
 
 // Image returns the image that runs behind the row's route, or in its first service, without the registry and path.
@@ -102,11 +110,16 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 	}
 	var matches []*status.Deployment
 	counts := map[string]int{}
-	for i := range all {
-		state := &all[i]
-		if !state.IsFreePreview() {
-			f.Total++
+	free := map[string]int{} // by folder
+	folders := status.GroupEnvironments(all)
+	slices.SortStableFunc(folders, func(a, b []*status.Deployment) int { return cmp.Compare(urgency(b), urgency(a)) })
+	for _, state := range slices.Concat(folders...) {
+		if state.IsFreePreview() {
+			free[state.FolderName()]++
+			f.FreePreviews++
+			continue
 		}
+		f.Total++
 		if state.Health == status.HealthHealthy {
 			f.Healthy++
 		}
@@ -128,7 +141,6 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 	for _, choice := range []struct{ show, name string }{{"", "All"}, {"attention", "Needs attention"}, {"moving", "In progress"}} {
 		f.Filters = append(f.Filters, fleetFilter{choice.name, address(choice.show, 0), counts[choice.show], show == choice.show})
 	}
-	slices.SortStableFunc(matches, func(a, b *status.Deployment) int { return cmp.Compare(urgency(b), urgency(a)) })
 	from, _ := strconv.Atoi(query.Get("from")) // an invalid number selects the first page
 	from = min(max(from, 0), max(len(matches)-1, 0)) / maxRows * maxRows
 	if from > 0 {
@@ -138,8 +150,13 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 		f.Next = address(show, from+maxRows)
 	}
 	f.Matches = len(matches)
-	for _, state := range matches[from:min(from+maxRows, len(matches))] {
-		f.Rows = append(f.Rows, newFleetRow(state, routes[state.Name]))
+	for i, state := range matches[from:min(from+maxRows, len(matches))] {
+		row := newFleetRow(state, routes[state.Name])
+		row.IsFurther = i > 0 && f.Rows[i-1].FolderName() == state.FolderName()
+		if !row.IsFurther {
+			row.FreePreviews = free[state.FolderName()]
+		}
+		f.Rows = append(f.Rows, row)
 	}
 	return f
 }
@@ -161,10 +178,15 @@ func matchesSearch(d *status.Deployment, routes []*status.Route, text string) bo
 	return slices.ContainsFunc(fields, func(field string) bool { return strings.Contains(strings.ToLower(field), text) })
 }
 
-// urgency ranks a deployment by health and then by sync state. Higher is more urgent, and 0 means
-// healthy and synced.
-func urgency(d *status.Deployment) int {
-	return rank(tone(string(d.Health)))*4 + rank(tone(string(d.Sync)))
+// urgency ranks a folder by the health and then by the sync state of its worst environment, apart from previews. Higher is
+// more urgent, and 0 means healthy and synced.
+func urgency(environments []*status.Deployment) (worst int) {
+	for _, d := range environments {
+		if d.Preview == nil {
+			worst = max(worst, rank(tone(string(d.Health)))*4+rank(tone(string(d.Sync))))
+		}
+	}
+	return worst
 }
 
 func rank(tone string) int { return slices.Index([]string{"good", "busy", "warn", "bad"}, tone) }

@@ -60,6 +60,9 @@ func fleetCards(st *status.Status) (cards []problemCard) {
 	limit := len(cards) + maxProblemCards
 	for i := 0; i < len(st.Deployments) && len(cards) < limit; i++ {
 		d := &st.Deployments[i]
+		if d.Preview != nil { // its row has the summary, and the cards are limited
+			continue
+		}
 		for _, card := range deploymentCards(d, d.Problems) {
 			card.Link = "/deployments/" + d.Name
 			cards = append(cards, card)

@@ -24,6 +24,14 @@ func (s *Service) Review(ctx context.Context, unit string) (*review.Review, erro
 	}
 }
 
+// Source returns the repository's objects. It has unapproved files only on the node that polls the repository.
+func (s *Service) Source(ctx context.Context) signing.Source {
+	if syncer := s.syncer.Load(); syncer != nil {
+		return syncer.Source(ctx)
+	}
+	return s.Objects
+}
+
 // reviewCache holds the last review of each unit with a waiting change. Its lock also limits the node to
 // compiling one unapproved revision at a time.
 type reviewCache struct {
