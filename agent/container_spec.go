@@ -39,6 +39,9 @@ func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *v
 		spec.Expose = s.Expose
 		addComposeLabels(&spec, s.Name)
 	}
+	if a.Desired.IsPreview() {
+		spec.Container.Resources = previewResources(s.Container.Resources)
+	}
 	spec.Container.Healthcheck = s.DeclaredHealthcheck()
 	for _, m := range s.Container.Mounts {
 		if m.Kind == desired.VolumeMount && m.Volume != "" {

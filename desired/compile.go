@@ -281,7 +281,7 @@ func (b *builder) deployment() *Deployment {
 	b.readReplaces(d)
 	d.Needs = sortedNeeds(b.needs)
 	d.NoSchedules = b.overlay.schedules != nil && b.overlay.schedules.scalar == false
-	d.SharedPorts = b.sharedPorts()
+	d.SharedPorts = sharedPorts(b)
 	previews.finish()
 	return d
 }

@@ -10,7 +10,7 @@ import (
 
 // sharedPorts returns the value of Deployment.SharedPorts. A port is shared if its number is in an entry of `ports` in a
 // shared file, and in none of the environment's own env files.
-func (b *builder) sharedPorts() (ports []uint16) {
+func sharedPorts(b *builder) (ports []uint16) {
 	if !b.inFurtherEnvironment() || len(b.published) == 0 {
 		return nil
 	}

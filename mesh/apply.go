@@ -241,7 +241,14 @@ func (f *hostSync) apply(ctx context.Context, plan Plan) error {
 		return errors.Join(append(errs, err)...)
 	}
 	f.present = plan.Firewall.Bridges
-	f.update(func(s *status) { s.isolated = interfaces(plan.Firewall) })
+	reach := map[string]string{}
+	for _, slice := range plan.slices {
+		reach[slice.bridge] = slice.reach
+	}
+	f.update(func(s *status) {
+		s.isolated = interfaces(plan.Firewall)
+		s.verifiedReach = reach
+	})
 	return errors.Join(errs...)
 }
 

@@ -92,6 +92,7 @@ type slice struct {
 	prefix  netip.Prefix
 	engine  string // name of the engine network
 	bridge  string // name of the bridge interface
+	reach   string // edgestate.Network.ReachKey
 }
 
 // buildHost computes the node's network configuration, except for Plan.DNS, which comes from BuildDNS.
@@ -112,6 +113,9 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 		Bridge:   bridge.Config{Cluster: state.Cluster, Mesh: local.Interface, MTU: local.MTU},
 	}
 	for _, n := range byName(state.Nodes) {
+		if address := n.Endpoint.Addr().Unmap(); address.Is4() {
+			plan.Firewall.Nodes = append(plan.Firewall.Nodes, address)
+		}
 		if n.Ingress {
 			plan.Firewall.Ingress = append(plan.Firewall.Ingress, n.Address)
 		}
@@ -187,9 +191,11 @@ func addNetwork(plan *Plan, clusterID string, n *edgestate.Network) {
 		})
 		plan.Firewall.Bridges = append(plan.Firewall.Bridges, firewall.Bridge{
 			Name: bridge.Interface(name), Network: n.Name, Subnet: prefix, Gateway: gateway,
-			Members: members, Internal: n.Internal,
+			Members: members, Internal: n.Internal, Reach: (*firewall.Reach)(n.Reach),
 		})
-		plan.slices = append(plan.slices, slice{network: n.Name, serial: s.Serial, prefix: prefix, engine: name, bridge: bridge.Interface(name)})
+		plan.slices = append(plan.slices, slice{
+			network: n.Name, serial: s.Serial, prefix: prefix, engine: name, bridge: bridge.Interface(name), reach: n.ReachKey(),
+		})
 	}
 }
 

@@ -30,8 +30,10 @@ type status struct {
 	mtu        int // MTU of the WireGuard interface
 	generation uint64
 
-	slices        []slice // this node's subnets (network slices) in the latest plan
-	upgradeAdvice string  // see bridge.Result.UpgradeAdvice
+	slices []slice // this node's subnets (network slices) in the latest plan
+	// verifiedReach holds, by bridge, the slice.reach whose rules were last read back from the kernel.
+	verifiedReach map[string]string
+	upgradeAdvice string // see bridge.Result.UpgradeAdvice
 	// The field bridges is the latest bridge.Result.Ready, by Docker network. The field subnets
 	// holds the subnet that each of those networks had at the time.
 	bridges map[string]string
@@ -102,6 +104,7 @@ func (m *Mesh) buildReport(listeners map[netip.Addr]string, events []edgestate.E
 		why := cmp.Or(report.Problem, s.notReadyReason(slice, listeners))
 		report.Networks = append(report.Networks, edgestate.SliceStatus{
 			Network: slice.network, Serial: slice.serial, Prefix: slice.prefix, Ready: why == "", Reason: why,
+			Reach: s.verifiedReach[slice.bridge],
 		})
 	}
 	return report

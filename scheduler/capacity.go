@@ -13,12 +13,21 @@ type need struct {
 	ports       []desired.Port // only ports with a fixed host port
 }
 
-func needOf(spec *desired.Service) need {
+// reservedBy returns the CPU and memory that a replica of s reserves. A preview reserves neither, so that it never keeps
+// another deployment from being placed.
+func reservedBy(s *service, spec *desired.Service) need {
+	if isPreview(s) {
+		return need{}
+	}
+	return need{cpu: spec.Container.Resources.CPUReservation, memory: spec.Container.Resources.MemoryReservation}
+}
+
+// needOf is like reservedBy, but adds the ports. The spec may be nil.
+func needOf(s *service, spec *desired.Service) need {
 	if spec == nil {
 		return need{}
 	}
-	r := spec.Container.Resources
-	n := need{cpu: r.CPUReservation, memory: r.MemoryReservation}
+	n := reservedBy(s, spec)
 	for _, port := range spec.Container.Ports {
 		if port.Host != 0 {
 			n.ports = append(n.ports, port)
@@ -43,9 +52,9 @@ func (ns *nodeSet) reserveFor(s *service, sl *slot, r *cluster.Replica) {
 	if !s.madeRoom(r) || n == nil || !n.status.keepsReplicas() || fixedRefusal(spec, n).kind != fits {
 		return
 	}
-	k := reservation{slot: sl, need: needOf(spec)}
+	k := reservation{slot: sl, need: needOf(s, spec)}
 	if active(r) {
-		k.held = needOf(s.likelySpecOf(r))
+		k.held = needOf(s, s.likelySpecOf(r))
 	}
 	n.reservations, ns.hasReservations = append(n.reservations, k), true
 }
@@ -94,7 +103,7 @@ func (ns *nodeSet) markEnding(s *service, r *cluster.Replica) {
 		return
 	}
 	n.ending = append(n.ending, r.ID)
-	leaves := needOf(s.likelySpecOf(r))
+	leaves := needOf(s, s.likelySpecOf(r))
 	n.endingCPU += leaves.cpu
 	n.endingMemory += leaves.memory
 }
@@ -107,7 +116,7 @@ func (n *node) load(q *request) (cpu, memory int64) {
 		cpu, memory = cpu-n.endingCPU, memory-n.endingMemory
 	}
 	if q.stopsFirst && q.leaving != nil && q.leaving.Node == n.name && (!q.afterEnding || !slices.Contains(n.ending, q.leaving.ID)) {
-		old := needOf(q.service.likelySpecOf(q.leaving))
+		old := needOf(q.service, q.service.likelySpecOf(q.leaving))
 		cpu, memory = cpu-old.cpu, memory-old.memory
 	}
 	for i := range n.reservations {
@@ -126,15 +135,15 @@ func (n *node) load(q *request) (cpu, memory int64) {
 // capacityRefusal rejects a node with less free CPU or memory than the spec reserves. A spec
 // without reservations fits anywhere, even on a node whose capacity is not known yet.
 func capacityRefusal(q *request, n *node) refusal {
-	want := &q.spec.Container.Resources
-	if want.MemoryReservation <= 0 && want.CPUReservation <= 0 {
+	want := reservedBy(q.service, q.spec)
+	if want.memory <= 0 && want.cpu <= 0 {
 		return refusal{}
 	}
 	cpu, memory := n.load(q)
-	if want.MemoryReservation > 0 && memory+want.MemoryReservation > n.memory {
+	if want.memory > 0 && memory+want.memory > n.memory {
 		return refusal{kind: refusedMemory}
 	}
-	if want.CPUReservation > 0 && cpu+want.CPUReservation > n.cpu {
+	if want.cpu > 0 && cpu+want.cpu > n.cpu {
 		return refusal{kind: refusedCPU}
 	}
 	return refusal{}

@@ -176,3 +176,29 @@ func TestExchangeElsewhere(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestPreviewReservesNothing(t *testing.T) {
+	for name, web := range map[string]desired.Service{"memory": svc("web", "v1", 1, memory(3*gib)), "CPU": svc("web", "v1", 1, cpu(15e8))} {
+		t.Run(name, func(t *testing.T) {
+			m := newLatestSim(t, "n1")
+			deploy := func(deployment string, replicas int, preview *desired.Preview) {
+				t.Helper()
+				web.Replicas = replicas
+				revision := m.accept(deployment, web)
+				m.view.Deployments[deployment].Desired.Preview = preview
+				m.settled(t)
+				if m.statuses[deployment].Converged != revision {
+					t.Fatalf("%s did not get %d replicas:\n%s", deployment, replicas, tail(m.log.String()))
+				}
+			}
+			deploy("shop", 1, nil)
+			deploy("shop--pr1", 1, &desired.Preview{ID: "1-1"})
+			preview := m.get(t, "shop--pr1", "web", 1).ID
+			deploy("shop", 2, nil)
+			deploy("shop--pr2", 1, &desired.Preview{ID: "2-2"})
+			if m.get(t, "shop--pr1", "web", 1).ID != preview {
+				t.Error("the preview was replaced")
+			}
+		})
+	}
+}

@@ -166,12 +166,12 @@ func (dr *deadlockResolver) fitsAfterExchange(first mover, others *movers, i int
 	more, known := others.extraNeed[i]
 	if !known {
 		for _, m := range others.groupWith(first, n.name)[1:] {
-			had, wants := needOf(m.service.likelySpecOf(m.slot.old)), needOf(m.service.spec)
+			had, wants := needOf(m.service, m.service.likelySpecOf(m.slot.old)), needOf(m.service, m.service.spec)
 			more.cpu, more.memory = more.cpu+wants.cpu-had.cpu, more.memory+wants.memory-had.memory
 		}
 		others.extraNeed[i] = more
 	}
-	wants := needOf(first.service.spec)
+	wants := needOf(first.service, first.service.spec)
 	return n.usedCPU-n.endingCPU+more.cpu+wants.cpu <= n.cpu && n.usedMemory-n.endingMemory+more.memory+wants.memory <= n.memory
 }
 
@@ -189,11 +189,11 @@ func (dr *deadlockResolver) fitTogether(group []mover, i int) bool {
 	}
 	for _, m := range group {
 		if old := m.slot.old; old != nil {
-			had := needOf(m.service.likelySpecOf(old))
+			had := needOf(m.service, m.service.likelySpecOf(old))
 			cpu, memory, gone = cpu-had.cpu, memory-had.memory, append(gone, old.ID)
 		}
-		wants := m.service.spec.Container.Resources
-		cpu, memory = cpu+wants.CPUReservation, memory+wants.MemoryReservation
+		wants := reservedBy(m.service, m.service.spec)
+		cpu, memory = cpu+wants.cpu, memory+wants.memory
 	}
 	if cpu > n.cpu || memory > n.memory {
 		return false
@@ -207,7 +207,7 @@ func (dr *deadlockResolver) fitTogether(group []mover, i int) bool {
 		if !dr.fitsIgnoringResources(m, i) {
 			return false
 		}
-		for _, port := range needOf(m.service.spec).ports {
+		for _, port := range needOf(m.service, m.service.spec).ports {
 			if slices.ContainsFunc(ports, func(other desired.Port) bool { return portsClash(port, other) }) {
 				return false
 			}

@@ -304,18 +304,13 @@ func (ns *nodeSet) named(name string) *node {
 	return nil
 }
 
-// occupy adds a replica of spec to the usage of n.
-func (n *node) occupy(spec *desired.Service, id string) {
+// occupy adds a replica to the usage of n.
+func (n *node) occupy(needs need, id string) {
 	n.replicas++
-	if spec == nil {
-		return
-	}
-	n.usedCPU += spec.Container.Resources.CPUReservation
-	n.usedMemory += spec.Container.Resources.MemoryReservation
-	for _, port := range spec.Container.Ports {
-		if port.Host != 0 {
-			n.ports = append(n.ports, portUse{port: port, owner: id})
-		}
+	n.usedCPU += needs.cpu
+	n.usedMemory += needs.memory
+	for _, port := range needs.ports {
+		n.ports = append(n.ports, portUse{port: port, owner: id})
 	}
 }
 

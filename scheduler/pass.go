@@ -208,7 +208,7 @@ func (p *pass) indexReplica(s *service, i int) {
 		n.nonGlobal++
 	}
 	spec := s.likelySpecOf(r)
-	n.occupy(spec, r.ID)
+	n.occupy(needOf(s, spec), r.ID)
 	n.attach(s.networksFor(spec))
 	if r.Stop {
 		p.nodes.markEnding(s, r)

@@ -147,7 +147,7 @@ func (pl *placer) pick(q *request, prefer string) int {
 // book reserves resources on the i-th node for a new replica of spec, and updates the rankings of
 // s.
 func (ns *nodeSet) book(s *service, spec *desired.Service, i int, id string) {
-	ns.all[i].occupy(spec, id)
+	ns.all[i].occupy(needOf(s, spec), id)
 	ns.all[i].attach(s.networksFor(spec))
 	ns.countOn(i)
 	s.booked = append(s.booked, i)

@@ -473,6 +473,7 @@ func colocationRefusal(q *request, n *node) refusal {
 		memory += t.Container.Resources.MemoryReservation
 	}
 	switch {
+	case isPreview(q.service): // it reserves nothing
 	case memory > 0 && usedMemory+memory > n.memory:
 		return refusal{kind: refusedMemory}
 	case cpu > 0 && usedCPU+cpu > n.cpu:

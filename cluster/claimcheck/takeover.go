@@ -43,6 +43,8 @@ type TakeOver struct {
 	// Reviews holds, by deployment, the signers of the changes from the revision that runs to the new revision. It has no
 	// entry if an invalid revision lies in between.
 	Reviews map[string]signing.ChangeReview
+	// Waiting holds the deployments whose newest change is not approved yet.
+	Waiting map[string]bool
 
 	// declarers and restorers list the deployments in Before by the volume that they declare or take over, and
 	// by their restore. Each list is sorted.

@@ -12,12 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Conflicts is like desired.Conflicts, but also refuses the revisions that would share data with another
+// resolve is like desired.Conflicts, but also refuses the revisions that would share data with another
 // deployment. A refused deployment keeps its running revision, so each refusal repeats the checks.
-func (t TakeOver) Conflicts(active, next map[string]*desired.Deployment, terms desired.Terms) map[string]desired.Problems {
+func (t TakeOver) resolve(active, next map[string]*desired.Deployment, terms desired.Terms) map[string]desired.Problems {
 	refused, next := map[string]desired.Problems{}, maps.Clone(next)
 	before := usesOf(t.Before)
-	terms.Trusts, terms.Now = t.trusts(), t.Now
 	refuse := func(found map[string]desired.Problems) bool {
 		maps.Copy(refused, found)
 		maps.DeleteFunc(next, func(name string, _ *desired.Deployment) bool { return found[name] != nil })

@@ -37,7 +37,7 @@ func (c *Cache) Build(s *cluster.Snapshot, v *verified.View, node string, overla
 	}
 	b := c.newBuilder(s, v, node, overlay)
 	b.previous, b.lastResort = indexState(previous, meta.ID, node), true
-	e := State{Cluster: meta.ID, Node: node, Index: s.Index(), Pool: meta.Pool, Nodes: c.members.list, Networks: b.networks(own)}
+	e := State{Cluster: meta.ID, Node: node, Index: s.Index(), Pool: meta.Pool, Nodes: c.members.list, Networks: b.networks(own, v)}
 	servesRoutes := c.view.hasRoutes && b.view.Cluster.IngressNode(node)
 	c.join(c.currentParts(b, servesRoutes))
 	e.Services = c.services
@@ -141,7 +141,8 @@ func endpointOf(control string, port uint16) netip.AddrPort {
 
 // networks returns the networks to which the node's slices (subnets) belong. A network is included
 // only if the view declares it, or if keptNetwork retains it from the previous State.
-func (b *builder) networks(own []cluster.Slice) []Network {
+// The reach comes from the newest accepted revision, so that a rollback does not widen it.
+func (b *builder) networks(own []cluster.Slice, accepted *verified.View) []Network {
 	out := make([]Network, 0, len(own))
 	b.local = make(map[string]bool, len(own))
 	for _, s := range own { // sorted by network, then serial
@@ -159,8 +160,12 @@ func (b *builder) networks(own []cluster.Slice) []Network {
 		if ok {
 			n.Deployment, n.Network = declared.Deployment, declared.Definition.Name
 			n.Internal, n.Labels = declared.Definition.Internal, maps.Clone(declared.Definition.Labels)
+			if a := accepted.Deployments[n.Deployment]; a != nil {
+				n.Reach = a.Desired.PreviewReach()
+			}
 		} else {
 			n.Deployment, n.Network, n.Internal, n.Labels = kept.Deployment, kept.Network, kept.Internal, maps.Clone(kept.Labels)
+			n.Reach = kept.Reach
 		}
 		b.local[s.Network] = true
 		n.Slices, n.Members = []Slice{piece}, b.slicesOf(s.Network).prefixes

@@ -32,7 +32,8 @@ func sameNode(a, b *Node) bool {
 
 func sameNetwork(a, b *Network) bool {
 	return a.Name == b.Name && a.Deployment == b.Deployment && a.Network == b.Network && a.Internal == b.Internal &&
-		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Slices, b.Slices) && slices.Equal(a.Members, b.Members)
+		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Slices, b.Slices) && slices.Equal(a.Members, b.Members) &&
+		a.ReachKey() == b.ReachKey()
 }
 
 func sameService(a, b *Service) bool {

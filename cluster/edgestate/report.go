@@ -53,6 +53,8 @@ type SliceStatus struct {
 	Prefix  netip.Prefix `json:"prefix"`
 	Ready   bool         `json:"ready"`
 	Reason  string       `json:"reason,omitempty"` // why the slice is not ready
+	// Reach is the Network.ReachKey that the verified rules enforce. An edge that ignores Network.Reach leaves it empty.
+	Reach string `json:"reach,omitempty"`
 }
 
 // Event is an event from the edge for the audit log. Numbers are consecutive, even across

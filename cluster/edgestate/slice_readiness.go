@@ -39,6 +39,9 @@ func (t *Tracker) ReadySlices(index uint64, networks []string) (open map[string]
 	return open, ""
 }
 
+// HasClaim reports whether the desired configuration reflects the view of the given claim, or a later view.
+func (t *Tracker) HasClaim(claim uint64) bool { return t.checkedClaim >= claim }
+
 // readySlices is ReadySlices for a single network.
 func (t *Tracker) readySlices(network string) (open []cluster.Slice, missing string) {
 	at := slices.IndexFunc(t.desired.Networks, func(n Network) bool { return n.Name == network })
@@ -48,7 +51,7 @@ func (t *Tracker) readySlices(network string) (open []cluster.Slice, missing str
 	var reasons []string
 	for _, s := range t.desired.Networks[at].Slices {
 		slice := cluster.Slice{Network: network, Node: t.desired.Node, Serial: s.Serial, Prefix: s.Prefix}
-		if reason := t.report.notReadyReason(&slice); reason != "" {
+		if reason := t.report.notReadyReason(&slice, t.desired.Networks[at].ReachKey()); reason != "" {
 			reasons = append(reasons, reason)
 			continue
 		}
@@ -61,13 +64,15 @@ func (t *Tracker) readySlices(network string) (open []cluster.Slice, missing str
 }
 
 // notReadyReason returns why containers may not start on a slice (subnet), or "" if they may.
-func (r *Report) notReadyReason(s *cluster.Slice) string {
+func (r *Report) notReadyReason(s *cluster.Slice, reach string) string {
 	name := cluster.SliceNetwork(s.Network, s.Serial)
 	for _, n := range r.Networks {
 		switch {
 		case n.Network != s.Network || n.Serial != s.Serial:
 		case n.Prefix != s.Prefix:
 			return fmt.Sprintf("network %s has subnet %s, but the cluster assigned %s", name, prefixText(n.Prefix), s.Prefix)
+		case n.Ready && n.Reach != reach:
+			return fmt.Sprintf("the firewall does not enforce the reach of network %s yet; if this lasts, restart jacod-edge", name)
 		case n.Ready:
 			return ""
 		case n.Reason != "":

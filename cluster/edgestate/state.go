@@ -1,6 +1,7 @@
 package edgestate
 
 import (
+	"fmt"
 	"net/netip"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -83,6 +84,16 @@ type Network struct {
 	Slices []Slice `json:"slices"`
 	// Members lists the network's subnets on all nodes, including this node, sorted.
 	Members []netip.Prefix `json:"members"`
+	// Reach is set if the network belongs to a preview with `reach`.
+	Reach *desired.Reach `json:"reach,omitempty"`
+}
+
+// ReachKey returns a comparable form of n.Reach, or "" if that is nil.
+func (n *Network) ReachKey() string {
+	if n.Reach == nil {
+		return ""
+	}
+	return fmt.Sprint(n.Reach.Ingress, n.Reach.Prefixes)
 }
 
 // Slice is one subnet of a network on this node. It corresponds to one bridge.

@@ -197,7 +197,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		}
 		if result.invalid != nil && cache.deployment(name, e.Units[name].Active).PreviewID() != "" {
 			var err error
-			if result, err = closePreview(src, key, result); err != nil {
+			if result, err = closePreview(src, key, result, e.Rules); err != nil {
 				return err
 			}
 		}
@@ -244,7 +244,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.deployment != nil && e.Rules >= signing.RulesChanges {
 			pin.PathDates = verified.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)
 		}
-		if verified.ChangesPreview(cache.deployment(name, before.Active), result.deployment) {
+		if before.Active.isDisplaced() || verified.ChangesPreview(cache.deployment(name, before.Active), result.deployment) {
 			before = UnitRecord{} // no rollback may return to another pull request, or to its data
 		}
 		e.Units[name] = before.next(pin)
@@ -254,10 +254,13 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 
 // closePreview returns the empty deployment of an invalid revision that closes a preview, so that no mistake in a shared file keeps
 // unreviewed code running. For any other revision, it returns the invalid result.
-func closePreview(src signing.Source, key contentKey, invalid *compiled) (*compiled, error) {
+func closePreview(src signing.Source, key contentKey, invalid *compiled, rules signing.Rules) (*compiled, error) {
 	lenient, err := compileUnit(src, key, desired.Options{Ungated: true})
 	if err != nil || !lenient.deployment.IsPreview() || lenient.deployment.PreviewID() != "" {
 		return invalid, err
+	}
+	if rules < signing.RulesRelease7 && lenient.deployment.PreviewReach() != nil {
+		return invalid, nil // an older node does not recognize this preview
 	}
 	lenient.policy = invalid.policy
 	return lenient, nil

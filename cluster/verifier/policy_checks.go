@@ -107,7 +107,17 @@ func (e *Evaluation) refuseConflicts(
 	if terms.Cluster, err = e.clusterSettings(src, results); err != nil {
 		return err
 	}
-	conflicts := takeOvers.Conflicts(active, next, terms)
+	takeOvers.Waiting = map[string]bool{}
+	for _, d := range next {
+		takeOvers.Waiting[d.Folder] = !e.Verdict.Position.Units[d.Folder].Since.IsZero()
+	}
+	conflicts, displaced := takeOvers.Conflicts(active, next, terms)
+	for name, problems := range displaced {
+		e.displace(name)
+		if results[name] == nil && e.Units[name].Invalid == nil {
+			results[name] = &compiled{invalid: problems}
+		}
+	}
 	if len(conflicts) == 0 || watched.err != nil {
 		return watched.err
 	}
@@ -165,7 +175,7 @@ func runningOf(src signing.Source, record *Record, known func(string, *Pin) *des
 			continue
 		}
 		if d := known(name, unit.Active); d != nil {
-			running[name] = d
+			running[name] = unit.Active.runs(d)
 			continue
 		}
 		result, err := compileUnit(src, unit.Active.key(name), desired.Options{Ungated: true})
@@ -173,7 +183,7 @@ func runningOf(src signing.Source, record *Record, known func(string, *Pin) *des
 			return nil, err
 		}
 		if result.invalid == nil {
-			running[name] = result.deployment
+			running[name] = unit.Active.runs(result.deployment)
 		}
 	}
 	return running, nil

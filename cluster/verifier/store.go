@@ -183,6 +183,9 @@ type Pin struct {
 	StaleRestores []string `json:"stale_restores,omitempty"`
 	// Signed is verified.Accepted.Signed.
 	Signed verified.SignatureTimes `json:"signed,omitzero"`
+	// Displaced is set for a preview that is stopped because another deployment has taken its port or domain. It is set
+	// from signing.RulesRelease7 on.
+	Displaced bool `json:"displaced,omitempty"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
 	// Standing is set if the current policy would not approve the revision.

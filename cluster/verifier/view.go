@@ -100,6 +100,9 @@ func (v *Verifier) linkEarlier(newest *verified.Accepted, record *Record, fresh,
 			continue
 		}
 		earlier.NoReturn = record.rollbackBlocker(newest.Name, pin)
+		if unit.Active.isDisplaced() {
+			earlier.NoReturn = "another deployment now uses its port or domain"
+		}
 		if floor := record.floorOf(newest.Name); floor.isAbove(pin) {
 			earlier.BelowFloor = floor.reason()
 		}
@@ -161,7 +164,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	accepted.Tree, accepted.RequestedAt, accepted.RestoreLimits = pin.Tree, pin.RequestedAt, pin.RestoreLimits
 	accepted.StaleRestores, accepted.Signed = pin.StaleRestores, pin.Signed
 	accepted.PathDates, accepted.Rules = pin.PathDates, pin.Rules
-	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, result.deployment, pin.outdated()
+	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, pin.runs(result.deployment), pin.outdated()
 	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway
 	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)
 	return accepted, nil

@@ -46,6 +46,9 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 				activated = append(activated, renaming.New(name))
 			}
 		}
+		if e.Rules >= signing.RulesRelease7 {
+			replaced = slices.DeleteFunc(replaced, (*desired.Deployment).IsPreview)
+		}
 		record.Released = desired.NextReleased(record.Released, replaced, activated, at)
 	}
 	record.addGiveUps(e.Verdict, claim.Index, at)

@@ -53,6 +53,8 @@ type Config struct {
 	// named in MetadataNetworks.
 	RestrictMetadata bool
 	MetadataNetworks []string
+	// Nodes are the IPv4 addresses at which the nodes reach each other outside the mesh.
+	Nodes []netip.Addr
 }
 
 // Ports lists port numbers by protocol.
@@ -68,6 +70,8 @@ type Bridge struct {
 	Members []netip.Prefix
 	// Internal blocks all traffic between the bridge and addresses outside the cluster.
 	Internal bool
+	// Reach restricts the connections from a preview. It is nil for any other bridge.
+	Reach *Reach
 }
 
 // PieceBits is the prefix length of a piece. The table stores every subnet as the list of its
@@ -151,6 +155,9 @@ func (b *Bridge) validate(pool netip.Prefix) error {
 	}
 	if !b.Subnet.Contains(b.Gateway) {
 		return fmt.Errorf("the gateway %s is not in the subnet %s", b.Gateway, b.Subnet)
+	}
+	if b.Reach != nil && slices.ContainsFunc(b.Reach.Prefixes, func(p netip.Prefix) bool { return !p.Addr().Is4() }) {
+		return fmt.Errorf("the destinations %s are not all IPv4 prefixes", b.Reach.Prefixes)
 	}
 	own := false
 	for _, m := range b.Members {

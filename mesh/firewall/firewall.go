@@ -8,7 +8,7 @@
 //     bridge. The sending node enforces it too.
 //   - Rules refer to sets and never to individual bridges, so the number of rules is constant. The
 //     sets are hash tables (see PieceBits), so the cost per packet does not depend on the number of
-//     networks.
+//     networks. The exception is Reach.Prefixes, whose rules only the packets of previews pass.
 //   - Other tables are never modified, and their contents never affect this one. In nftables a drop
 //     in any table is final but an accept is not. This table therefore drops forbidden traffic and
 //     ignores unrelated traffic.

@@ -85,6 +85,7 @@ func normalExpr(data []byte) (string, error) {
 		value := hex.EncodeToString(a.Data)
 		switch {
 		case name == "counter", name == "lookup" && kind(a) == unix.NFTA_LOOKUP_SET_ID, isZero(a.Data),
+			name == "ct" && kind(a) == unix.NFTA_CT_DIRECTION && string(a.Data) == "\x00",         // the library sends four bytes
 			name == "reject" && kind(a) == unix.NFTA_REJECT_ICMP_CODE && string(a.Data) == "\x00": // a TCP reset has no ICMP code
 			continue
 		case name == "lookup" && kind(a) == unix.NFTA_LOOKUP_SET:

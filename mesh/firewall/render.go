@@ -71,11 +71,12 @@ const (
 // Render computes the table for c, which must be valid. The result does not depend on the order of
 // the lists in c.
 func Render(c Config) Table {
-	t := Table{sets: renderSets(&c)}
+	t := Table{sets: append(renderSets(&c), previewSets(&c)...)}
 	t.chains = append(t.chains, renderPrerouting(&c)...)
 	t.chains = append(t.chains, renderForward(&c)...)
 	t.chains = append(t.chains, renderForwardVacant(&c))
 	t.chains = append(t.chains, renderMetadata()...)
+	t.chains = append(t.chains, renderPreviews(&c)...)
 	t.chains = append(t.chains, renderInput(&c)...)
 	t.chains = append(t.chains, renderOutput(&c)...)
 	t.chains = append(t.chains, renderPostrouting(&c)...)

@@ -161,6 +161,15 @@ func (b *builder) addressNot(p addressField, prefix netip.Prefix) *builder {
 	return b.address(p, true, prefix)
 }
 
+// originalDestinationIs matches the connections whose destination was inside a prefix before the engine translated it.
+func (b *builder) originalDestinationIs(prefix netip.Prefix) *builder {
+	b.needIPv4()
+	return b.add("ct original ip daddr "+prefix.String(),
+		&expr.Ct{Key: expr.CtKeyDST, Register: register1},
+		maskToPrefix(register1, prefix.Bits()),
+		equal(expr.CmpOpEq, prefix.Masked().Addr().AsSlice()...))
+}
+
 // addressIn matches the addresses in a set.
 func (b *builder) addressIn(p addressField, set string) *builder {
 	b.needIPv4()
@@ -325,6 +334,11 @@ func (b *builder) reject() rule {
 // the base chain's policy applies.
 func (b *builder) continueIn(chain string) rule {
 	return b.add("goto "+chain, &expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}).rule()
+}
+
+// jump is like continueIn, but returns if the other chain reaches no verdict.
+func (b *builder) jump(chain string) rule {
+	return b.add("jump "+chain, &expr.Verdict{Kind: expr.VerdictJump, Chain: chain}).rule()
 }
 
 func (b *builder) masquerade() rule { return b.add("masquerade", &expr.Masq{}).rule() }

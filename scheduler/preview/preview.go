@@ -536,10 +536,15 @@ func (p *planner) checkConflicts() {
 	if p.view() != nil {
 		terms.Released = p.State.View.Released
 	}
-	refused := takeOvers.Conflicts(stays, p.next, terms)
+	refused, displaced := takeOvers.Conflicts(stays, p.next, terms)
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
 		p.refuseIfInvalid(name, refused[name])
 		delete(p.next, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(displaced)) {
+		p.next[name] = claimcheck.StoppedPreview(p.old[name])
+		p.plan.Warnf(status.CodeRouteRisk, "the preview %s stops, because this change takes its port or domain: %s",
+			p.old[name].Reference(), strings.TrimPrefix(displaced[name][0].Message, "refused: "))
 	}
 }
 

@@ -110,7 +110,7 @@ func (f *feed) Recv() (*edgestate.Report, error) {
 		report.Applied, report.Names = last.Index, last.Index
 		for _, n := range last.Networks {
 			for _, s := range n.Slices {
-				report.Networks = append(report.Networks, edgestate.SliceStatus{Network: n.Name, Serial: s.Serial, Prefix: s.Prefix, Ready: true})
+				report.Networks = append(report.Networks, edgestate.SliceStatus{Network: n.Name, Serial: s.Serial, Prefix: s.Prefix, Ready: true, Reach: n.ReachKey()})
 			}
 		}
 		if f.first {

@@ -17,7 +17,7 @@ import (
 )
 
 // group is a cgroup in the unified (v2) hierarchy. The rig uses it to list, freeze and kill the
-// processes that it started, and sets no resource limits.
+// processes that it started, and sets no resource limits by default.
 type group struct {
 	// path is relative to the root of each hierarchy. It has a leading slash, which is the form
 	// that dockerd's --cgroup-parent expects.
@@ -223,4 +223,26 @@ func removeTree(dir string) error {
 		return fmt.Errorf("remove %s: %w", dir, err)
 	}
 	return nil
+}
+
+// LimitFreeMemory leaves the node's containers only the given number of bytes beyond their current usage, until lift is
+// called. With cgroup v2, the limit also covers the node's other processes.
+func (n *Node) LimitFreeMemory(free int) (lift func() error, err error) {
+	for _, version := range []struct{ root, usage, limit, unlimited string }{
+		{"/sys/fs/cgroup", "memory.current", "memory.max", "max"},
+		{"/sys/fs/cgroup/memory", "memory.usage_in_bytes", "memory.limit_in_bytes", "-1"},
+	} {
+		dir := filepath.Join(version.root, n.group.path)
+		usage, err := os.ReadFile(filepath.Join(dir, version.usage))
+		if err != nil {
+			continue
+		}
+		used, err := strconv.Atoi(strings.TrimSpace(string(usage)))
+		if err != nil {
+			return nil, fmt.Errorf("read the memory usage of %s: %w", n.Name, err)
+		}
+		set := func(limit string) error { return os.WriteFile(filepath.Join(dir, version.limit), []byte(limit), 0) }
+		return func() error { return set(version.unlimited) }, set(strconv.Itoa(used + free))
+	}
+	return nil, fmt.Errorf("limit the memory of %s: it has no memory cgroup", n.Name)
 }

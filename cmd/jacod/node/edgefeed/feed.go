@@ -385,10 +385,16 @@ var _ agent.Gate = (*Feed)(nil)
 // ready.
 func (f *Feed) Await(ctx context.Context, networks []string) (map[string][]agent.Bridge, error) {
 	index := f.deps.Index()
+	claim := f.deps.Claim()
 	for {
 		var open map[string][]cluster.Slice
 		var missing string
-		changed := f.read(func(t *edgestate.Tracker) { open, missing = t.ReadySlices(index, networks) })
+		changed := f.read(func(t *edgestate.Tracker) {
+			open, missing = t.ReadySlices(index, networks)
+			if missing == "" && !t.HasClaim(claim) { // the view can change without a new index
+				missing = "the edge's configuration does not have the newest commit yet"
+			}
+		})
 		if missing == "" {
 			return bridgesOf(open), nil
 		}
