@@ -537,7 +537,7 @@ func (p *planner) checkConflicts() {
 	if p.view() != nil {
 		terms.Released = p.State.View.Released
 	}
-	refused := takeOvers.Conflicts(stays, p.next, terms)
+	refused, displaced := takeOvers.Conflicts(stays, p.next, terms)
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
 		if isExistingClash(p.old[name], p.next[name], refused[name]) { // the change is not at fault; see DomainClashes
 			p.refused[name] = refused[name].Error()
@@ -545,6 +545,11 @@ func (p *planner) checkConflicts() {
 			p.refuseIfInvalid(name, refused[name])
 		}
 		delete(p.next, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(displaced)) {
+		p.next[name] = claimcheck.StoppedPreview(p.old[name])
+		p.plan.Warnf(status.CodeRouteRisk, "the preview %s stops, because this change takes its port or domain: %s",
+			p.old[name].Reference(), strings.TrimPrefix(displaced[name][0].Message, "refused: "))
 	}
 }
 
