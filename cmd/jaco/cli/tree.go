@@ -30,7 +30,7 @@ func ReadTree(ctx context.Context, dir string) ([]preview.File, error) {
 		err = t.walk(tops...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("plan %s: %w", dir, err)
+		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
 	if len(t.files) == 0 {
 		return nil, WithHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir),

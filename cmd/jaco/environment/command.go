@@ -95,17 +95,14 @@ func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) err
 	if err != nil {
 		return err
 	}
-	tree, err := cli.ReadTree(ctx, policy.Dir)
+	p, err := newPlan(r, policy, node)
 	if err != nil {
 		return err
 	}
-	p, err := newPlan(r, policy, node, tree)
+	result, err := policy.Apply(ctx, p.edit())
 	if err != nil {
 		return err
 	}
-	if err := cli.WriteChanges(policy.Dir, slices.Concat(policy.Changes, p.changes)); err != nil {
-		return err
-	}
-	p.print(out)
+	p.print(out, result)
 	return nil
 }

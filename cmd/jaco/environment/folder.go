@@ -12,12 +12,10 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/readers"
-	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
-	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -32,13 +30,8 @@ type folderEdit struct {
 	successors map[string]string
 }
 
-func newFolderEdit(tree []preview.File, production *desired.Deployment, first string) *folderEdit {
-	f := &folderEdit{production: production, first: first, original: composeedit.Files{}, override: "override.yaml", successors: map[string]string{}}
-	for _, file := range tree {
-		if name, found := strings.CutPrefix(file.Path, production.Path()+"/"); found {
-			f.original[name] = file.Data
-		}
-	}
+func newFolderEdit(files composeedit.Files, production *desired.Deployment, first string) *folderEdit {
+	f := &folderEdit{production: production, first: first, original: files, override: "override.yaml", successors: map[string]string{}}
 	f.files = maps.Clone(f.original)
 	for n := 2; f.has(f.override); n++ {
 		f.override = fmt.Sprintf("override-%d.yaml", n)
@@ -277,19 +270,4 @@ func (a *addition) findNeeds(f *folderEdit) {
 			a.ungranted = append(a.ungranted, privilege)
 		}
 	}
-}
-
-// changes returns the differences from the original files.
-func (f *folderEdit) changes() (changes []cli.FileChange) {
-	for _, name := range slices.Sorted(maps.Keys(f.files)) {
-		if old, existed := f.original[name]; !existed || !bytes.Equal(old, f.files[name]) {
-			changes = append(changes, cli.FileChange{Path: path.Join(f.production.Path(), name), Data: f.files[name], IsNew: !existed})
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(f.original)) {
-		if !f.has(name) {
-			changes = append(changes, cli.FileChange{Path: path.Join(f.production.Path(), name), Remove: true})
-		}
-	}
-	return changes
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
-	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -30,10 +30,9 @@ type plan struct {
 	folder     *folderEdit
 	additions  []*addition
 	changes    []cli.FileChange // apart from the trust policy
-	restarts   []string         // the services that mount an edited file
 }
 
-func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position, tree []preview.File) (*plan, error) {
+func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position) (*plan, error) {
 	p := &plan{request: r, policy: policy, node: node, pinned: policy.Before.Extend(node.Environments, node.ClusterID)}
 	if len(p.pinned) > 0 {
 		r.first = p.pinned[0]
@@ -44,7 +43,7 @@ func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position, tree []pre
 	case r.preview && node.Rules < signing.RulesRelease6:
 		return nil, policyedit.Refuse("previews need a newer version of JACO on every node", "Finish the upgrade first.")
 	}
-	before, err := readDrafts(tree, p.pinned)
+	before, err := readDrafts(policy.Files, p.pinned)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +54,7 @@ func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position, tree []pre
 	if p.production, err = draft.Compile(); err != nil {
 		return nil, policyedit.Refuse(fmt.Sprintf("%s is invalid:\n%v", draft, err), "Fix those problems, and run the command again.")
 	}
-	if err := p.editFolder(tree, before); err != nil {
+	if err := p.editFolder(before); err != nil {
 		return nil, err
 	}
 	if err := p.checkDomains(before); err != nil {
@@ -64,8 +63,8 @@ func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position, tree []pre
 	if err := p.editPolicy(); err != nil {
 		return nil, err
 	}
-	p.changes = p.folder.changes()
-	return p, p.checkUnaffected(before, applyChanges(tree, slices.Concat(policy.Changes, p.changes)))
+	p.changes = policy.FolderChanges(p.production.Path(), p.folder.files)
+	return p, nil
 }
 
 func readDrafts(files []preview.File, environments []string) (map[string]fleet.Draft, error) {
@@ -76,24 +75,13 @@ func readDrafts(files []preview.File, environments []string) (map[string]fleet.D
 	return tree.Drafts(environments)
 }
 
-func applyChanges(files []preview.File, changes []cli.FileChange) []preview.File {
-	files = slices.Clone(files)
-	for _, c := range changes {
-		files = slices.DeleteFunc(files, func(f preview.File) bool { return f.Path == c.Path })
-		if !c.Remove {
-			files = append(files, preview.File{Path: c.Path, Mode: preview.Plain, Data: c.Data})
-		}
-	}
-	return files
-}
-
 // editFolder moves production's files, and adds the folders of the new environments.
-func (p *plan) editFolder(tree []preview.File, drafts map[string]fleet.Draft) error {
+func (p *plan) editFolder(drafts map[string]fleet.Draft) error {
 	domains, err := parseDomains(p.domains, p.production, p.names)
 	if err != nil {
 		return err
 	}
-	p.folder = newFolderEdit(tree, p.production, p.first)
+	p.folder = newFolderEdit(p.policy.Folder(p.production.Path()), p.production, p.first)
 	if err := p.folder.separateProduction(secretsOfOthers(drafts, p.deployment), len(p.node.Environments) == 0); err != nil {
 		return policyedit.Refuse(err.Error(), "Move production's routes to "+p.folder.path(p.first, desired.OverlayFile)+", and run the command again.")
 	}
@@ -239,44 +227,29 @@ func (p *plan) botsOfProduction() (bots []string) {
 	return bots
 }
 
-// checkUnaffected compiles the edited tree as a node would. It returns an error if an existing deployment would change, unless
-// that is only because a service mounts an edited file.
-func (p *plan) checkUnaffected(before map[string]fleet.Draft, edited []preview.File) error {
-	after, err := readDrafts(edited, p.policy.After.Extend(p.node.Environments, p.node.ClusterID))
-	if err != nil {
-		return err
+// edit returns the changes. An existing service may change only because it mounts an edited file.
+func (p *plan) edit() worktree.Edit {
+	e := worktree.Edit{
+		Changes: slices.Concat(p.policy.Changes, p.changes),
+		Allows:  func(e worktree.Effect) bool { return e.OnlyMountedFiles() || onlyMovesRouteSecret(e) },
+		Advice:  manualHint,
+		Cluster: &worktree.Cluster{ID: p.node.ClusterID, Environments: p.node.Environments},
 	}
-	for _, name := range slices.Sorted(maps.Keys(before)) {
-		draft, found := after[name]
-		if !found || draft.OnlyIfRunning && !before[name].OnlyIfRunning {
-			return policyedit.Refuse("deployments/"+before[name].Folder+"/env would become a folder of environments", "Rename that folder first.")
+	for _, a := range p.additions {
+		for _, file := range a.secrets {
+			e.Needs = append(e.Needs, file.Path)
 		}
-		if before[name].Tree == draft.Tree {
-			continue
-		}
-		old, err := before[name].Compile()
-		if err != nil {
-			continue // it does not run these files
-		}
-		next, err := draft.Compile()
-		if err != nil {
-			return policyedit.Refuse(fmt.Sprintf("the edit would make %s invalid:\n%v", draft, err), manualHint)
-		}
-		if !sameRoutesAndVolumes(old, next) {
-			return policyedit.Refuse(fmt.Sprintf("the edit would change the routes or volumes of %s", draft), manualHint)
-		}
-		p.restarts = append(p.restarts, secretfile.Compiled{draft.String(): old}.Replaced(secretfile.Compiled{draft.String(): next})...)
 	}
-	return nil
+	return e
 }
 
 const manualHint = "To add the environment manually, see docs/deploy/environments.md#how-files-are-merged."
 
-func sameRoutesAndVolumes(old, next *desired.Deployment) bool {
+// onlyMovesRouteSecret reports whether a route differs only in the path of its certificate or password file.
+func onlyMovesRouteSecret(e worktree.Effect) bool {
 	sameRoute := func(a, b desired.Route) bool {
 		a.File, a.Line = b.File, b.Line
 		return a.Equal(&b)
 	}
-	sameVolume := func(a, b desired.Volume) bool { return a.EngineName(old.Name) == b.EngineName(next.Name) }
-	return slices.EqualFunc(old.Routes, next.Routes, sameRoute) && slices.EqualFunc(old.Volumes, next.Volumes, sameVolume)
+	return e.Kind == desired.Routed && slices.EqualFunc(e.Before.Routes, e.After.Routes, sameRoute)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -19,7 +20,7 @@ import (
 )
 
 // print prints the written files, the differences from production, and the remaining steps.
-func (p *plan) print(out io.Writer) {
+func (p *plan) print(out io.Writer, result *worktree.Result) {
 	r := &policyedit.Report{Out: out, Policy: p.policy}
 	r.PrintChanges(p.changes)
 	fmt.Fprintln(out)
@@ -33,8 +34,8 @@ func (p *plan) print(out io.Writer) {
 	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.ownFiles(p.folder.override)),
 		preview.InheritedRisks(first.deployment, p.production))
 	r.List("Note:", p.notes(first))
-	r.List("These services restart, because they mount an edited file:", p.restarts)
-	if len(p.restarts) == 0 {
+	r.List("These services restart, because they mount an edited file:", result.Restarts)
+	if len(result.Restarts) == 0 {
 		fmt.Fprintln(out, "Production does not restart.")
 	}
 	p.printSteps(r)
@@ -128,7 +129,8 @@ func (p *plan) printSteps(r *policyedit.Report) {
 	}
 	p.printPrivilegeStep(r)
 	folder := p.production.Path()
-	r.Step("Commit the deployment:", fmt.Sprintf("git add %s && git commit -S -m %q %[1]s && git push", folder, "Add "+strings.Join(references, ", ")))
+	commit := fmt.Sprintf("git add %s && git commit -S -m %q %[1]s", folder, "Add "+strings.Join(references, ", "))
+	r.Step("Commit the deployment:", commit+" && "+worktree.Push("git"))
 	r.Step("Approve it. If your rules need more approvals, the other signers run the same command:", "jaco audit review --sign")
 	if p.preview {
 		r.Step("Authorize the pipeline with its own key:",
@@ -145,7 +147,7 @@ func (p *plan) printPrivilegeStep(r *policyedit.Report) {
 		r.Step("A preview cannot have " + privileges + ".\n   Replace those settings in each " + p.folder.override + " " + guide + ".")
 	default:
 		r.Step("Grant "+privileges+". That can give access to production, so prefer to\n   replace those settings in "+p.folder.override+" "+guide+".",
-			`jaco status plan --patch | git apply && git commit -S -m "Grant privileges" trust.yaml && git push`)
+			`jaco status plan --patch | git apply && git commit -S -m "Grant privileges" trust.yaml && `+worktree.Push("git"))
 	}
 }
 

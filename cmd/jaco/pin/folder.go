@@ -1,12 +1,10 @@
 package pin
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -14,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -70,20 +68,20 @@ func (s *site) repositoryAndTag() (repository, tag string) {
 
 // folder holds the files of one folder of deployments/ while they are edited.
 type folder struct {
-	prefix          string        // its path in the repository
-	drafts          []fleet.Draft // one for each environment
-	original, files composeedit.Files
-	compiled        []*desired.Deployment // the result of compile for files
+	prefix   string        // its path in the repository
+	drafts   []fleet.Draft // one for each environment
+	files    composeedit.Files
+	compiled []*desired.Deployment // the result of compile for files
 }
 
 // openFolder returns the folder that a target names, and the sites of the selected services.
-func openFolder(files []preview.File, target string) (*folder, []site, error) {
+func openFolder(clone *worktree.Tree, target string) (*folder, []site, error) {
 	deployment, service, err := cli.SplitTarget(target)
 	if err != nil {
 		return nil, nil, err
 	}
 	name, environment := signing.SplitQualifiedName(deployment)
-	tree, err := cli.OpenFiles(files)
+	tree, err := cli.OpenFiles(clone.Files)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -91,18 +89,13 @@ func openFolder(files []preview.File, target string) (*folder, []site, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f := &folder{prefix: "deployments/" + name, original: composeedit.Files{}}
+	f := &folder{prefix: "deployments/" + name}
 	for _, key := range slices.Sorted(maps.Keys(drafts)) {
 		if draft := drafts[key]; draft.Folder == name && !draft.OnlyIfRunning {
 			f.drafts = append(f.drafts, draft)
 		}
 	}
-	for _, file := range files {
-		if inside, found := strings.CutPrefix(file.Path, f.prefix+"/"); found {
-			f.original[inside] = file.Data
-		}
-	}
-	f.files = maps.Clone(f.original)
+	f.files = clone.Folder(f.prefix)
 	if f.compiled, err = f.compile(f.files); err != nil {
 		return nil, nil, err
 	}
@@ -220,14 +213,4 @@ func (f *folder) write(s *site, digest string) error {
 	}
 	f.files, f.compiled = files, compiled
 	return nil
-}
-
-// changes returns the edited files, sorted.
-func (f *folder) changes() (changes []cli.FileChange) {
-	for _, name := range slices.Sorted(maps.Keys(f.files)) {
-		if before, existed := f.original[name]; !bytes.Equal(before, f.files[name]) {
-			changes = append(changes, cli.FileChange{Path: path.Join(f.prefix, name), Data: f.files[name], IsNew: !existed})
-		}
-	}
-	return changes
 }

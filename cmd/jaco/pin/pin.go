@@ -3,17 +3,18 @@
 package pin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Registry resolves tags to digests; see images.Registry.
@@ -29,7 +30,7 @@ type Options struct {
 	Newest   bool
 	DryRun   bool
 	Registry Registry
-	// Status returns the status of the cluster. It is not called with Newest.
+	// Status returns the status of the cluster. With Newest, it may fail.
 	Status func(context.Context) (*status.Status, error)
 }
 
@@ -39,11 +40,11 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	files, err := cli.ReadTree(ctx, root)
+	tree, err := worktree.Open(ctx, root)
 	if err != nil {
 		return err
 	}
-	f, sites, err := openFolder(files, o.Target)
+	f, sites, err := openFolder(tree, o.Target)
 	if err != nil {
 		return err
 	}
@@ -58,21 +59,67 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	for i := range sites {
 		results[i] = pinSite(ctx, f, &sites[i], &c)
 	}
-	changes := f.changes()
-	if !o.DryRun {
-		if err := cli.WriteChanges(root, changes); err != nil {
-			return err
-		}
+	apply := tree.Apply
+	if o.DryRun {
+		apply = tree.Check
 	}
-	return report(out, results, changes, o.DryRun)
+	st := c.status
+	if st == nil {
+		st = o.optionalStatus(ctx)
+	}
+	edit := o.edit(st, tree.FolderChanges(f.prefix, f.files))
+	effects, err := apply(ctx, edit)
+	if err != nil {
+		return err
+	}
+	err = report(out, results, edit.Changes, o.DryRun)
+	if len(edit.Changes) > 0 {
+		effects.Print(out)
+	}
+	if st != nil {
+		effects.PrintRollbacks(out, st)
+	}
+	return err
+}
+
+// optionalStatus returns the status of the cluster, or nil if no node answers soon.
+func (o Options) optionalStatus(ctx context.Context) *status.Status {
+	ctx, cancel := context.WithTimeout(ctx, cli.NodeTimeout)
+	defer cancel()
+	st, _ := o.Status(ctx)
+	return st
+}
+
+// edit returns an edit that may change only the environment that the target names. Within it, folder.write has checked
+// each service. The status may be nil.
+func (o Options) edit(st *status.Status, changes []cli.FileChange) worktree.Edit {
+	deployment, _, _ := strings.Cut(o.Target, "/")
+	folder, environment := signing.SplitQualifiedName(deployment)
+	command := "jaco bootstrap images --pin " + status.ShellQuote(folder+strings.TrimPrefix(o.Target, deployment))
+	if o.Newest {
+		command += " --newest"
+	}
+	e := worktree.Edit{
+		Changes: changes,
+		Advice: "To pin only " + environment + ", first set the image in its own override file.\n" +
+			"To pin the shared image in all environments, run: " + command,
+	}
+	var first string // the environment of a folder without environments, if it is known
+	if st != nil && len(st.Cluster.Environments) > 0 {
+		e.Cluster = &worktree.Cluster{Environments: st.Cluster.Environments}
+		first = st.Cluster.Environments[0]
+	}
+	e.Allows = func(effect worktree.Effect) bool {
+		return environment == "" || environment == cmp.Or(effect.Environment, first)
+	}
+	return e
 }
 
 // result is the outcome for one site.
 type result struct {
 	*site
 	choice
-	changed bool
-	err     error // a skipped error is no failure
+	err error // a skipped error is no failure
 }
 
 // skipped is the reason why an image cannot be pinned by this command.
@@ -87,13 +134,11 @@ func pinSite(ctx context.Context, f *folder, s *site, c *chooser) result {
 		return r
 	}
 	r.err = f.write(s, r.digest)
-	r.changed = r.err == nil
 	return r
 }
 
 func report(out io.Writer, results []result, changes []cli.FileChange, dryRun bool) error {
 	t := terminal.NewTable(out, "SERVICE", "IMAGE", "DIGEST", "SOURCE")
-	var replaced []string
 	var failures []error
 	for _, r := range results {
 		digest, source := status.ShortDigest(r.digest), r.source
@@ -105,8 +150,6 @@ func report(out io.Writer, results []result, changes []cli.FileChange, dryRun bo
 			digest, source = "", "skipped: "+r.err.Error()
 		case r.err != nil:
 			digest, source, failures = "", "failed", append(failures, fmt.Errorf("cannot pin %s: %w", r.name(), r.err))
-		case r.changed:
-			replaced = append(replaced, r.name())
 		}
 		t.Add(terminal.TextCell(r.name()), terminal.TextCell(r.tagged()), terminal.TextCell(digest), t.Reason(r.name(), source))
 	}
@@ -124,7 +167,6 @@ func report(out io.Writer, results []result, changes []cli.FileChange, dryRun bo
 		fmt.Fprintln(out, terminal.Sanitize("Dry run: would edit "+strings.Join(paths, ", ")+"."))
 	default:
 		fmt.Fprintln(out, terminal.Sanitize("Edited "+strings.Join(paths, ", ")+"."))
-		fmt.Fprintln(out, terminal.Sanitize("The commit replaces "+cluster.ListNames(slices.Compact(replaced))+" once."))
 	}
 	return errors.Join(failures...)
 }

@@ -262,3 +262,21 @@ func TestPinCorpus(t *testing.T) {
 		t.Error("no image was pinned")
 	}
 }
+
+func TestPinChangesOnlyTheNamedEnvironment(t *testing.T) {
+	c := newClone(t, webOnly)
+	c.write("trust.yaml", c.files()["trust.yaml"]+"environments: [prod, staging]\n")
+	digest := c.publish("stable")
+	c.Target, c.Newest = "shop@staging/web", true
+	_ = c.pin("shop/web changes: image") // the folder has no staging
+
+	c.write("deployments/shop/env/prod/.env", "")
+	c.write("deployments/shop/env/staging/.env", "")
+	refusal := c.pin("shop@prod/web changes: image")
+	c.wantFile(composeFile, webOnly)
+
+	_, remedy, _ := strings.Cut(refusal.Error(), "--pin ")
+	c.Target, c.Newest = strings.CutSuffix(remedy, " --newest")
+	_ = c.pin("these services restart: shop@prod/web, shop@staging/web")
+	c.wantFile(composeFile, pinnedWeb(digest))
+}

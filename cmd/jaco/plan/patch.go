@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -377,14 +378,29 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		return cli.WithHint(errors.New("no patch: JACO found nothing to edit in this clone"),
 			"If you have applied a patch, commit and push it. For other problems, omit --patch.")
 	}
+	result, err := j.check(ctx, chosen)
+	if err != nil {
+		return err
+	}
 	if _, err := out.Write(j.tree.diff(ctx)); err != nil {
 		return err
 	}
 	for _, step := range steps {
 		printWrapped(notes, "", step)
 	}
+	if len(result.Restarts) > 0 { // the change that the patch releases may restart others
+		result.Print(notes)
+	}
 	j.printNextCommands(notes, subject)
 	return nil
+}
+
+// check returns an error if the patch changes more than the deployments of the chosen remedies, or the reach of previews.
+func (j *patchJob) check(ctx context.Context, chosen []*remedyOption) (*worktree.Result, error) {
+	return j.tree.check(ctx, &worktree.Cluster{Environments: j.clusters[0].environments}, func(e worktree.Effect) bool {
+		limitsPreview := j.limitsReach && e.Before.IsPreview() && e.Folder == j.scope.folder
+		return limitsPreview || slices.ContainsFunc(chosen, func(o *remedyOption) bool { return e.IsOf(o.unit) })
+	})
 }
 
 func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
@@ -399,10 +415,10 @@ func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
 	changed := j.tree.changed()
 	if slices.Contains(changed, trustFile) {
 		fmt.Fprintf(notes, "trust.yaml needs its own commit by a root signer. Push it before any other change:\n"+
-			"  %s && %s commit -S -m 'Update the trust policy' -- %s && %[2]s push\n", git+" add "+j.tree.trustPaths(), git, j.tree.trustPaths())
+			"  %s && %s commit -S -m 'Update the trust policy' -- %s && %s\n", git+" add "+j.tree.trustPaths(), git, j.tree.trustPaths(), worktree.Push(git))
 	}
 	if changed[0] != trustFile {
 		fmt.Fprintf(notes, "Check the result with `jaco status plan`, and push it:\n"+
-			"  %s add deployments && %[1]s commit -S -m '%[2]s' && %[1]s push\n", git, subject)
+			"  %s add deployments && %[1]s commit -S -m '%[2]s' && %[3]s\n", git, subject, worktree.Push(git))
 	}
 }

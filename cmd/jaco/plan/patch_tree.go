@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -37,9 +38,9 @@ func newPatchTree(dir string, files []preview.File) *patchTree {
 	return t
 }
 
-// requireCommits returns an error unless HEAD contains the commits. It ignores empty hashes.
+// requireCommits returns an error if HEAD is behind one of the commits. It ignores empty hashes.
 func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
-	repo := &cli.Clone{Dir: t.dir}
+	clone := worktree.Tree{Dir: t.dir}
 	for _, hash := range hashes {
 		if hash == "" {
 			continue
@@ -48,7 +49,10 @@ func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
 		if err != nil {
 			return fmt.Errorf("the cluster names no valid commit: %w", err)
 		}
-		if head, err := localgit.ReadID(ctx, t.dir, "rev-parse", "HEAD"); err != nil || !repo.Contains(ctx, head, id) {
+		if _, unknown := localgit.ResolveCommit(ctx, t.dir, hash); unknown != nil {
+			_, _ = localgit.Output(ctx, t.dir, "fetch", "--quiet", "origin") // if this fails, the clone is behind
+		}
+		if clone.IsBehind(ctx, id) {
 			return cli.WithHint(fmt.Errorf("no patch: this clone is behind the cluster: HEAD does not contain commit %s", id.Short()),
 				"Run `git pull`, or merge the cluster's branch into yours, and try again.")
 		}
@@ -62,13 +66,8 @@ func (t *patchTree) write(path string, data []byte) {
 
 // folder returns the regular files below a folder.
 func (t *patchTree) folder(prefix string) composeedit.Files {
-	files := composeedit.Files{}
-	for path, f := range t.files {
-		if name, found := strings.CutPrefix(path, prefix+"/"); found && f.Mode != preview.Symlink {
-			files[name] = f.Data
-		}
-	}
-	return files
+	edited := worktree.Tree{Files: slices.Collect(maps.Values(t.files))}
+	return edited.Folder(prefix)
 }
 
 // open returns the edited files as a tree.
@@ -95,6 +94,16 @@ func (t *patchTree) changed() (paths []string) {
 	}
 	slices.Sort(paths)
 	return paths
+}
+
+// check returns the effects of the edits; see worktree.Edit for the parameters.
+func (t *patchTree) check(ctx context.Context, cluster *worktree.Cluster, allows func(worktree.Effect) bool) (*worktree.Result, error) {
+	e := worktree.Edit{Allows: allows, Advice: "Make the edit manually, in a file that only its environment reads.", Cluster: cluster}
+	for _, path := range t.changed() {
+		e.Changes = append(e.Changes, cli.FileChange{Path: path, Data: t.files[path].Data})
+	}
+	clone := worktree.Tree{Dir: t.dir, Files: t.original}
+	return clone.Check(ctx, e)
 }
 
 // diff returns the edits in the format of git diff.

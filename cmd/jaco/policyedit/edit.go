@@ -7,20 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // Edit prepares the changes of trust.yaml and keys/ in a clone.
 type Edit struct {
-	Dir      string // the root of the clone
+	*worktree.Tree
 	UserKey  string // the fingerprint of the user's signing key, or ""
 	Text     []byte // trust.yaml in the working tree
 	KeyFiles map[string][]byte
@@ -40,15 +39,17 @@ func Open(ctx context.Context, global *cli.Flags, dir string) (*Edit, error) {
 	}
 	defer func() { _ = repo.Close() }() // it is only read
 	p := &Edit{UserKey: repo.ConfiguredKey(ctx)}
-	if p.Dir, err = repo.Output(ctx, "rev-parse", "--show-toplevel"); err != nil {
+	root, err := repo.Output(ctx, "rev-parse", "--show-toplevel")
+	if err != nil {
 		return nil, err
 	}
-	if _, err := localgit.ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "@{upstream}"); err == nil {
-		if _, err := repo.Output(ctx, "merge-base", "--is-ancestor", "@{upstream}", "HEAD"); err != nil {
-			return nil, Refuse("the clone is behind its upstream branch", "Run git pull, and then this command again.")
-		}
+	if p.Tree, err = worktree.Open(ctx, root); err != nil {
+		return nil, err
 	}
-	if p.Text, err = os.ReadFile(filepath.Join(p.Dir, cli.TrustFile)); err != nil {
+	if upstream, err := localgit.ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "@{upstream}"); err == nil && p.IsBehind(ctx, upstream) {
+		return nil, Refuse("the clone is behind its upstream branch", "Run git pull, and then this command again.")
+	}
+	if p.Text, err = p.ReadFile(cli.TrustFile); err != nil {
 		return nil, cli.WithHint(err, "Run the command in your clone of the fleet repository, or pass --repo DIRECTORY.")
 	}
 	if p.Before, p.KeyFiles, err = p.Parse(p.Text); err != nil {
@@ -87,7 +88,7 @@ func (p *Edit) Parse(text []byte) (*signing.Trust, map[string][]byte, error) {
 		if at := slices.IndexFunc(p.Changes, func(c cli.FileChange) bool { return c.Path == path }); at >= 0 {
 			data = p.Changes[at].Data
 		} else {
-			data, err = os.ReadFile(filepath.Join(p.Dir, path))
+			data, err = p.ReadFile(path)
 		}
 		files[path] = data
 		return data, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -68,15 +69,15 @@ func (r *Report) PrintPolicySteps(subject string) {
 	if len(p.Changes) == 0 {
 		return
 	}
-	commit := fmt.Sprintf("git commit -S -m %q trust.yaml && git push", subject)
+	commit := fmt.Sprintf("git commit -S -m %q trust.yaml", subject)
 	if len(p.Changes) > 1 || p.hasChangedKeys {
-		commit = fmt.Sprintf("git add keys && git commit -S -m %q trust.yaml keys && git push", subject)
+		commit = fmt.Sprintf("git add keys && git commit -S -m %q trust.yaml keys", subject)
 	}
 	if p.InForce.Unverified != nil {
 		r.Step("Check the earlier change of trust.yaml, which lacks approvals in this clone. Your edit builds on it.\n"+
 			"   If that change waits, approve or revert it first:", "jaco audit review trust")
 	}
-	r.Step("Commit the trust policy on its own:", commit)
+	r.Step("Commit the trust policy on its own:", commit+" && "+worktree.Push("git"))
 	user := OwnerOf(p.InForce.Trust, p.UserKey)
 	var missing []string
 	for _, trust := range []*signing.Trust{p.InForce.Trust, p.After} {

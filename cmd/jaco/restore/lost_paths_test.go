@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -26,9 +27,9 @@ func TestLostHostPaths(t *testing.T) {
 	files := []preview.File{{Path: "deployments/shop/compose.yaml", Mode: preview.Plain, Data: []byte(
 		"services:\n  db:\n    image: db:1\n    volumes:\n      - {type: bind, source: /srv/db, target: /d, x-jaco-backup: {schedule: '0 3 * * *'}}\n",
 	)}}
-	drafts, err := readDrafts(files, nil)
+	drafts, err := worktree.Drafts(files, nil)
 	check(t, err)
-	changes := editLostVolumes(files, drafts, lost)
+	changes := editLostVolumes(&worktree.Tree{Files: files}, drafts, lost)
 	var out strings.Builder
 	if err := printLostVolumes(&out, lost, changes); err == nil || len(lost) != 2 || !strings.Contains(out.String(), "shop:/srv/files") {
 		t.Errorf("the command returns %v and prints:\n%s", err, &out)

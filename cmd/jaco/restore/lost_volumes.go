@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -14,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
 // lostVolume is a volume whose data no node of the cluster has.
@@ -129,9 +128,8 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 
 // editLostVolumes returns the changes that restore the volumes, sorted by path. If a deployment's files
 // cannot be edited, it sets the problem of that deployment's volumes.
-func editLostVolumes(tree []preview.File, drafts map[string]fleet.Draft, volumes []lostVolume) []cli.FileChange {
-	before := filesByPath(tree)
-	after := maps.Clone(before)
+func editLostVolumes(tree *worktree.Tree, drafts map[string]fleet.Draft, volumes []lostVolume) []cli.FileChange {
+	folders := map[string]composeedit.Files{} // by path; environments share a folder
 	byDeployment := map[string][]*lostVolume{}
 	for i := range volumes {
 		if v := &volumes[i]; v.problem == "" {
@@ -139,7 +137,7 @@ func editLostVolumes(tree []preview.File, drafts map[string]fleet.Draft, volumes
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byDeployment)) {
-		if err := editDeployment(after, drafts, byDeployment[name]); err != nil {
+		if err := editDeployment(tree, folders, drafts, byDeployment[name]); err != nil {
 			for _, v := range byDeployment[name] {
 				v.problem = fmt.Sprintf("%v\nFix this and run the command again, or set `x-jaco-restore: %s` manually.", err, v.edit.Value)
 				if v.steps != "" {
@@ -148,66 +146,46 @@ func editLostVolumes(tree []preview.File, drafts map[string]fleet.Draft, volumes
 			}
 		}
 	}
-	return changedFiles(before, after)
-}
-
-func filesByPath(tree []preview.File) map[string][]byte {
-	files := map[string][]byte{}
-	for _, f := range tree {
-		files[f.Path] = f.Data
-	}
-	return files
-}
-
-// changedFiles returns the new and modified files, sorted by path.
-func changedFiles(before, after map[string][]byte) []cli.FileChange {
 	var changes []cli.FileChange
-	for _, path := range slices.Sorted(maps.Keys(after)) {
-		if old, exists := before[path]; !exists || !bytes.Equal(old, after[path]) {
-			changes = append(changes, cli.FileChange{Path: path, Data: after[path], IsNew: !exists})
-		}
+	for _, prefix := range slices.Sorted(maps.Keys(folders)) {
+		changes = append(changes, tree.FolderChanges(prefix, folders[prefix])...)
 	}
 	return changes
 }
 
-// editDeployment restores volumes of one deployment in the files of a repository, which are keyed by path.
-func editDeployment(files map[string][]byte, drafts map[string]fleet.Draft, volumes []*lostVolume) error {
-	r, folder, err := openFolder(files, drafts, volumes[0].deployment)
+// editDeployment restores volumes of one deployment, and stores its folder among the edited folders.
+func editDeployment(tree *worktree.Tree, folders map[string]composeedit.Files, drafts map[string]fleet.Draft, volumes []*lostVolume) error {
+	r, err := newFolderRestore(drafts, volumes[0].deployment)
 	if err != nil {
 		return err
 	}
 	for _, v := range volumes {
 		r.Volumes = append(r.Volumes, v.edit)
 	}
-	edited, err := r.Apply(folder)
-	for name, data := range edited {
-		files[r.Prefix+"/"+name] = data
+	if folders[r.Prefix] == nil {
+		folders[r.Prefix] = tree.Folder(r.Prefix)
 	}
+	edited, err := r.Apply(folders[r.Prefix])
+	maps.Copy(folders[r.Prefix], edited)
 	return err
 }
 
-// openFolder returns an empty edit of a deployment, and the deployment's part of a repository's files.
-func openFolder(files map[string][]byte, drafts map[string]fleet.Draft, d *status.Deployment) (*composeedit.Restore, composeedit.Files, error) {
+// newFolderRestore returns an empty edit of a deployment.
+func newFolderRestore(drafts map[string]fleet.Draft, d *status.Deployment) (*composeedit.Restore, error) {
 	draft, found := drafts[d.Name]
 	if !found {
-		return nil, nil, fmt.Errorf("this clone has no deployment %s", d.DisplayName())
+		return nil, fmt.Errorf("this clone has no deployment %s", d.DisplayName())
 	}
-	r := &composeedit.Restore{Deployment: draft.Name, Prefix: draft.Path(), Environment: draft.Environment}
-	folder := composeedit.Files{}
-	for path, data := range files {
-		if name, inside := strings.CutPrefix(path, r.Prefix+"/"); inside {
-			folder[name] = data
-		}
-	}
-	return r, folder, nil
+	return &composeedit.Restore{Deployment: draft.Name, Prefix: draft.Path(), Environment: draft.Environment}, nil
 }
 
-// readDrafts returns the deployments that a cluster has among the files of a working tree. It ignores the tree's
-// trust.yaml, so that an unapproved or invalid policy cannot delay a restore.
-func readDrafts(files []preview.File, environments []string) (map[string]fleet.Draft, error) {
-	tree, err := preview.NewTree(files)
-	if err != nil {
-		return nil, err
+// restoreEdit returns an edit that may change only the deployments whose volumes it restores.
+func restoreEdit(st *status.Status, changes []cli.FileChange, restored ...fleet.Draft) worktree.Edit {
+	e := worktree.Edit{
+		Changes: changes,
+		Advice:  "Set x-jaco-restore manually, in a file that only this environment reads.",
+		Cluster: &worktree.Cluster{Environments: st.Cluster.Environments},
 	}
-	return fleet.Cluster{Source: tree, Environments: environments}.Drafts(tree.Root)
+	e.Allows = func(effect worktree.Effect) bool { return slices.ContainsFunc(restored, effect.IsOf) }
+	return e
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
 func newRestoreVolume(global *cli.Flags) *cobra.Command {
@@ -116,16 +116,15 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	if err := checkCloneIsCurrent(ctx, dir, &r.status.Sync); err != nil {
 		return err
 	}
-	tree, err := cli.ReadTree(ctx, dir)
+	tree, err := worktree.Open(ctx, dir)
 	if err != nil {
 		return err
 	}
-	before := filesByPath(tree)
-	drafts, err := readDrafts(tree, r.status.Cluster.Environments)
+	drafts, err := worktree.Drafts(tree.Files, r.status.Cluster.Environments)
 	if err != nil {
 		return err
 	}
-	edit, folder, err := openFolder(before, drafts, r.deployment)
+	edit, err := newFolderRestore(drafts, r.deployment)
 	if err != nil {
 		return fmt.Errorf("cannot restore %s: %w", r.label(), err)
 	}
@@ -133,16 +132,13 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	if err := release.check(r.deployment, drafts[r.deployment.Name]); err != nil {
 		return err
 	}
-	folder, notes, err := r.edit(edit, folder)
+	folder, notes, err := r.edit(edit, tree.Folder(edit.Prefix))
 	if err != nil {
 		return fmt.Errorf("cannot restore %s, so nothing was changed: %w", r.label(), err)
 	}
-	after := maps.Clone(before)
-	for name, data := range folder {
-		after[edit.Prefix+"/"+name] = data
-	}
-	changes := changedFiles(before, after)
-	if err := cli.WriteChanges(dir, changes); err != nil {
+	changes := tree.FolderChanges(edit.Prefix, folder)
+	result, err := tree.Apply(ctx, restoreEdit(r.status, changes, drafts[r.deployment.Name]))
+	if err != nil {
 		return err
 	}
 	for _, line := range slices.Concat(r.describeBackup(), r.describeLoss(), release.notes(), []string{""}, notes) {
@@ -154,14 +150,16 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	if len(changes) == 0 {
 		fmt.Fprintln(out, "No file was changed, because the clone already has this edit.\n"+
 			"To retry a restore that has failed, change any file of the deployment.")
+	} else {
+		result.Print(out)
 	}
 	_, err = fmt.Fprintf(out, `
 Review, sign and push the edit:
   git add %s && git diff --cached
   jaco status plan
-  git commit -S -m %s && git push
+  git commit -S -m %s && %s
   jaco status --wait
-`, status.ShellQuote(terminal.Sanitize(edit.Prefix)), status.ShellQuote(terminal.Sanitize("Restore "+r.label())))
+`, status.ShellQuote(terminal.Sanitize(edit.Prefix)), status.ShellQuote(terminal.Sanitize("Restore "+r.label())), worktree.Push("git"))
 	return err
 }
 

@@ -6,17 +6,20 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
 func newRestoreVolumes(global *cli.Flags) *cobra.Command {
@@ -140,27 +143,30 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 	if err := checkCloneIsCurrent(ctx, dir, &st.Sync); err != nil {
 		return err
 	}
-	files, err := cli.ReadTree(ctx, dir)
+	tree, err := worktree.Open(ctx, dir)
 	if err != nil {
 		return err
 	}
-	drafts, err := readDrafts(files, st.Cluster.Environments)
+	drafts, err := worktree.Drafts(tree.Files, st.Cluster.Environments)
 	if err != nil {
 		return err
 	}
+	var restored []fleet.Draft
 	for i := range volumes {
 		v := &volumes[i]
+		restored = append(restored, drafts[v.deployment.Name])
 		if draft, found := drafts[v.deployment.Name]; found && v.problem == "" && hasFailed(v.deployment) {
 			if err := compareRelease(ctx, dir, st, v.deployment, draft).check(v.deployment, draft); err != nil {
 				v.problem = err.Error()
 			}
 		}
 	}
-	changes := editLostVolumes(files, drafts, volumes)
-	if err := cli.WriteChanges(dir, changes); err != nil {
+	changes := editLostVolumes(tree, drafts, volumes)
+	result, err := tree.Apply(ctx, restoreEdit(st, changes, restored...))
+	if err != nil {
 		return err
 	}
-	return printLostVolumes(out, volumes, changes)
+	return printLostVolumes(out, volumes, changes, result)
 }
 
 // checkCloneIsCurrent returns an error if a clone has commits, but not the accepted commit.
@@ -176,7 +182,7 @@ func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) err
 }
 
 // printLostVolumes returns an error if a volume is left out.
-func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileChange) error {
+func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileChange, result *worktree.Result) error {
 	t := terminal.NewTable(out, "VOLUME", "BACKUP (UTC)", "NOTE")
 	left := 0
 	for i := range volumes {
@@ -197,15 +203,17 @@ func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileCha
 	}
 	if len(changes) == 0 {
 		fmt.Fprintln(out, "No file was changed.")
+	} else {
+		result.Print(out)
 	}
 	if left < len(volumes) {
-		fmt.Fprint(out, `
+		fmt.Fprintf(out, `
 Writes after these backups will not be restored. Review, sign and push the edits:
   git add deployments && git diff --cached
   jaco status plan
-  git commit -S -m "Restore the lost volumes" && git push
+  git commit -S -m "Restore the lost volumes" && %s
   jaco status --wait
-`)
+`, worktree.Push("git"))
 	}
 	if left > 0 {
 		return fmt.Errorf("%d of %d lost volumes %s left out", left, len(volumes), cluster.OneOrMany(left, "was", "were"))

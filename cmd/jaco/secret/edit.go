@@ -21,9 +21,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
@@ -78,19 +78,47 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 			return err
 		}
 	}
-	before := secretfile.Compile(ctx, f.root, updates[0].readers.at.Folder)
-	if err := cli.WriteChanges(f.root, changes); err != nil {
+	result, err := f.tree.Apply(ctx, editOf(updates, changes))
+	if err != nil {
 		return err
 	}
 	printReaders(cmd.OutOrStdout(), f, updates)
-	printUsers(ctx, cmd.OutOrStdout(), updates, before)
+	if len(result.Restarts) > 0 || mayUse(result, updates[0].path) {
+		result.Print(cmd.OutOrStdout())
+	} else {
+		printUsage(cmd.OutOrStdout(), updates)
+	}
+	if st, err := client.Status(ctx); err == nil {
+		result.PrintRollbacks(cmd.OutOrStdout(), st)
+	}
 	return nil
+}
+
+// editOf returns an edit that may change only the deployments which can read the files. Any of their services may gain or
+// lose a variable.
+func editOf(updates []*update, changes []cli.FileChange) worktree.Edit {
+	pinned := updates[0].readers.cluster.Position.Environments
+	units := map[string]bool{"": true} // the user cannot name another cluster's environment
+	for _, u := range updates {
+		for _, d := range u.readers.deployments {
+			units[d.unit] = true
+		}
+	}
+	return worktree.Edit{
+		Changes: changes,
+		Allows:  func(e worktree.Effect) bool { return units[signing.UnitName(pinned, e.Folder, e.Environment)] },
+		Advice:  "Name each environment that uses the file with --environment, or give each its own file in env/NAME/.",
+		Cluster: &worktree.Cluster{Environments: pinned},
+	}
 }
 
 // prepare chooses the file's readers, and decrypts its other values.
 func (f *file) prepare(ctx context.Context, client *rpc.Client, options flags) (*update, error) {
 	cluster, err := f.openCluster(ctx, client)
 	if err != nil {
+		return nil, err
+	}
+	if err := f.tree.CheckNotIgnored(ctx, []string{f.path}); err != nil {
 		return nil, err
 	}
 	current, err := f.parseForEdit(options.remove)
@@ -267,36 +295,5 @@ func printReaders(out io.Writer, named *file, updates []*update) {
 	}
 	for _, note := range notes {
 		fmt.Fprintln(out, terminal.Sanitize(note))
-	}
-}
-
-// printUsers prints which services restart, or how to use the files.
-func printUsers(ctx context.Context, out io.Writer, updates []*update, before secretfile.Compiled) {
-	var ignored []string
-	running := secretfile.Compiled{} // a new environment is invalid until it has all secrets, but has nothing to restart
-	for _, u := range updates {
-		if len(localgit.WouldIgnore(ctx, u.root, []string{u.path})) > 0 {
-			ignored = append(ignored, u.quotedPath())
-		}
-		if u.data != nil {
-			maps.Copy(running, before.UsersOf(u.readers.cluster, u.readers.at))
-		}
-	}
-	if len(ignored) > 0 {
-		fmt.Fprintln(out, "Warning: git ignores the file. To add it, run: git add -f", strings.Join(ignored, " "))
-	}
-	f := updates[0] // the other files differ only in their environments
-	at := f.readers.at
-	after := secretfile.Compile(ctx, f.root, at.Folder)
-	name := strings.TrimPrefix(strings.TrimPrefix(f.path, "deployments/"+at.Folder+"/"), "env/"+at.Environment+"/")
-	secretName, _, _ := strings.Cut(path.Base(name), ".sops.")
-	name, secretName = terminal.Sanitize(name), terminal.Sanitize(secretName)
-	switch restarts := running.Replaced(after); {
-	case !after.MayUse(f.path) && f.format == sops.Binary:
-		fmt.Fprintf(out, "No service uses it yet. Add this to compose.yaml, and `secrets: [%s]` to a service:\n  secrets: {%[1]s: {file: %s}}\n", secretName, name)
-	case !after.MayUse(f.path):
-		fmt.Fprintf(out, "No service uses it yet. To use its variables in compose.yaml, list it in jaco.yaml:\n  environment: [%s]\n", name)
-	case len(restarts) > 0:
-		fmt.Fprintln(out, "Once you push it, these services restart:", terminal.Sanitize(strings.Join(restarts, ", ")))
 	}
 }

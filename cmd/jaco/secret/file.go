@@ -20,6 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
@@ -27,6 +28,7 @@ import (
 // file is the encrypted file that the command's arguments select. It need not exist.
 type file struct {
 	repo     *cli.Clone
+	tree     *worktree.Tree
 	root     string // of the clone
 	path     string // in the repository
 	format   sops.Format
@@ -62,6 +64,9 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 		return nil, cli.Usagef("--show and --rotate take one file, so replace %s with an environment", secretfile.AllPreviews)
 	}
 	f.identities = sync.OnceValue(func() secretfile.Identities { return secretfile.FindIdentities(cmd.Context(), f.root) })
+	if f.tree, err = worktree.Open(cmd.Context(), f.root); err != nil {
+		return nil, err
+	}
 	if f.data, err = f.read(); err != nil {
 		return nil, err
 	}
@@ -111,7 +116,7 @@ func (f *file) read() ([]byte, error) {
 			return nil, cli.WithHint(fmt.Errorf("%s is a symbolic link", terminal.Sanitize(name)), "Check who added it, and remove it.")
 		}
 	}
-	data, err := cli.ReadLimited(filepath.Join(f.root, f.path), sops.MaxBytes)
+	data, err := f.tree.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
 // rotate replaces the deployments' earlier recipients in an approved file, during a rotation of the cluster secret.
@@ -54,9 +55,16 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 	if err != nil {
 		return err
 	}
-	if err := cli.WriteChanges(f.root, []cli.FileChange{{Path: f.path, Data: data}}); err != nil {
+	result, err := f.tree.Apply(ctx, worktree.Edit{
+		Changes: []cli.FileChange{{Path: f.path, Data: data}},
+		Allows:  func(e worktree.Effect) bool { return e.UsesSecret(f.path) || e.OnlyMountedFiles() },
+		Advice:  "Use `sops rotate`, and check the result with `jaco status plan`.",
+		Cluster: &worktree.Cluster{Environments: cluster.Position.Environments},
+	})
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(f.path), joinReaders(l.names()))
+	result.Print(out)
 	return nil
 }

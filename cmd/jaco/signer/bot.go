@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -45,7 +46,7 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 			return err
 		}
 	}
-	if err := cli.WriteChanges(policy.Dir, policy.Changes); err != nil {
+	if _, err := policy.Apply(ctx, worktree.Edit{Changes: policy.Changes}); err != nil {
 		return err
 	}
 	report := policyedit.Report{Out: out, Policy: policy.Edit}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +75,7 @@ func (p *policyEdit) checkOwner(name string, key signerKey) error {
 // addEntry adds the key file of a new signer, and returns trust.yaml with the signer's entry.
 func (p *policyEdit) addEntry(name string, key signerKey, class signing.Class) ([]byte, error) {
 	file := cli.FileChange{Path: key.fileName(name), Data: key.material, IsNew: true}
-	if old, err := os.ReadFile(filepath.Join(p.Dir, file.Path)); err == nil {
+	if old, err := p.ReadFile(file.Path); err == nil {
 		if !slices.Equal(strings.Fields(string(old)), strings.Fields(string(key.material))) {
 			return nil, policyedit.Refuse(file.Path+" exists, and has another key", "Choose another name, or delete the file if trust.yaml does not use it.")
 		}

@@ -13,15 +13,16 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // signerReport prints what a signer command has written, and the numbered steps that remain.
 type signerReport struct {
 	policyedit.Report
-	name     string
-	secrets  *secretsEdit
-	restarts []string
+	name    string
+	secrets *secretsEdit
+	result  *worktree.Result
 }
 
 func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
@@ -115,10 +116,11 @@ func (r *signerReport) printSecretsStep(subject string) {
 	for _, c := range r.secrets.changes {
 		paths = append(paths, status.ShellQuote(terminal.Sanitize(c.Path)))
 	}
-	command := fmt.Sprintf("git commit -S -m %q \\\n       %s && git push", subject, strings.Join(paths, " \\\n       "))
-	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:", command)
-	r.List("   These services restart, even with the same values, because their encrypted files change:", r.restarts)
-	if len(r.restarts) == 0 {
+	command := fmt.Sprintf("git commit -S -m %q \\\n       %s", subject, strings.Join(paths, " \\\n       "))
+	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:", command+" && "+worktree.Push("git"))
+	r.List("   These services restart, even with the same values, because their encrypted files change:", r.result.Restarts)
+	r.List("   These deployments are invalid, so their restarts are unknown; see `jaco status plan`:", r.result.Unknown())
+	if len(r.result.Restarts)+len(r.result.Unknown()) == 0 {
 		fmt.Fprintln(r.Out, "   No service restarts.")
 	} else {
 		fmt.Fprintln(r.Out, `   The plan cannot decrypt the values, so it shows them as "changed".`)

@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -51,11 +52,12 @@ func (f secretFile) openPGPFlags(keys readingKeys) (flags []string) {
 // secretsEdit prepares the changes of the encrypted files in a clone, and of the configuration of sops. It runs sops on copies
 // of the encrypted files, so jaco sees neither a private key nor a secret.
 type secretsEdit struct {
-	dir      string
+	tree     *worktree.Tree
 	files    []secretFile
 	configs  []string // every .sops.yaml
 	unparsed []string // files in a form of SOPS that JACO does not read
 
+	cluster *worktree.Cluster // nil unless a node has checked a file
 	changes []cli.FileChange
 	edited  []secretFile
 	skipped map[skipReason][]string
@@ -73,24 +75,24 @@ const (
 )
 
 // openSecretsEdit reads the encrypted files that git tracks.
-func openSecretsEdit(ctx context.Context, dir string) (*secretsEdit, error) {
-	names, err := localgit.Output(ctx, dir, "ls-files", "-z")
+func openSecretsEdit(ctx context.Context, tree *worktree.Tree) (*secretsEdit, error) {
+	names, err := localgit.Output(ctx, tree.Dir, "ls-files", "-z")
 	if err != nil {
 		return nil, err
 	}
-	s := &secretsEdit{dir: dir, skipped: map[skipReason][]string{}, deploymentKeys: map[string]bool{}}
+	s := &secretsEdit{tree: tree, skipped: map[skipReason][]string{}, deploymentKeys: map[string]bool{}}
 	for name := range strings.SplitSeq(names, "\x00") {
 		if _, ok := sops.FormatOf(name); !ok {
 			continue
 		}
-		if info, err := os.Lstat(filepath.Join(dir, name)); err != nil || !info.Mode().IsRegular() {
+		if info, err := os.Lstat(filepath.Join(tree.Dir, name)); err != nil || !info.Mode().IsRegular() {
 			continue
 		}
 		if path.Base(name) == readers.ConfigFile {
 			s.configs = append(s.configs, name)
 			continue
 		}
-		data, err := os.ReadFile(filepath.Join(dir, name))
+		data, err := tree.ReadFile(name)
 		if err != nil {
 			return nil, err
 		}
@@ -115,6 +117,7 @@ func mayApprove(trust *signing.Trust, signer, file string) bool {
 
 // belongs reports whether a file may be decrypted for others. If not, it records the reason.
 func (s *secretsEdit) belongs(ctx context.Context, cluster *secretfile.Cluster, f secretFile) (bool, error) {
+	s.cluster = &worktree.Cluster{Environments: cluster.Position.Environments}
 	own, err := cluster.CheckBelongs(ctx, f.path, f.data)
 	for _, key := range own {
 		s.deploymentKeys[key] = true
@@ -207,12 +210,9 @@ func (s *secretsEdit) withdrawFromConfigs(keys readingKeys) error {
 	return nil
 }
 
-// folders returns the folders of the edited files.
-func (s *secretsEdit) folders(trust *signing.Trust) (folders []string) {
-	for _, f := range s.edited {
-		folders = append(folders, secretfile.Locate(trust, f.path).Folder)
-	}
-	return folders
+// allows reports whether an effect concerns a user of the edited files.
+func (s *secretsEdit) allows(e worktree.Effect) bool {
+	return e.OnlyMountedFiles() || slices.ContainsFunc(s.edited, func(f secretFile) bool { return e.UsesSecret(f.path) })
 }
 
 func (s *secretsEdit) skip(reason skipReason, f secretFile) {
@@ -220,7 +220,7 @@ func (s *secretsEdit) skip(reason skipReason, f secretFile) {
 }
 
 func (s *secretsEdit) rewrite(f secretFile, recipients []string) secretfile.Rewrite {
-	return secretfile.Rewrite{Clone: s.dir, Path: f.path, Data: f.data, Recipients: recipients}
+	return secretfile.Rewrite{Clone: s.tree.Dir, Path: f.path, Data: f.data, Recipients: recipients}
 }
 
 // record adds the result of a rewrite to the changes, or skips the file.
@@ -238,7 +238,7 @@ func (s *secretsEdit) editConfig(name string, edit func([]byte) ([]byte, error))
 	if !slices.Contains(s.configs, name) {
 		return nil
 	}
-	old, err := os.ReadFile(filepath.Join(s.dir, name))
+	old, err := s.tree.ReadFile(name)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
 // signerFlags holds the flags of "jaco bootstrap signer add" and "remove".
@@ -95,7 +96,7 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	if err := policy.add(name, key, flags.root); err != nil {
 		return err
 	}
-	secrets, err := openSecretsEdit(ctx, policy.Dir)
+	secrets, err := openSecretsEdit(ctx, policy.Tree)
 	if err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 			return err
 		}
 	}
-	secrets, err := openSecretsEdit(ctx, policy.Dir)
+	secrets, err := openSecretsEdit(ctx, policy.Tree)
 	if err != nil {
 		return err
 	}
@@ -190,11 +191,14 @@ func withCluster(ctx context.Context, global *cli.Flags, dir string, edit func(*
 
 // applySignerEdits writes all files or none, and returns the report about them.
 func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
-	folders := secrets.folders(policy.Before)
-	before := secretfile.Compile(ctx, policy.Dir, folders...)
-	if err := cli.WriteChanges(policy.Dir, slices.Concat(policy.Changes, secrets.changes)); err != nil {
+	result, err := policy.Apply(ctx, worktree.Edit{
+		Changes: slices.Concat(policy.Changes, secrets.changes),
+		Allows:  secrets.allows,
+		Advice:  noSecretsHint,
+		Cluster: secrets.cluster,
+	})
+	if err != nil {
 		return nil, err
 	}
-	restarts := before.Replaced(secretfile.Compile(ctx, policy.Dir, folders...))
-	return &signerReport{Report: policyedit.Report{Out: out, Policy: policy.Edit}, name: name, secrets: secrets, restarts: restarts}, nil
+	return &signerReport{Report: policyedit.Report{Out: out, Policy: policy.Edit}, name: name, secrets: secrets, result: result}, nil
 }

@@ -28,7 +28,7 @@ func (f *fleet) backUp(units ...string) {
 	var tags []string
 	for _, unit := range units {
 		f.backedUp[unit] = f.writeData(unit)
-		tags = append(tags, f.pushTag(f.alice, "backup/"+f.name(unit), f.deployment(unit).Revision))
+		tags = append(tags, f.pushTag(f.alice, "backup/"+f.deployment(unit).DisplayName(), f.deployment(unit).Revision))
 	}
 	f.waitUntil("the backups", func(st *status.Status) bool {
 		done := slices.DeleteFunc(slices.Clone(st.BackupRequests), func(r status.BackupRequest) bool {

@@ -63,7 +63,9 @@ var table = []row{
 	{command: "bootstrap import", check: checkImport},
 	{command: "audit verify", check: checkVerify},
 	{command: "audit export", check: checkBundle},
-	{command: "bootstrap environment add", check: checkEnvironmentAdd}, // last, because it changes the fleet's layout
+	// These come last, because they change the fleet's layout.
+	{command: "bootstrap environment add", check: checkEnvironmentAdd},
+	{command: "bootstrap secret", form: "among random edits", check: checkRandomEdits},
 
 	{command: "bootstrap init", exempt: "it creates each fleet of this suite"},
 	{command: "bootstrap reanchor", exempt: "it only passes a commit to the node; see suite rotation"},
