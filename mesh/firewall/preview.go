@@ -71,7 +71,7 @@ func renderPreviews(c *Config) []chain {
 	forward := []rule{
 		when().interfaceNotIn(in(), setPreviews).accept(),
 		when().jump(chainPreviewAllowed),
-		when().translated().continueIn(chainRefuse),
+		when().translated().drop(), // the reset for a translated connection does not reach the container
 		when().addressIn(destination(), setNodes).jump(chainPreviewWeb),
 		when().addressIn(destination(), setNodes).continueIn(chainRefuse),
 	}

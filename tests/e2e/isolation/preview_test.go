@@ -45,7 +45,7 @@ const (
     image: busybox:1.37
     pull_policy: never
     command: [sh, -c, "echo preview >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"]
-    ports: ["9000:8080"]
+    ports: ["8090:8080"]
     stop_grace_period: 3s
     cpu_shares: 4096
     cpus: 0.5
@@ -123,11 +123,13 @@ func checkReach(t *testing.T, c *stage.Cluster, value string, want map[string]bo
 		expect := func(host, address string, isOpen bool) {
 			desc := fmt.Sprintf("preview: %s on %s to reach %s at %s: %t", value, from.Name, host, address, isOpen)
 			rig.Eventually(t, settleTime, desc, func(ctx context.Context) (bool, string) {
-				_, err := from.Engine.Exec(ctx, container, "wget", "-qO-", "--header", "Host: "+host, "http://"+address+"/")
+				_, err := from.Engine.Exec(ctx, container, "timeout", "3", "wget", "-qO-", "--header", "Host: "+host, "http://"+address+"/")
 				if isOpen {
 					return err == nil, fmt.Sprint(err)
 				}
-				return err != nil && strings.Contains(err.Error(), "Connection refused"), fmt.Sprint(err)
+				result := fmt.Sprint(err)
+				isDropped := address == from.Address.String()+":8081" && strings.Contains(result, "exit status 143")
+				return isDropped || strings.Contains(result, "Connection refused"), result
 			})
 		}
 		for target, isOpen := range want {
@@ -166,21 +168,26 @@ func exhaust(t *testing.T, node *rig.Node) {
 	run("i=0; while [ $((i+=1)) -le 100 ]; do sleep 600 >/dev/null 2>&1 & done", "can't fork")
 }
 
-// takePreviewsEndpoints gives the preview's port and domain to a new deployment, and then releases them.
+// takePreviewsEndpoints gives the preview's port and domain to a new deployment, and then gives the preview others.
 func takePreviewsEndpoints(t *testing.T, c *stage.Cluster) {
 	t.Helper()
-	blog := stage.Peers{Name: "web", Replicas: 2, Networks: []string{"one"}, Publish: 9000}
+	blog := stage.Peers{Name: "web", Replicas: 2, Networks: []string{"one"}, Publish: 8090}
 	c.Commit(map[string]string{stage.Path("blog"): stage.PeerCompose(blog), "deployments/blog/jaco.yaml": previewRoutes})
 	c.Push()
-	t.Log(c.Any().Jaco("status", "blog", "--wait", "--timeout", "90s"))
 	awaitAnswer(t, c, "pr1.test", 80, false)
-	awaitAnswer(t, c, "published", 9000, false)
-	t.Log(c.Any().Jaco("status", "shop@pr1"), c.Any().Jaco("status", "events"))
+	awaitAnswer(t, c, "published", 8090, false)
+	for _, m := range c.Members() {
+		if strings.Contains(m.Tail(1000), "cannot start the container") {
+			t.Errorf("%s started a replica before the preview had freed its port", m.Name())
+		}
+	}
 
-	blog.Publish = 0
-	c.Deploy(map[string]string{stage.Path("blog"): stage.PeerCompose(blog), "deployments/blog/jaco.yaml": "routes: []"})
-	awaitAnswer(t, c, "pr1.test", 80, true)
-	awaitAnswer(t, c, "published", 9000, true)
+	c.Deploy(map[string]string{
+		previewFolder + "compose.yaml": strings.Replace(previewCompose, "8090", "8091", 1),
+		previewFolder + "jaco.yaml":    "preview: {reach: []}\n" + strings.Replace(previewRoutes, "pr1.test", "other.test", 1),
+	})
+	awaitAnswer(t, c, "other.test", 80, true)
+	awaitAnswer(t, c, "published", 8091, true)
 }
 
 // awaitAnswer waits until the preview, or else another deployment, answers a client in the LAN on each node.
