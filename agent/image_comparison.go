@@ -55,7 +55,8 @@ func (in *input) updatesToCompare(prefetches map[images.Key]*prefetch) (updates 
 	for _, r := range in.assigned {
 		running, _ := in.view.Spec(r.Deployment, r.Service, r.SpecHash)
 		next := nextSpec(view, &r)
-		if r.Phase.Final() || r.Stop || running == nil || next == nil {
+		isEnding := r.Phase.Final() || r.Stop
+		if isEnding || running == nil || next == nil {
 			continue
 		}
 		a := view.Deployments[r.Deployment]

@@ -27,7 +27,8 @@ type imageSwitch struct {
 func newImageSwitch(newest *verified.Accepted, s *service, old *cluster.Replica) imageSwitch {
 	was := newest.WithSpec(old.Service, old.SpecHash)
 	is := newest.Find(s.revisionOf(s.spec))
-	if was == nil || is == nil || is.Rules < signing.RulesRelease7 || !isLater(is, was) {
+	isUpdate := was != nil && is != nil && isLater(is, was)
+	if !isUpdate || is.Rules < signing.RulesRelease7 {
 		return imageSwitch{}
 	}
 	change := imageSwitch{deployment: is.Desired, from: was.Desired.Service(old.Service), to: s.spec}

@@ -84,7 +84,8 @@ func hasAllReports(in Input, nodes []Node) bool {
 func (f routeFaults) addRecorded(in Input, routes []Route) {
 	for _, r := range cluster.ServingFaults(in.Snapshot) {
 		hasRoutes := slices.ContainsFunc(routes, func(route Route) bool { return route.Deployment == r.Deployment })
-		if r.Service == "" && r.Code != CodeNoCertificate && (hasRoutes || r.Code == CodeUnreported) {
+		affectsClients := hasRoutes || r.Code == CodeUnreported
+		if r.Service == "" && r.Code != CodeNoCertificate && affectsClients {
 			f.add(r.Deployment, r.Code, r.Reason)
 		}
 	}
@@ -142,7 +143,8 @@ func AssessRoutes(in Input) RouteAssessment {
 		a.IsProvisional = a.IsProvisional || fault.Code != CodeNoCertificate
 	}
 	for _, c := range certificates {
-		if c.NotAfter != nil && c.NotAfter.After(in.Now) && (a.NextExpiry.IsZero() || c.NotAfter.Before(a.NextExpiry)) {
+		isValid := c.NotAfter != nil && c.NotAfter.After(in.Now)
+		if isValid && (a.NextExpiry.IsZero() || c.NotAfter.Before(a.NextExpiry)) {
 			a.NextExpiry = *c.NotAfter
 		}
 	}

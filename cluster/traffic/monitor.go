@@ -199,7 +199,8 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 		status, _ := state.DeploymentStatus(key.Deployment)
 		s.follow(&status, &record, now)
 		summary := s.summarize(key, state, now)
-		if summary.Recent.Requests > 0 || summary.Fault() != "" || summary.Canary != nil || s.announced {
+		hasContent := summary.Recent.Requests > 0 || summary.Fault() != "" || summary.Canary != nil
+		if hasContent || s.announced {
 			all = append(all, summary)
 		}
 	}

@@ -32,7 +32,8 @@ type replicaWindow struct {
 func (w replicaWindows) record(node string, in *ServiceSample, state State, now time.Time) {
 	for id, counts := range in.Replicas {
 		r, found := state.Replica(id)
-		if !found || r.Deployment != in.Deployment || r.Service != in.Service || !counts.isPossible() {
+		isOfService := found && r.Deployment == in.Deployment && r.Service == in.Service
+		if !isOfService || !counts.isPossible() {
 			continue
 		}
 		if w[id] == nil {

@@ -31,7 +31,8 @@ func imageReturns(displayName string, accepted *verified.Accepted, running, next
 	}
 	for i := range running.Services {
 		s, to := &running.Services[i], next.Service(running.Services[i].Name)
-		if to == nil || s.Job || to.Container.Image == s.Container.Image || !shareStorage(verified.DataMounts(running, s), verified.DataMounts(next, to)) {
+		changesImage := to != nil && to.Container.Image != s.Container.Image
+		if !changesImage || s.Job || !shareStorage(verified.DataMounts(running, s), verified.DataMounts(next, to)) {
 			continue
 		}
 		ranLater := false // the revisions are sorted newest first
