@@ -131,7 +131,8 @@ func TestPinKeepsTheRunningImage(t *testing.T) {
 	c.wantFile(composeFile, pinnedWeb(running))
 	c.pin("No file was changed.")
 
-	c.Newest, c.Status = true, nil
+	c.Newest = true
+	c.Status = func(context.Context) (*status.Status, error) { return nil, errors.New("no node") }
 	c.pin(status.ShortDigest(running) + " → " + status.ShortDigest(newest))
 	c.wantFile(composeFile, pinnedWeb(newest))
 }
