@@ -54,7 +54,8 @@ func parseOverlay(data []byte) error {
 	problems, _ := errors.AsType[desired.Problems](err)
 	problems = slices.DeleteFunc(problems, func(p desired.Problem) bool {
 		missingFile := (strings.HasPrefix(p.Field, "files[") || p.Field == "environment") && strings.HasPrefix(p.Message, `"`)
-		return p.File != "shop/jaco.yaml" || missingFile
+		needsEnvironment := p.Field == "preview" && strings.Contains(p.Message, "all environments share this file")
+		return p.File != "shop/jaco.yaml" || missingFile || needsEnvironment
 	})
 	if len(problems) == 0 {
 		return nil
