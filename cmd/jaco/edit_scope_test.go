@@ -8,7 +8,7 @@ func TestIgnoredFileStopsAnEdit(t *testing.T) {
 	m := newImportedTeam(t)
 	m.sh(`printf 'env/\n*.env\n' >> .git/info/exclude`)
 	for _, command := range []string{"bootstrap secret deployments/shop/new.sops.env KEY --generate", "bootstrap environment add shop staging"} {
-		out := m.run("", command)
+		out := m.as("root").run("", command)
 		wantParts(t, out, "nothing was changed, because git ignores deployments/shop/")
 		m.wantClean()
 		m.obey(out)

@@ -55,6 +55,8 @@ func (c *clone) status(context.Context) (*status.Status, error) {
 	return &status.Status{Deployments: []status.Deployment{{Name: "shop", Services: []status.Service{web}}}}, nil
 }
 
+func noNode(context.Context) (*status.Status, error) { return nil, errors.New("no node") }
+
 func (c *clone) write(file, text string) {
 	c.t.Helper()
 	path := filepath.Join(c.Dir, file)
@@ -132,7 +134,7 @@ func TestPinKeepsTheRunningImage(t *testing.T) {
 	c.pin("No file was changed.")
 
 	c.Newest = true
-	c.Status = func(context.Context) (*status.Status, error) { return nil, errors.New("no node") }
+	c.Status = noNode
 	c.pin(status.ShortDigest(running) + " → " + status.ShortDigest(newest))
 	c.wantFile(composeFile, pinnedWeb(newest))
 }
@@ -183,7 +185,7 @@ func TestPinRefusesToGuess(t *testing.T) {
 			c.write(composeFile, webOnly+"    volumes: [data:/data]\nvolumes: {data: {}}\n")
 		},
 		"cannot find out which images run": func(c *clone) {
-			c.Status = func(context.Context) (*status.Status, error) { return nil, errors.New("no node") }
+			c.Status = noNode
 		},
 		"cannot pin web":                 func(*clone) {}, // the registry lacks the tag
 		"no deployment or service shop/": func(c *clone) { c.Target = "shop/api" },
@@ -245,7 +247,7 @@ func TestPinCorpus(t *testing.T) {
 	}
 	digest, pinned := regexp.MustCompile("@sha256:5{64}"), 0
 	for _, file := range rig.Must[[]string](t)(filepath.Glob(filepath.Join(dir, "*.y*ml"))) {
-		c := &clone{t: t, image: "IMAGE", Options: Options{Dir: t.TempDir(), Target: "shop", Newest: true, Registry: everyImage{}}}
+		c := &clone{t: t, image: "IMAGE", Options: Options{Dir: t.TempDir(), Target: "shop", Newest: true, Registry: everyImage{}, Status: noNode}}
 		original := string(rig.Must[[]byte](t)(os.ReadFile(file)))
 		c.write("trust.yaml", clustertest.TrustFile(t))
 		c.write(composeFile, original)
