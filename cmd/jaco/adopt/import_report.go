@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/plan"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -182,7 +183,7 @@ func (r *importReport) nextCommands() (commands []string) {
 	if _, changed := r.Files[stackimport.TrustFile]; changed {
 		commands = append(commands, `git commit -S -m "Grant privileges to the imported stacks" trust.yaml`)
 	}
-	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, "git push", "sh "+r.script)
+	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, worktree.Push("git"), "sh "+r.script)
 }
 
 // importAgainHint sets the written files aside. The import does not overwrite them, because they may have been edited.
