@@ -50,18 +50,12 @@ func parseEncrypted(src signing.Source, name string, version signing.FileVersion
 }
 
 // onlyIn returns the age recipients that a has and b lacks.
-func onlyIn(a, b *sops.File) (recipients []string) {
-	seen := map[string]bool{}
-	for _, key := range b.WrappedKeys() {
-		seen[key.Recipient] = true
-	}
-	for _, key := range a.WrappedKeys() {
-		if !seen[key.Recipient] {
-			seen[key.Recipient] = true
-			recipients = append(recipients, key.Recipient)
-		}
-	}
-	return recipients
+func onlyIn(a, b *sops.File) []string {
+	others := readers.Listed(b)
+	return slices.DeleteFunc(readers.Listed(a), func(key string) bool {
+		_, found := slices.BinarySearch(others, key)
+		return found
+	})
 }
 
 // addNewSecret names the readers of a new file. A review does not know the recipients of deployments, so it assumes one for each

@@ -25,7 +25,7 @@ func TestSecretForAllPreviews(t *testing.T) {
 	}
 
 	out := m.setSecret("typed", previewsFolder+"app.sops.env KEY")
-	if !strings.HasPrefix(out, "Wrote app.sops.env for shop@a, shop@b. Readers") || strings.Count(out, "\n") != 1 {
+	if !strings.HasPrefix(out, "Wrote app.sops.env for shop@a, shop@b. Readers") || strings.Count(out, "Wrote") != 1 {
 		t.Errorf("the report is:\n%s", out)
 	}
 	m.setSecret("", previewsFolder+"app.sops.env DB --generate")

@@ -78,12 +78,13 @@ func TestSecretValuesArriveUnchanged(t *testing.T) {
 	refused := map[string]bool{}
 	for _, value := range []string{"0123", "$x", "a #b", `it's "quoted"`, `'a'`, `a\nb`, " a ", "true", pem, "\x00\xff\xfe"} {
 		m.sh("git clean -qfd")
+		line := strings.TrimSuffix(value, "\n") + "\n"
 		m.setSecret(value, prodFolder+"x.sops.txt")
 		if got := rig.Must[[]byte](t)(openAs(t, "shop", m.parseSecret(prodFolder+"x.sops.txt")).Bytes()); string(got) != value {
 			t.Errorf("the file has %q, want %q", got, value)
 		}
 		for _, name := range []string{"x.sops.env", "x.sops.yaml", "x.sops.json"} {
-			if out := m.run(value+"\n", "bootstrap secret "+prodFolder+name+" A"); strings.Contains(out, "error: ") {
+			if out := m.run(line, "bootstrap secret "+prodFolder+name+" A"); strings.Contains(out, "error: ") {
 				wantParts(t, out, "x.sops.txt")
 				refused[name+" "+value] = true
 				continue
@@ -92,7 +93,7 @@ func TestSecretValuesArriveUnchanged(t *testing.T) {
 			if got := rig.Must[map[string]string](t)(openAs(t, "shop", m.parseSecret(prodFolder+name)).Variables()); got["A"] != value || len(got) != 2 {
 				t.Errorf("%s has %q, want %q", name, got, value)
 			}
-			if got := m.run("", "bootstrap secret --show "+prodFolder+name+" A"); got != value+"\n" {
+			if got := m.run("", "bootstrap secret --show "+prodFolder+name+" A"); got != line {
 				t.Errorf("%s shows %q, want %q", name, got, value)
 			}
 		}
@@ -207,7 +208,8 @@ func TestUnapprovedContentRemovesNoReader(t *testing.T) {
 }
 
 func TestSecretRotation(t *testing.T) {
-	m := newStagingTeam(t).withSOPS()
+	m := newStagingTeam(t)
+	m.breakSOPS()
 	const file = "deployments/shop/app.sops.env"
 	m.setSecret("1", file+" A --environment prod,staging")
 	m.pushAll("alice")
@@ -233,6 +235,9 @@ func TestSecretForClusterFile(t *testing.T) {
 	for argument, unit := range map[string]string{"cluster": identity.ClusterUnit, "backup": identity.BackupUnit} {
 		if value, err := unitKey(t, unit).Open(m.setSecret("s3cr3t\n", argument)); err != nil || string(value) != "s3cr3t" {
 			t.Errorf("%s: the value is %q, and the error is %v", argument, value, err)
+		}
+		if value, err := unitKey(t, unit).Open(m.setSecret("a\nb\n", argument)); err != nil || string(value) != "a\nb\n" {
+			t.Errorf("%s: the value of two lines is %q, and the error is %v", argument, value, err)
 		}
 	}
 }

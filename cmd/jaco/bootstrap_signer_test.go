@@ -111,7 +111,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	wantParts(t, removed, "Deleted keys/dave.pub", "- shop/db\n", "PolicyOutdated until then:\n     - shop\n", "app.sops.env: DB\n", "root.sops.txt\n",
 		"for that section:\n     - cluster.yaml: backup.targets.nas.password", review.PasswordGuide, "!vault", "!s3cr3t", "!error")
 	for line := range strings.Lines(added + removed) {
-		if len(line) > 101 {
+		if len(line) > 101 && !strings.HasPrefix(line, "     git ") {
 			t.Errorf("the line is too long: %s", line)
 		}
 	}
@@ -164,6 +164,7 @@ func TestSignerRefusals(t *testing.T) {
 	m := newSecretsTeam(t, "{signers: [alice, root]}")
 	dave := m.publicKeyFile("dave")
 	t.Setenv("SOPS_AGE_SSH_PRIVATE_KEY_FILE", m.keys["erin"].Private)
+	m.as("erin")
 	for line, want := range map[string]string{
 		"add dave " + dave:                       "--no-secrets",
 		"add dave " + m.keys["dave"].Private:     "contains a private key",

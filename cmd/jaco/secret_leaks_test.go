@@ -177,7 +177,7 @@ func TestSignerSkipsFilesThatDoNotBelong(t *testing.T) {
 	l.pushAll("erin")
 
 	wantParts(t, l.run("", "bootstrap signer add erin "+l.publicKeyFile("erin")), "own.sops.env: alice, erin\n",
-		"copy of another's secret:\n     - "+stagingFolder+"copy.sops.env", "run this command too:\n     - "+leakPaths[2])
+		"copy of another's secret:\n     - "+stagingFolder+"copy.sops.env", "error: cannot change the readers of "+leakPaths[2])
 	wantParts(t, l.run("", "bootstrap signer remove carol"), "Wrote "+leakPaths[0], "Wrote docs/.sops.yaml",
 		"no deployment:\n     - docs/db.sops.env", "not approved:\n     - "+leakPaths[1])
 	if leaked := l.leak(); leaked != "" {

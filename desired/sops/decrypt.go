@@ -112,6 +112,19 @@ func (d *decrypter) open(sealed, place string) (any, error) {
 	if m == nil {
 		return nil, fmt.Errorf("%w: a value that should be encrypted is in plaintext", ErrTampered)
 	}
+	plain, err := d.openBytes(m, place)
+	if err != nil {
+		return nil, err
+	}
+	v, err := parseTyped(plain, m[4])
+	if err != nil {
+		return nil, fmt.Errorf("%w: a value does not match its declared type", ErrMalformed)
+	}
+	return v, nil
+}
+
+// openBytes decrypts a match of sealedForm.
+func (d *decrypter) openBytes(m []string, place string) ([]byte, error) {
 	var parts [3][]byte
 	for i := range parts {
 		var err error
@@ -131,11 +144,7 @@ func (d *decrypter) open(sealed, place string) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: an encrypted value was moved or is damaged", ErrTampered)
 	}
-	v, err := parseTyped(plain, m[4])
-	if err != nil {
-		return nil, fmt.Errorf("%w: a value does not match its declared type", ErrMalformed)
-	}
-	return v, nil
+	return plain, nil
 }
 
 // parseTyped converts a decrypted value to the type that SOPS recorded for it.
@@ -187,7 +196,7 @@ func scalarBytes(v any) ([]byte, error) {
 // checkMAC compares the accumulated MAC with the MAC stored in the file.
 func (d *decrypter) checkMAC() error {
 	wrong := fmt.Errorf("%w: the MAC does not match: a value or key was changed, added or removed", ErrTampered)
-	sealed, err := d.open(d.meta.mac, d.meta.lastModified.Format(time.RFC3339))
+	sealed, err := d.open(d.meta.mac, d.meta.macPlace())
 	if err != nil {
 		return wrong
 	}

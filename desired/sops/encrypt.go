@@ -30,6 +30,8 @@ type Envelope struct {
 	Random   io.Reader // a cryptographically secure source of nonces
 	// Nonces holds the entries of File.Nonces to keep, from a file with another data key. It may be nil.
 	Nonces map[string]string
+	// Ciphertexts holds File.Ciphertexts of a file with the same data key. Unchanged values keep them. It may be nil.
+	Ciphertexts map[string]string
 
 	usedNonces map[string]bool
 }
@@ -59,25 +61,28 @@ func Encrypt(format Format, values map[string]string, envelope Envelope) ([]byte
 		if strings.HasSuffix(key, defaultClearRule) {
 			rule = item{"encrypted_regex", ".*"}
 		}
-		encrypted, err := encryptValue(gcm, envelope.nonceSource(key), values[key], key+":")
+		encrypted, err := encryptValue(gcm, envelope.nonceSource(envelope.Nonces[key]), values[key], "str", key+":")
 		if err != nil {
 			return nil, err
+		}
+		if old, err := d.open(envelope.Ciphertexts[key], key+":"); err == nil && old == values[key] {
+			encrypted = envelope.Ciphertexts[key]
 		}
 		root = append(root, item{key, encrypted})
 		d.mac.Write([]byte(values[key]))
 	}
 	modified := envelope.Modified.UTC().Format(time.RFC3339)
-	mac, err := encryptValue(gcm, envelope.Random, fmt.Sprintf("%X", d.mac.Sum(nil)), modified)
+	mac, err := encryptValue(gcm, envelope.Random, fmt.Sprintf("%X", d.mac.Sum(nil)), "str", modified)
 	if err != nil {
 		return nil, err
 	}
 	return writeFile(format, root, envelope.Keys, branch{{"lastmodified", modified}, {"mac", mac}, rule, {"version", writtenVersion}})
 }
 
-// nonceSource returns the source of the nonce for a key. A nonce that two keys have is not kept, because GCM must never
+// nonceSource returns a source that repeats an earlier nonce. A nonce that two values have is not kept, because GCM must never
 // reuse a nonce under one data key.
-func (e *Envelope) nonceSource(key string) io.Reader {
-	nonce, _ := base64.StdEncoding.DecodeString(e.Nonces[key]) // the length shows an error
+func (e *Envelope) nonceSource(encoded string) io.Reader {
+	nonce, _ := base64.StdEncoding.DecodeString(encoded) // the length shows an error
 	if len(nonce) != ivBytes || e.usedNonces[string(nonce)] {
 		return e.Random
 	}
@@ -93,8 +98,8 @@ func isReserved(format Format, key string) bool {
 	return key == metadataKey
 }
 
-// encryptValue is the inverse of decrypter.open for a string.
-func encryptValue(gcm cipher.AEAD, random io.Reader, value, place string) (string, error) {
+// encryptValue is the inverse of decrypter.open. The parameter kind is the type that SOPS records.
+func encryptValue(gcm cipher.AEAD, random io.Reader, value, kind, place string) (string, error) {
 	if value == "" {
 		return "", nil
 	}
@@ -103,7 +108,7 @@ func encryptValue(gcm cipher.AEAD, random io.Reader, value, place string) (strin
 		return "", fmt.Errorf("generate a nonce: %w", err)
 	}
 	out, encode := gcm.Seal(nil, iv, []byte(value), []byte(place)), base64.StdEncoding.EncodeToString
-	return fmt.Sprintf("ENC[AES256_GCM,data:%s,iv:%s,tag:%s,type:str]", encode(out[:len(value)]), encode(iv), encode(out[len(value):])), nil
+	return fmt.Sprintf("ENC[AES256_GCM,data:%s,iv:%s,tag:%s,type:%s]", encode(out[:len(value)]), encode(iv), encode(out[len(value):]), kind), nil
 }
 
 // writeFile formats the encrypted values, followed by the age entries and the other metadata.

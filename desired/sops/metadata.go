@@ -30,6 +30,9 @@ type metadata struct {
 	rule          string // the name of the setting that encrypts applies
 }
 
+// macPlace returns the authenticated data of the MAC.
+func (m *metadata) macPlace() string { return m.lastModified.Format(time.RFC3339) }
+
 // readMetadata parses the metadata of any format. Dotenv metadata must be unflattened first.
 func readMetadata(raw branch) (metadata, error) {
 	var m metadata

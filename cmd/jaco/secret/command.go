@@ -48,7 +48,7 @@ A FILE in deployments/DEPLOYMENT/env/@previews/ selects that file in each of the
 deployment's previews.
 
 A new file is for its deployment, and for the people who may approve it. An
-approved file keeps its readers, without former signers.
+approved file keeps its readers, except for people who may no longer approve it.
 
 With "cluster", print an encrypted value for cluster.yaml. For that file's
 section "backup", use "backup".`,
@@ -80,7 +80,7 @@ section "backup", use "backup".`,
 	cmd.Flags().BoolVar(&f.show, "show", false, "print the plaintext of the file or the variable")
 	cmd.Flags().BoolVar(&f.generate, "generate", false, "use 64 random hexadecimal digits, which differ for each environment")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "delete the variable")
-	cmd.Flags().BoolVar(&f.rotate, "rotate", false, "encrypt an approved file for the new cluster secret; needs sops")
+	cmd.Flags().BoolVar(&f.rotate, "rotate", false, "encrypt an approved file for the new cluster secret")
 	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
 	cmd.Flags().StringSliceVar(&f.readers, "readers", nil, "comma-separated `signers` who may read the file, in place of the default")
 	cmd.Flags().StringArrayVar(&f.keys, "age", nil, "another public age or SSH `key` that may read the secret (repeatable)")
@@ -109,10 +109,7 @@ func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []str
 		if len(value) > identity.MaxUnitPlaintext {
 			return fmt.Errorf("the value has more than the limit of %d bytes for cluster.yaml", identity.MaxUnitPlaintext)
 		}
-		if line := withoutLineBreak(value); !bytes.Contains(line, []byte("\n")) { // a private key keeps its last line break
-			value = line
-		}
-		armored, err := cli.WrapDataKey(value, append([]string{recipient}, f.keys...)...)
+		armored, err := cli.WrapDataKey(trimSingleLine(value), append([]string{recipient}, f.keys...)...)
 		if err != nil {
 			return err
 		}
@@ -152,6 +149,14 @@ func readValue(cmd *cobra.Command) (value []byte, err error) {
 		return nil, cli.WithHint(errors.New("the value is empty, so nothing was changed"), "If you used a pipe, check the command before it.")
 	}
 	return value, nil
+}
+
+// trimSingleLine removes the line break after a value of one line. A value of several lines, such as a private key, keeps it.
+func trimSingleLine(value []byte) []byte {
+	if line := withoutLineBreak(value); !bytes.Contains(line, []byte("\n")) {
+		return line
+	}
+	return value
 }
 
 // withoutLineBreak removes one final line break.

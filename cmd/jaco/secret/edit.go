@@ -1,7 +1,6 @@
 package secret
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +32,9 @@ import (
 type content struct {
 	values map[string]string // as they are stored, with the quotes of an env file
 	nonces map[string]string // of the unchanged values
+	// source is the file that the values come from, and dataKey is its key. Both are nil if no value is kept.
+	source  *sops.File
+	dataKey []byte
 }
 
 // update is a file whose readers and other values are known.
@@ -74,7 +76,7 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 		if err != nil {
 			return err
 		}
-		if changes[i], err = u.encrypt(); err != nil {
+		if changes[i], err = u.encrypt(ctx); err != nil {
 			return err
 		}
 	}
@@ -136,8 +138,25 @@ func (f *file) prepare(ctx context.Context, client *rpc.Client, options flags) (
 	return &update{file: f, readers: readers, content: c}, err
 }
 
-func (u *update) encrypt() (cli.FileChange, error) {
-	data, err := secretfile.Encrypt(u.format, u.content.values, u.readers.recipients(), u.content.nonces)
+// keepsDataKey reports whether the file keeps its data key. If not, it adds a note with the reason.
+func (u *update) keepsDataKey(ctx context.Context) bool {
+	if u.content.source == nil {
+		return false
+	}
+	reason := u.checkDataKey(ctx)
+	if reason != nil && len(u.readers.approved) > 0 {
+		u.readers.notes = append(u.readers.notes, "The file gets a new data key, because "+reason.Error()+". The users of all its variables restart.")
+	}
+	return reason == nil
+}
+
+func (u *update) encrypt(ctx context.Context) (_ cli.FileChange, err error) {
+	var data []byte
+	if c := u.content; u.keepsDataKey(ctx) {
+		data, err = secretfile.Update(c.source, c.dataKey, c.values, u.readers.recipients())
+	} else {
+		data, err = secretfile.Encrypt(u.format, c.values, u.readers.recipients(), c.nonces)
+	}
 	if err == nil {
 		_, err = sops.Parse(u.path, data) // checks the size
 	}
@@ -217,11 +236,11 @@ func (f *file) contentToKeep(ctx context.Context, cluster *secretfile.Cluster, c
 			return nil, fmt.Errorf("cannot change %s: %w", f.path, err)
 		}
 	}
-	plain, err := f.decrypt(current)
+	plain, dataKey, err := f.decrypt(current)
 	if err != nil {
 		return nil, err
 	}
-	return &content{values: plain.Strings(), nonces: current.Nonces()}, nil
+	return &content{values: plain.Strings(), nonces: current.Nonces(), source: current, dataKey: dataKey}, nil
 }
 
 func (f *file) remove(c *content) error {
@@ -245,15 +264,14 @@ func (f *file) set(c *content, nextValue func() ([]byte, error)) error {
 		return nil
 	}
 	delete(c.nonces, f.variable)
-	c.values[f.variable], err = f.stored(string(withoutLineBreak(value)))
+	c.values[f.variable], err = f.stored(string(trimSingleLine(value)))
 	return err
 }
 
 // askValue is like readValue, and warns about a line break that the user probably did not intend.
 func (f *file) askValue(cmd *cobra.Command) ([]byte, error) {
 	value, err := readValue(cmd)
-	line := withoutLineBreak(value)
-	if f.format == sops.Binary && len(line) < len(value) && !bytes.Contains(line, []byte("\n")) {
+	if f.format == sops.Binary && len(trimSingleLine(value)) < len(value) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: the value ends with a line break, which the file keeps. To omit it, use the prompt, or printf instead of echo.")
 	}
 	return value, err

@@ -145,24 +145,24 @@ func (f *file) parse() (*sops.File, error) {
 	return parsed, nil
 }
 
-func (f *file) decrypt(parsed *sops.File) (*sops.Plaintext, error) {
-	plain, err := f.identities().Decrypt(parsed)
+func (f *file) decrypt(parsed *sops.File) (plain *sops.Plaintext, dataKey []byte, err error) {
+	plain, dataKey, err = f.identities().Open(parsed)
 	if errors.Is(err, secretfile.ErrNoIdentity) {
-		return nil, cli.WithHint(fmt.Errorf("cannot read %s: %w", f.path, err), secretfile.IdentityHint+
+		return nil, nil, cli.WithHint(fmt.Errorf("cannot read %s: %w", f.path, err), secretfile.IdentityHint+
 			"\nIf you are not a reader, put the secret in a new file, which needs no private key.")
 	} else if err != nil {
-		return nil, cli.WithHint(fmt.Errorf("cannot read %s: %w", f.path, err), "To see who changed it, run: git log -- "+f.quotedPath())
+		return nil, nil, cli.WithHint(fmt.Errorf("cannot read %s: %w", f.path, err), "To see who changed it, run: git log -- "+f.quotedPath())
 	}
-	return plain, nil
+	return plain, dataKey, nil
 }
 
-// show prints the file as a container gets it, or the value of the variable and a line break.
+// show prints the file as a container gets it, or the value of the variable, ending with a line break.
 func (f *file) show(out io.Writer) error {
 	parsed, err := f.parse()
 	if err != nil {
 		return err
 	}
-	plain, err := f.decrypt(parsed)
+	plain, _, err := f.decrypt(parsed)
 	if err != nil {
 		return err
 	}
@@ -189,5 +189,5 @@ func (f *file) valueIn(plain *sops.Plaintext) ([]byte, error) {
 	if err == nil && !found {
 		err = errors.New("the file has no variable " + f.variable)
 	}
-	return []byte(value + "\n"), err
+	return []byte(strings.TrimSuffix(value, "\n") + "\n"), err
 }

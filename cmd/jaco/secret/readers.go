@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
@@ -38,6 +39,7 @@ type readerList struct {
 	deployments []deployment
 	keys        []string          // the recipients besides the deployments
 	others      map[string]string // the names of the folder's other environments, by recipient
+	approved    []*sops.File      // the version of each deployment; nil unless all have one
 	notes       []string
 }
 
@@ -60,9 +62,9 @@ func chooseReaders(ctx context.Context, f *file, cluster *secretfile.Cluster, cu
 			return nil, err
 		}
 	case isApproved && f.isCommitted(ctx): // anyone may have committed that content
-		l.keys = approved
+		l.keys = slices.DeleteFunc(approved, l.isOfNonApprover)
 	case isApproved:
-		l.keys = stillListed(approved, current)
+		l.keys = stillListed(slices.DeleteFunc(approved, l.isOfNonApprover), current)
 	default:
 		l.keys = stillListed(approvers, current)
 	}
@@ -171,6 +173,7 @@ func (l *readerList) isOwn(key string) bool {
 
 // approvedKeys returns the recipients that the file has in the approved revision of every deployment that reads it.
 func (l *readerList) approvedKeys() (keys []string, isApproved bool, err error) {
+	var versions []*sops.File
 	for i, d := range l.deployments {
 		data, err := l.cluster.Approved(d.unit, l.at.Path)
 		if err != nil {
@@ -180,12 +183,14 @@ func (l *readerList) approvedKeys() (keys []string, isApproved bool, err error) 
 		if invalid != nil {
 			return nil, false, nil //nolint:nilerr // a missing or invalid file has no approved readers
 		}
+		versions = append(versions, parsed)
 		holders := secretfile.Holders(parsed)
 		if i == 0 {
 			keys = holders
 		}
 		keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return l.isOwn(key) || !slices.Contains(holders, key) })
 	}
+	l.approved = versions
 	return keys, true, nil
 }
 
@@ -195,8 +200,7 @@ func (l *readerList) approverKeys(explain bool) (keys []string) {
 	trust := l.cluster.Trust
 	for i := range trust.Signers {
 		s := &trust.Signers[i]
-		mayNot := func(d deployment) bool { return !trust.In(d.environment).MayApprove(l.at.Path, s.Name) }
-		if s.Class != signing.Person || !readers.CanSign(trust, s, l.now) || slices.ContainsFunc(l.deployments, mayNot) {
+		if s.Class != signing.Person || !readers.CanSign(trust, s, l.now) || !l.mayApprove(s) {
 			continue
 		}
 		own := readers.RecipientsOf(trust, s, l.now)
@@ -206,6 +210,17 @@ func (l *readerList) approverKeys(explain bool) (keys []string) {
 		keys = append(keys, own...)
 	}
 	return keys
+}
+
+// mayApprove reports whether a signer may approve the file for every deployment that reads it.
+func (l *readerList) mayApprove(s *signing.Signer) bool {
+	return !slices.ContainsFunc(l.deployments, func(d deployment) bool { return !l.cluster.Trust.In(d.environment).MayApprove(l.at.Path, s.Name) })
+}
+
+// isOfNonApprover reports whether a recipient belongs to a signer who may not approve the file.
+func (l *readerList) isOfNonApprover(key string) bool {
+	s := readers.Owner(l.cluster.Trust, key)
+	return s != nil && !l.mayApprove(s)
 }
 
 // selectSigners keeps only the keys of the named signers, and of the folder's other environments.
@@ -236,7 +251,13 @@ func (l *readerList) noteDropped(current *sops.File) {
 		return
 	}
 	dropped := slices.DeleteFunc(readers.Listed(current), func(key string) bool { return l.isOwn(key) || slices.Contains(l.keys, key) })
-	if len(dropped) > 0 {
+	for _, key := range dropped {
+		if l.isOfNonApprover(key) {
+			l.notes = append(l.notes, readers.Name(key, l.cluster.Trust)+" may not approve this file, and is no longer a reader. "+
+				"To share it anyway, repeat the command with: --age "+status.ShellQuote(key))
+		}
+	}
+	if dropped = slices.DeleteFunc(dropped, l.isOfNonApprover); len(dropped) > 0 {
 		l.notes = append(l.notes, "No longer listed: "+joinReaders(l.namesOf(dropped))+
 			". A reader stays only if an approved version of the file has it, or if you name it with --readers or --age.")
 	}

@@ -41,7 +41,7 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 		fmt.Fprintf(out, "%s has no recipient that a rotation replaces.\n", terminal.Sanitize(f.path))
 		return nil
 	}
-	opening, err := cluster.CheckBelongs(ctx, f.path, f.data)
+	opening, err := cluster.CheckBelongs(ctx, f.path, f.data, f.data)
 	if errors.Is(err, secretfile.ErrUnapproved) {
 		return cli.WithHint(fmt.Errorf("cannot encrypt %s again: %w", f.path, err), "Approve or revert its change first. To see that change, run: git log -p -- "+f.quotedPath())
 	} else if err != nil {
@@ -51,9 +51,10 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 		return err
 	}
 	l.deployments = slices.DeleteFunc(l.deployments, func(d deployment) bool { return !slices.Contains(opening, d.key.Key) })
-	data, err := secretfile.Rewrite{Clone: f.root, Path: f.path, Data: f.data, Recipients: l.recipients()}.Rotate(ctx)
+	rewrite := secretfile.Rewrite{Clone: f.root, Identities: f.identities(), Path: f.path, Data: f.data, File: parsed, Recipients: l.recipients()}
+	data, err := rewrite.Rotate(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot encrypt %s again: %w", f.path, err)
 	}
 	result, err := f.tree.Apply(ctx, worktree.Edit{
 		Changes: []cli.FileChange{{Path: f.path, Data: data}},

@@ -18,16 +18,41 @@ import (
 // Encrypt returns a SOPS file with a new data key. As in `sops rotate`, unchanged values keep their nonces, so
 // that a review can tell them from changed values. The map of those nonces may be nil.
 func Encrypt(format sops.Format, values map[string]string, recipients []string, nonces map[string]string) ([]byte, error) {
-	envelope := sops.Envelope{DataKey: make([]byte, sops.KeyBytes), Modified: time.Now(), Random: rand.Reader, Nonces: nonces}
-	_, _ = rand.Read(envelope.DataKey) // never fails
+	envelope, err := newEnvelope(newDataKey(), recipients)
+	if err != nil {
+		return nil, err
+	}
+	envelope.Nonces = nonces
+	return sops.Encrypt(format, values, envelope)
+}
+
+// Update returns a SOPS file with the data key of an earlier version. Unchanged values keep their ciphertexts, so their users
+// do not restart. Every other value gets a random nonce.
+func Update(earlier *sops.File, dataKey []byte, values map[string]string, recipients []string) ([]byte, error) {
+	envelope, err := newEnvelope(dataKey, recipients)
+	if err != nil {
+		return nil, err
+	}
+	envelope.Ciphertexts = earlier.Ciphertexts()
+	return sops.Encrypt(earlier.Format(), values, envelope)
+}
+
+func newDataKey() []byte {
+	dataKey := make([]byte, sops.KeyBytes)
+	_, _ = rand.Read(dataKey) // never fails
+	return dataKey
+}
+
+func newEnvelope(dataKey []byte, recipients []string) (sops.Envelope, error) {
+	envelope := sops.Envelope{DataKey: dataKey, Modified: time.Now(), Random: rand.Reader}
 	for _, recipient := range recipients {
-		armored, err := cli.WrapDataKey(envelope.DataKey, recipient)
+		armored, err := cli.WrapDataKey(dataKey, recipient)
 		if err != nil {
-			return nil, err
+			return envelope, err
 		}
 		envelope.Keys = append(envelope.Keys, sops.WrappedKey{Recipient: recipient, Armored: armored})
 	}
-	return sops.Encrypt(format, values, envelope)
+	return envelope, nil
 }
 
 // Header returns the header of an armored age file, which has one stanza for each recipient.

@@ -6,21 +6,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
-	"filippo.io/age/armor"
 	"filippo.io/age/plugin"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // ErrNoIdentity means that none of the user's private keys decrypts a file.
@@ -117,24 +114,4 @@ func askPassphrase(name string, key []byte) ([]byte, error) {
 		}
 	}
 	return nil, errors.New("the passphrase is wrong")
-}
-
-// Decrypt decrypts a file, and verifies its MAC.
-func (ids Identities) Decrypt(file *sops.File) (*sops.Plaintext, error) {
-	failure := ErrNoIdentity
-	for i := 0; i < len(file.WrappedKeys()) && len(ids) > 0; i++ {
-		reader, err := age.Decrypt(armor.NewReader(strings.NewReader(file.WrappedKeys()[i].Armored)), ids...)
-		if err != nil {
-			if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); !isForOthers {
-				failure = fmt.Errorf("%w: %w", ErrNoIdentity, err)
-			}
-			continue
-		}
-		dataKey, err := io.ReadAll(io.LimitReader(reader, sops.KeyBytes+1))
-		if err != nil {
-			return nil, fmt.Errorf("%w: the data key is damaged", sops.ErrTampered)
-		}
-		return file.Decrypt(dataKey)
-	}
-	return nil, failure
 }

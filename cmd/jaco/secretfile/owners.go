@@ -155,6 +155,15 @@ func (c *Cluster) Approved(deployment, path string) ([]byte, error) {
 	return data, err
 }
 
+// Committed returns the content of a file at the clone's HEAD.
+func (c *Cluster) Committed(path string) ([]byte, error) {
+	head, err := signing.ReadCommit(c.clone, c.clone.Commit)
+	if err != nil {
+		return nil, err
+	}
+	return fs.ReadFile(signing.NewTreeFS(c.clone, head.Tree), path)
+}
+
 // RefusalError is the reason why a file may not be decrypted for others.
 type RefusalError string
 
@@ -180,9 +189,9 @@ func CheckOpens(ctx context.Context, node Node, deployment, path string, data []
 	return answer.Key, err
 }
 
-// CheckBelongs returns an error unless a file is approved for every deployment that can use it, and one of them can decrypt
-// it. It returns the recipients of the deployments that can.
-func (c *Cluster) CheckBelongs(ctx context.Context, path string, data []byte) (recipients []string, err error) {
+// CheckBelongs returns an error unless the version base of a file is approved for every deployment that can use it, and one
+// of them can decrypt data, which is base or the user's own edit of it. It returns the recipients of the deployments that can.
+func (c *Cluster) CheckBelongs(ctx context.Context, path string, base, data []byte) (recipients []string, err error) {
 	at := Locate(c.Trust, path)
 	users := c.Users(at)
 	switch {
@@ -196,7 +205,7 @@ func (c *Cluster) CheckBelongs(ctx context.Context, path string, data []byte) (r
 	for _, deployment := range users {
 		if approved, err := c.Approved(deployment, path); err != nil {
 			return nil, err
-		} else if !bytes.Equal(approved, data) {
+		} else if !bytes.Equal(approved, base) {
 			return nil, ErrUnapproved
 		}
 		if key, err := CheckOpens(ctx, c.Node, deployment, path, data); err == nil {

@@ -67,7 +67,7 @@ func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
 func (r *signerReport) printRemainingAccess(keys readingKeys) {
 	var readable, unknown []string
 	for _, f := range r.secrets.files {
-		isEdited := slices.ContainsFunc(r.secrets.edited, func(e secretFile) bool { return e.path == f.path })
+		isEdited := r.secrets.isEdited(f)
 		if !isEdited && f.lists(keys) {
 			readable = append(readable, f.path)
 		}

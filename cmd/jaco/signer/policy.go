@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -90,6 +91,21 @@ func (p *policyEdit) addEntry(name string, key signerKey, class signing.Class) (
 		return nil, fmt.Errorf("edit trust.yaml: %w", err)
 	}
 	return text, nil
+}
+
+// inForceWith returns the policy in force plus a new person, without the clone's other uncommitted edits. It returns nil if
+// the committed policy is not in force.
+func (p *policyEdit) inForceWith(cluster *secretfile.Cluster, name string, key signerKey) *signing.Trust {
+	text, _ := cluster.Committed(cli.TrustFile) // a missing file is invalid
+	committed, _, err := p.Parse(text)
+	if err != nil || committed.Digest != cluster.Trust.Digest || findSigner(committed, name) != nil {
+		return nil
+	}
+	if text, err = composeedit.AddSigner(text, name, key.fileName(name), signing.Person); err != nil {
+		return nil
+	}
+	trust, _, _ := p.Parse(text) // nil if it is invalid
+	return trust
 }
 
 // recordAgeKey appends an age key to an existing signer's key file, so that a removal finds it.

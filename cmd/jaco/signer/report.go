@@ -40,7 +40,7 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 	case noSecrets:
 		fmt.Fprintf(r.Out, "%s gets no secrets. To share them later, run the command again without --no-secrets.\n", name)
 	case !hasRecipient:
-		fmt.Fprintf(r.Out, "%s gets no secrets, because sops cannot encrypt to this key. To share them, ask for the public\n"+
+		fmt.Fprintf(r.Out, "%s gets no secrets, because this kind of key cannot decrypt. To share them, ask for the public\n"+
 			"key that age-keygen prints, and run the command again with --age KEY.\n", name)
 	case n > 0:
 		fmt.Fprintf(r.Out, "%s can now read %d more encrypted %s.\n", name, n, cluster.OneOrMany(n, "file", "files"))
@@ -117,7 +117,7 @@ func (r *signerReport) printSecretsStep(subject string) {
 		paths = append(paths, status.ShellQuote(terminal.Sanitize(c.Path)))
 	}
 	command := fmt.Sprintf("git commit -S -m %q \\\n       %s", subject, strings.Join(paths, " \\\n       "))
-	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:", command+" && "+worktree.Push("git"))
+	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:", command+" && \\\n       "+worktree.Push("git"))
 	r.List("   These services restart, even with the same values, because their encrypted files change:", r.result.Restarts)
 	r.List("   These deployments are invalid, so their restarts are unknown; see `jaco status plan`:", r.result.Unknown())
 	if len(r.result.Restarts)+len(r.result.Unknown()) == 0 {

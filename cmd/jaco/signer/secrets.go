@@ -9,8 +9,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -31,6 +33,10 @@ type secretFile struct {
 	*sops.File
 }
 
+func (f secretFile) errorOf(cause error) error {
+	return fmt.Errorf("cannot change the readers of %s: %w", terminal.Sanitize(f.path), cause)
+}
+
 // holders returns the normalized recipients, without those that are only listed.
 func (f secretFile) holders() []string { return secretfile.Holders(f.File) }
 
@@ -49,18 +55,20 @@ func (f secretFile) openPGPFlags(keys readingKeys) (flags []string) {
 	return flags
 }
 
-// secretsEdit prepares the changes of the encrypted files in a clone, and of the configuration of sops. It runs sops on copies
-// of the encrypted files, so jaco sees neither a private key nor a secret.
+// secretsEdit prepares the changes of the encrypted files in a clone, and of the configuration of sops.
 type secretsEdit struct {
-	tree     *worktree.Tree
-	files    []secretFile
-	configs  []string // every .sops.yaml
-	unparsed []string // files in a form of SOPS that JACO does not read
+	policy     *policyEdit
+	identities func() secretfile.Identities // shared by all files, so a passphrase is needed once
+	files      []secretFile
+	configs    []string // every .sops.yaml
+	unparsed   []string // files in a form of SOPS that JACO does not read
 
 	cluster *worktree.Cluster // nil unless a node has checked a file
 	changes []cli.FileChange
 	edited  []secretFile
 	skipped map[skipReason][]string
+	// failures holds the reasons why the command must fail after it has written the other changes.
+	failures []error
 	// deploymentKeys holds the recipients of the deployments whose files were checked.
 	deploymentKeys map[string]bool
 }
@@ -71,16 +79,19 @@ type skipReason string
 const (
 	skipNotApprover skipReason = "the signer may not approve it"
 	skipUnreadable  skipReason = "you cannot decrypt it; someone who can must run this command too"
+	skipFailed      skipReason = "of the error below"
 	skipOtherKeys   skipReason = "it has other keys than age; use `sops rotate -i --add-age KEY FILE`"
 )
 
 // openSecretsEdit reads the encrypted files that git tracks.
-func openSecretsEdit(ctx context.Context, tree *worktree.Tree) (*secretsEdit, error) {
+func openSecretsEdit(ctx context.Context, policy *policyEdit) (*secretsEdit, error) {
+	tree := policy.Tree
 	names, err := localgit.Output(ctx, tree.Dir, "ls-files", "-z")
 	if err != nil {
 		return nil, err
 	}
-	s := &secretsEdit{tree: tree, skipped: map[skipReason][]string{}, deploymentKeys: map[string]bool{}}
+	s := &secretsEdit{policy: policy, skipped: map[skipReason][]string{}, deploymentKeys: map[string]bool{}}
+	s.identities = sync.OnceValue(func() secretfile.Identities { return secretfile.FindIdentities(ctx, tree.Dir) })
 	for name := range strings.SplitSeq(names, "\x00") {
 		if _, ok := sops.FormatOf(name); !ok {
 			continue
@@ -115,22 +126,41 @@ func mayApprove(trust *signing.Trust, signer, file string) bool {
 	return at.Folder != "" && !slices.ContainsFunc(environments, func(name string) bool { return !trust.In(name).MayApprove(file, signer) })
 }
 
-// belongs reports whether a file may be decrypted for others. If not, it records the reason.
-func (s *secretsEdit) belongs(ctx context.Context, cluster *secretfile.Cluster, f secretFile) (bool, error) {
+// checkBelongs records and returns the reason why a file may not be decrypted for others, or returns nil.
+func (s *secretsEdit) checkBelongs(ctx context.Context, cluster *secretfile.Cluster, f secretFile) error {
 	s.cluster = &worktree.Cluster{Environments: cluster.Position.Environments}
-	own, err := cluster.CheckBelongs(ctx, f.path, f.data)
+	approved := f.data
+	if committed, err := cluster.Committed(f.path); err == nil && s.changesOnlyReaders(committed, f) {
+		approved = committed
+	}
+	own, err := cluster.CheckBelongs(ctx, f.path, approved, f.data)
 	for _, key := range own {
 		s.deploymentKeys[key] = true
 	}
 	if refusal, isRefused := errors.AsType[secretfile.RefusalError](err); isRefused {
 		s.skip(skipReason(refusal), f)
-		return false, nil
+	} else if err != nil {
+		s.fail(f, err)
 	}
-	return err == nil, err
+	return err
+}
+
+// changesOnlyReaders reports whether the uncommitted change of a file looks like the result of an earlier signer command. The
+// values have their old nonces, and each new reader may approve the file.
+func (s *secretsEdit) changesOnlyReaders(committed []byte, f secretFile) bool {
+	old, err := sops.Parse(f.path, committed)
+	if err != nil || f.HasOtherKeys() != old.HasOtherKeys() || !maps.Equal(old.Nonces(), f.Nonces()) {
+		return false
+	}
+	holders := secretfile.Holders(old)
+	return !slices.ContainsFunc(f.holders(), func(key string) bool {
+		return !slices.Contains(holders, key) && !mayApprove(s.policy.Before, readers.Name(key, s.policy.Before), f.path)
+	})
 }
 
 // share adds recipients to the allowed files. It keeps the data keys, so no encrypted value changes.
 func (s *secretsEdit) share(ctx context.Context, cluster *secretfile.Cluster, recipients []string, isAllowed func(file string) bool) error {
+	user := s.policy.readingKeys(policyedit.OwnerOf(s.policy.Before, s.policy.UserKey))
 	var shared []string
 	var failure error
 	for _, f := range s.files {
@@ -138,34 +168,45 @@ func (s *secretsEdit) share(ctx context.Context, cluster *secretfile.Cluster, re
 			s.skip(skipNotApprover, f)
 			continue
 		}
-		if belongs, err := s.belongs(ctx, cluster, f); err != nil {
-			return err
-		} else if !belongs {
-			continue
-		}
 		holders := f.holders()
 		missing := slices.DeleteFunc(slices.Clone(recipients), func(key string) bool { return slices.Contains(holders, key) })
-		switch {
-		case len(missing) == 0:
-		case f.HasOtherKeys(): // sops updatekeys would remove those keys
-			s.skip(skipOtherKeys, f)
+		isExpected := len(missing) > 0 && f.lists(user)
+		if err := s.checkBelongs(ctx, cluster, f); err != nil {
+			isDeployed := len(cluster.Users(secretfile.Locate(cluster.Trust, f.path))) > 0
+			if isExpected && isDeployed && errors.Is(err, secretfile.ErrUnapproved) {
+				s.failures = append(s.failures, cli.WithHint(f.errorOf(err), "Push and approve its change, or revert it."))
+			}
 			continue
-		default:
-			data, err := s.rewrite(f, append(holders, missing...)).KeepDataKey(ctx)
-			if err := s.record(f, data, err); err != nil {
-				failure = err
+		}
+		if len(missing) > 0 {
+			data, err := s.rewrite(f, append(holders, missing...)).KeepDataKey()
+			switch lacksKey := errors.Is(err, secretfile.ErrNoIdentity); {
+			case lacksKey && f.HasOtherKeys():
+				s.skip(skipOtherKeys, f)
+				continue
+			case lacksKey && !isExpected:
+				s.skip(skipUnreadable, f)
+			default:
+				s.record(f, data, err)
+			}
+			if err != nil {
+				failure = f.errorOf(err)
 				continue
 			}
 		}
 		shared = append(shared, f.path)
 	}
 	if failure != nil && len(shared) == 0 {
-		return failure
+		return cli.WithHint(failure, "Nothing was changed. "+noSecretsHint)
 	}
 	withheld := slices.Concat(append(slices.Collect(maps.Values(s.skipped)), s.unparsed)...)
-	return s.editConfig(readers.ConfigFile, func(text []byte) ([]byte, error) {
+	err := s.editConfig(readers.ConfigFile, func(text []byte) ([]byte, error) {
 		return composeedit.AddRecipients(text, recipients, shared, withheld)
 	})
+	if err != nil {
+		return policyedit.Refuse(err.Error(), "Fix that file. "+noSecretsHint)
+	}
+	return nil
 }
 
 // listsAny reports whether a file lists one of a person's keys.
@@ -175,14 +216,8 @@ func (s *secretsEdit) listsAny(keys readingKeys) bool {
 
 // withdraw removes a person's keys, and encrypts their files with new data keys.
 func (s *secretsEdit) withdraw(ctx context.Context, cluster *secretfile.Cluster, keys readingKeys) error {
-	var failure error
 	for _, f := range s.files {
-		if !f.lists(keys) {
-			continue
-		}
-		if belongs, err := s.belongs(ctx, cluster, f); err != nil {
-			return err
-		} else if !belongs {
+		if !f.lists(keys) || s.checkBelongs(ctx, cluster, f) != nil {
 			continue
 		}
 		kept, err := cluster.WithoutFormerSigners(ctx, slices.DeleteFunc(f.holders(), keys.has))
@@ -190,24 +225,40 @@ func (s *secretsEdit) withdraw(ctx context.Context, cluster *secretfile.Cluster,
 			return err
 		}
 		data, err := s.rewrite(f, kept).Rotate(ctx, f.openPGPFlags(keys)...)
-		if err := s.record(f, data, err); err != nil {
-			failure = err
-		}
+		s.record(f, data, err)
 	}
-	if len(s.edited) > 0 {
-		return nil
-	}
-	return failure
+	return nil
 }
 
 // withdrawFromConfigs removes a person's keys from every .sops.yaml.
-func (s *secretsEdit) withdrawFromConfigs(keys readingKeys) error {
+func (s *secretsEdit) withdrawFromConfigs(keys readingKeys) {
 	for _, name := range s.configs {
 		if err := s.editConfig(name, func(text []byte) ([]byte, error) { return composeedit.RemoveRecipients(text, keys.has) }); err != nil {
-			return err
+			s.failures = append(s.failures, cli.WithHint(err, "Delete that file, or remove the person's keys from it manually."))
 		}
 	}
-	return nil
+}
+
+// stillListing returns the unchanged files that list one of a person's keys.
+func (s *secretsEdit) stillListing(keys readingKeys) (paths []string) {
+	for _, f := range s.files {
+		if f.lists(keys) && !s.isEdited(f) {
+			paths = append(paths, f.path)
+		}
+	}
+	for _, name := range s.unparsed {
+		if data, err := s.policy.ReadFile(name); err != nil || slices.ContainsFunc(keyInText.FindAllString(string(data), -1), keys.has) {
+			paths = append(paths, name)
+		}
+	}
+	return paths
+}
+
+// keyInText matches an age key, an SSH key or an OpenPGP fingerprint.
+var keyInText = regexp.MustCompile(`age1\w+|ssh-\w+ [\w+/=]+|[0-9A-F]{40,}`)
+
+func (s *secretsEdit) isEdited(f secretFile) bool {
+	return slices.ContainsFunc(s.edited, func(e secretFile) bool { return e.path == f.path })
 }
 
 // allows reports whether an effect concerns a user of the edited files.
@@ -220,17 +271,22 @@ func (s *secretsEdit) skip(reason skipReason, f secretFile) {
 }
 
 func (s *secretsEdit) rewrite(f secretFile, recipients []string) secretfile.Rewrite {
-	return secretfile.Rewrite{Clone: s.tree.Dir, Path: f.path, Data: f.data, Recipients: recipients}
+	return secretfile.Rewrite{Clone: s.policy.Dir, Identities: s.identities(), Path: f.path, Data: f.data, File: f.File, Recipients: recipients}
 }
 
-// record adds the result of a rewrite to the changes, or skips the file.
-func (s *secretsEdit) record(f secretFile, data []byte, err error) error {
+// record adds the result of a rewrite to the changes or to the failures.
+func (s *secretsEdit) record(f secretFile, data []byte, err error) {
 	if err != nil {
-		s.skip(skipUnreadable, f)
-		return cli.WithHint(err, "Nothing was changed. "+noSecretsHint)
+		s.fail(f, err)
+		return
 	}
-	s.edited, s.changes = append(s.edited, f), append(s.changes, cli.FileChange{Path: f.path, Data: data})
-	return nil
+	s.edited = append(s.edited, f)
+	s.changes = append(s.changes, cli.FileChange{Path: f.path, Data: data})
+}
+
+func (s *secretsEdit) fail(f secretFile, err error) {
+	s.skip(skipFailed, f)
+	s.failures = append(s.failures, f.errorOf(err))
 }
 
 // editConfig edits a .sops.yaml, if git tracks that file.
@@ -238,13 +294,13 @@ func (s *secretsEdit) editConfig(name string, edit func([]byte) ([]byte, error))
 	if !slices.Contains(s.configs, name) {
 		return nil
 	}
-	old, err := s.tree.ReadFile(name)
+	old, err := s.policy.ReadFile(name)
 	if err != nil {
 		return err
 	}
 	text, err := edit(old)
 	if err != nil {
-		return policyedit.Refuse(fmt.Sprintf("cannot edit %s: %v", terminal.Sanitize(name), err), "Fix that file, or add --no-secrets to change only the trust policy.")
+		return fmt.Errorf("cannot edit %s: %w", terminal.Sanitize(name), err)
 	}
 	if !bytes.Equal(old, text) {
 		s.changes = slices.Insert(s.changes, 0, cli.FileChange{Path: name, Data: text})

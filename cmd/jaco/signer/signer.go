@@ -4,8 +4,11 @@ package signer
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
@@ -41,8 +45,8 @@ func Command(global *cli.Flags) *cobra.Command {
 and print the commands that commit the edits.
 
 The person also gets access to the approved encrypted files that you can read and
-that they may approve. This needs a node, sops and your private key. For an
-existing signer, the command adds only the missing access.
+that they may approve. This needs a node and your private key. For an existing
+signer, the command adds only the missing access.
 
 With --bot, add the key of a pipeline instead. The bot may set the image tags of
 the named deployments without an approval, and gets no secrets. For an existing
@@ -64,8 +68,8 @@ bot, the command adds the deployments to its grant.`,
 		Use:   "remove NAME",
 		Short: "Write the edits that remove a colleague",
 		Long: `Remove a signer from keys/, trust.yaml and .sops.yaml in your clone, and encrypt
-their approved secrets with new data keys. This needs a node, sops and your
-private key.
+their approved secrets with new data keys. This needs a node and your private
+key. If a file still lists the person, the command writes the rest, and fails.
 
 The command prints how to commit the edits, the services that restart, the
 tokens to revoke and the secrets to change.`,
@@ -96,7 +100,7 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	if err := policy.add(name, key, flags.root); err != nil {
 		return err
 	}
-	secrets, err := openSecretsEdit(ctx, policy.Tree)
+	secrets, err := openSecretsEdit(ctx, policy)
 	if err != nil {
 		return err
 	}
@@ -105,10 +109,13 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 		err := withCluster(ctx, global, policy.Dir, func(cluster *secretfile.Cluster) error {
 			trust := policy.After
 			if cluster.Trust.Digest != policy.Before.Digest { // an unapproved policy decides nothing
+				trust = policy.inForceWith(cluster, name, key)
+			}
+			if trust == nil {
 				trust = cluster.Trust
 				if len(policy.Changes) > 0 || policyedit.OwnerOf(trust, key.keys[0].Fingerprint) != name {
 					return policyedit.Refuse("cannot share secrets, because this clone's trust policy is not the policy in force",
-						"Approve or revert that policy first; `jaco audit review trust` shows it.\n"+noSecretsHint)
+						"Push and approve that policy first, or revert it; `jaco audit review trust` shows it.\n"+noSecretsHint)
 				}
 				recipients = readers.RecipientsOf(trust, findSigner(trust, name), time.Now())
 			}
@@ -123,6 +130,9 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 		return err
 	}
 	report.printAddition(flags.noSecrets, len(recipients) > 0)
+	if len(secrets.failures) > 0 {
+		return cli.WithHint(errors.Join(secrets.failures...), "The other edits were written. Fix the cause, and repeat the command.")
+	}
 	return nil
 }
 
@@ -145,7 +155,7 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 			return err
 		}
 	}
-	secrets, err := openSecretsEdit(ctx, policy.Tree)
+	secrets, err := openSecretsEdit(ctx, policy)
 	if err != nil {
 		return err
 	}
@@ -153,16 +163,27 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 		err = withCluster(ctx, global, policy.Dir, func(cluster *secretfile.Cluster) error { return secrets.withdraw(ctx, cluster, keys) })
 	}
 	if !flags.noSecrets && err == nil {
-		err = secrets.withdrawFromConfigs(keys)
+		secrets.withdrawFromConfigs(keys)
 	}
 	if err != nil {
 		return err
 	}
 	report, err := applySignerEdits(ctx, out, name, policy, secrets)
+	if err != nil && len(secrets.changes) > 0 { // anyone can push files that break this edit, which must not delay the removal
+		secrets.failures = append(secrets.failures, fmt.Errorf("in the encrypted files and .sops.yaml, %w", err))
+		secrets.changes, secrets.edited = nil, nil
+		report, err = applySignerEdits(ctx, out, name, policy, secrets)
+	}
 	if err != nil {
 		return err
 	}
 	report.printRemoval(keys, readClusterFacts(ctx, global))
+	if left := secrets.stillListing(keys); len(left) > 0 && !flags.noSecrets {
+		secrets.failures = append(secrets.failures, fmt.Errorf("%s is still a reader of %s", name, terminal.Sanitize(strings.Join(left, ", "))))
+	}
+	if len(secrets.failures) > 0 {
+		return cli.WithHint(errors.Join(secrets.failures...), "The other edits were written. Follow the printed steps to finish the removal.")
+	}
 	return nil
 }
 

@@ -18,44 +18,60 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// Rewrite changes the recipients of a file with the program sops, which keeps comments, nested values and other kinds of keys.
-// It works on a copy, and does not see the secrets.
+// Rewrite changes the age recipients of a file. It keeps comments, nested values and other kinds of keys.
 type Rewrite struct {
-	Clone string // the user's clone
-	Path  string
-	Data  []byte
+	Clone      string // the user's clone
+	Identities Identities
+	Path       string
+	Data       []byte
+	File       *sops.File // the parsed Data
 	// Recipients lists the normalized age recipients of the result.
 	Recipients []string
 }
 
 // KeepDataKey returns the file with the new recipients, and the same encrypted values.
-func (r Rewrite) KeepDataKey(ctx context.Context) ([]byte, error) {
-	// sops updatekeys does not verify the MAC, so it would share a data key that was copied from another file.
-	return r.run(ctx, []string{"decrypt"}, []string{"updatekeys", "--yes"})
-}
+func (r Rewrite) KeepDataKey() ([]byte, error) { return r.withDataKey(nil) }
 
-// Rotate returns the file with the new recipients, and a new data key. The flags are passed to `sops rotate`.
-func (r Rewrite) Rotate(ctx context.Context, flags ...string) ([]byte, error) {
-	parsed, err := sops.Parse(r.Path, r.Data)
+// withDataKey returns the file with the new recipients. It keeps the data key if newKey is nil.
+func (r Rewrite) withDataKey(newKey []byte) ([]byte, error) {
+	_, oldKey, err := r.Identities.Open(r.File)
+	if errors.Is(err, ErrNoIdentity) {
+		return nil, cli.WithHint(err, IdentityHint)
+	} else if err != nil {
+		return nil, err
+	}
+	if newKey == nil {
+		newKey = oldKey
+	}
+	envelope, err := newEnvelope(newKey, r.Recipients)
 	if err != nil {
 		return nil, err
 	}
+	return sops.Rewrite(r.Path, r.Data, oldKey, envelope)
+}
+
+// Rotate returns the file with the new recipients, and a new data key. For a file with OpenPGP or cloud keys, it runs
+// `sops rotate` with the given flags.
+func (r Rewrite) Rotate(ctx context.Context, flags ...string) ([]byte, error) {
+	if !r.File.HasOtherKeys() {
+		return r.withDataKey(newDataKey())
+	}
 	var removed []string // as the file spells them
-	for _, entry := range parsed.WrappedKeys() {
+	for _, entry := range r.File.WrappedKeys() {
 		if !slices.Contains(r.Recipients, readers.Normalize(entry.Recipient)) {
 			removed = append(removed, entry.Recipient)
 		}
 	}
-	listed := readers.Listed(parsed)
+	listed := readers.Listed(r.File)
 	added := slices.DeleteFunc(slices.Clone(r.Recipients), func(key string) bool { return slices.Contains(listed, key) })
 	command := []string{"rotate", "--in-place", "--rm-age", strings.Join(removed, ","), "--add-age", strings.Join(added, ",")}
 	return r.run(ctx, append(command, flags...))
 }
 
-// run runs sops commands. They get their own configuration, because the rules of .sops.yaml may list other people.
-func (r Rewrite) run(ctx context.Context, commands ...[]string) ([]byte, error) {
+// run runs sops on a copy of the file. It gets its own configuration, because the rules of .sops.yaml may list other people.
+func (r Rewrite) run(ctx context.Context, arguments []string) ([]byte, error) {
 	if _, err := exec.LookPath("sops"); err != nil {
-		return nil, cli.WithHint(errors.New("the program sops is not installed"), "Install sops 3.10 or later from https://getsops.io.")
+		return nil, cli.WithHint(errors.New("its OpenPGP or cloud keys need the program sops"), "Install sops 3.10 or later from https://getsops.io.")
 	}
 	temporary, err := os.MkdirTemp("", "jaco-sops-")
 	if err != nil {
@@ -72,11 +88,9 @@ func (r Rewrite) run(ctx context.Context, commands ...[]string) ([]byte, error) 
 	if key := privateSigningKey(ctx, r.Clone); os.Getenv(sshKeyVariable) == "" && sshIdentity(key, readKeyFile(key)) != nil {
 		environment = append(environment, sshKeyVariable+"="+key)
 	}
-	for _, arguments := range commands {
-		cmd := exec.CommandContext(ctx, "sops", slices.Concat([]string{"--config", config}, arguments, []string{file})...)
-		if cmd.Env = environment; cmd.Run() != nil {
-			return nil, cli.WithHint(fmt.Errorf("sops cannot decrypt %s", terminal.Sanitize(r.Path)), IdentityHint+" `sops decrypt FILE` shows the cause.")
-		}
+	cmd := exec.CommandContext(ctx, "sops", slices.Concat([]string{"--config", config}, arguments, []string{file})...)
+	if cmd.Env = environment; cmd.Run() != nil {
+		return nil, cli.WithHint(errors.New("sops cannot use its keys"), IdentityHint+" `sops rotate FILE` shows the cause.")
 	}
 	return r.readResult(file)
 }
