@@ -33,7 +33,7 @@ func (m *team) countPassphrasePrompts(line, keyFile, passphrase string) (prompts
 	screen := bufio.NewScanner(keyboard)
 	screen.Split(bufio.ScanWords)
 	for screen.Scan() {
-		if strings.Contains(screen.Text(), "Passphrase") {
+		if strings.HasSuffix(screen.Text(), "Passphrase") {
 			prompts++
 			fmt.Fprint(keyboard, passphrase+"\r")
 		}

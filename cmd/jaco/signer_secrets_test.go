@@ -39,7 +39,7 @@ func TestSignerRewritesEveryKindOfFileWithoutSOPS(t *testing.T) {
 		"b.sops.yml":  {nested, "--encrypted-regex '^(port|list)$'"},
 		"c.sops.json": {`{"a": [1, 1, {"b": null}], "c_unencrypted": [1.5, 7, "<é>"], "d": {}}`, ""},
 		"d.sops.env":  {"# note\nA=1\nEMPTY=\nB_unencrypted=2\n", ""},
-		"e.sops.bin":  {"\x00\xff\n", ""},
+		"e.sops.bin":  {"\x00\n\xff", ""},
 	} {
 		file := "deployments/shop/" + name
 		check(t, m.Write(map[string]string{file: c.plain}))
@@ -113,8 +113,8 @@ func TestSignerFailsIfItLeavesAFile(t *testing.T) {
 
 	// Anyone can push these changes.
 	m.sh("mkdir docs && echo '[' >docs/.sops.yaml && (cat " + file + "; echo junk) >docs/a.sops.env && echo junk >docs/b.sops.env && " +
-		"head -c 20000000 /dev/zero >deployments/shop/big.sops.txt && ln -s /nowhere deployments/shop/link.sops.env && " +
-		"echo '*' >.gitignore && echo >>" + file + " && git add -Af && git commit -q --no-gpg-sign -m Junk")
+		"head -c 2000000 /dev/zero >deployments/shop/big.sops.txt && ln -s /nowhere deployments/shop/link.sops.env && " +
+		"echo '*.sops.*' >.gitignore && echo >>" + file + " && git add -Af && git commit -q --no-gpg-sign -m Junk")
 	m.push()
 	out = m.run("", "bootstrap signer remove dave")
 	wantParts(t, out, "Wrote trust.yaml", "Wrote deployments/shop/root.sops.txt", "error: cannot edit docs/.sops.yaml",
@@ -125,6 +125,17 @@ func TestSignerFailsIfItLeavesAFile(t *testing.T) {
 	key := regexp.MustCompile(`--age '(.*)'`).FindStringSubmatch(out)[1]
 	wantParts(t, m.jacoReading(t, strings.NewReader(""), []string{"bootstrap", "signer", "remove", "dave", "--age", key}), "!error")
 	wantParts(t, m.readableBy("dave"), "!deployments")
+}
+
+func TestSignerIsRemovedIfTheSecretsEditIsRefused(t *testing.T) {
+	m := newSecretsTeam(t, "{signers: [alice]}")
+	check(t, m.Write(map[string]string{
+		"deployments/trap/compose.yaml": "services: {web: {extends: {file: .sops.yaml, service: web}}}\n",
+		"deployments/trap/.sops.yaml":   "services: {web: {image: web:1, labels: {age: 'age1x," + sshRecipient(m.keys["bob"].Public) + "'}}}\n",
+	}))
+	m.sh("git add -A && git commit -q --no-gpg-sign -m Trap")
+	m.push()
+	wantParts(t, m.run("", "bootstrap signer remove bob"), "Wrote trust.yaml", "error: ", "trap/web changes", "!Wrote deployments")
 }
 
 func TestSignerAndSecretWithCRLF(t *testing.T) {

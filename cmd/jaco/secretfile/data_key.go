@@ -21,20 +21,22 @@ func (ids Identities) Decrypt(file *sops.File) (*sops.Plaintext, error) {
 // Open is like Decrypt, and also returns the file's data key.
 func (ids Identities) Open(file *sops.File) (*sops.Plaintext, []byte, error) {
 	failure := ErrNoIdentity
-	for i := 0; i < len(file.WrappedKeys()) && len(ids) > 0; i++ {
-		reader, err := age.Decrypt(armor.NewReader(strings.NewReader(file.WrappedKeys()[i].Armored)), ids...)
-		if err != nil {
-			if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); !isForOthers {
-				failure = fmt.Errorf("%w: %w", ErrNoIdentity, err)
+	for _, identity := range ids { // the outer loop, so that a later key prompts only if the earlier keys fail
+		for _, wrapped := range file.WrappedKeys() {
+			reader, err := age.Decrypt(armor.NewReader(strings.NewReader(wrapped.Armored)), identity)
+			if err != nil {
+				if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); !isForOthers {
+					failure = fmt.Errorf("%w: %w", ErrNoIdentity, err)
+				}
+				continue
 			}
-			continue
+			dataKey, err := io.ReadAll(io.LimitReader(reader, sops.KeyBytes+1))
+			if err != nil {
+				return nil, nil, fmt.Errorf("%w: the data key is damaged", sops.ErrTampered)
+			}
+			plain, err := file.Decrypt(dataKey)
+			return plain, dataKey, err
 		}
-		dataKey, err := io.ReadAll(io.LimitReader(reader, sops.KeyBytes+1))
-		if err != nil {
-			return nil, nil, fmt.Errorf("%w: the data key is damaged", sops.ErrTampered)
-		}
-		plain, err := file.Decrypt(dataKey)
-		return plain, dataKey, err
 	}
 	return nil, nil, failure
 }
