@@ -145,3 +145,21 @@ func TestSecretDropsAReaderWhoMayNotApprove(t *testing.T) {
 		wantParts(t, m.sopsDecrypt("carol", file), "later")
 	}
 }
+
+func TestSecretKeepsTheDataKeyOfASquashedPullRequest(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	const file = "deployments/shop/a.sops.env"
+	m := newTeam(t, teamRules(1))
+	m.as("alice").serve()
+	m.setSecret("1", file+" A")
+	m.sh(`git checkout -qb pr && git add -A && GIT_COMMITTER_DATE="$(date -R -d '1 hour ago')" git commit -qm Secret && git checkout -q main`)
+	m.as("bob").run("y\n", signHead)
+	m.squash()
+	m.sh("git branch -D pr && git tag | xargs git tag -d")
+
+	key := m.dataKeyOf("carol", file)
+	wantParts(t, m.as("carol").setSecret("2", file+" B"), "!data key")
+	if !m.parseSecret(file).HasDataKey(key) {
+		t.Error("the file has a new data key")
+	}
+}

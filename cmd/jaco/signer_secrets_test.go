@@ -113,8 +113,8 @@ func TestSignerFailsIfItLeavesAFile(t *testing.T) {
 
 	// Anyone can push these changes.
 	m.sh("mkdir docs && echo '[' >docs/.sops.yaml && (cat " + file + "; echo junk) >docs/a.sops.env && echo junk >docs/b.sops.env && " +
-		"head -c 2000000 /dev/zero >deployments/shop/big.sops.txt && ln -s /nowhere deployments/shop/link.sops.env && " +
-		"echo '*.sops.*' >.gitignore && echo >>" + file + " && git add -Af && git commit -q --no-gpg-sign -m Junk")
+		"head -c 20000000 /dev/zero >deployments/shop/big.sops.txt && ln -s /nowhere deployments/shop/link.sops.env && " +
+		"echo '*' >.gitignore && echo >>" + file + " && git add -Af && git commit -q --no-gpg-sign -m Junk")
 	m.push()
 	out = m.run("", "bootstrap signer remove dave")
 	wantParts(t, out, "Wrote trust.yaml", "Wrote deployments/shop/root.sops.txt", "error: cannot edit docs/.sops.yaml",

@@ -87,6 +87,9 @@ func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) err
 	if err != nil {
 		return err
 	}
+	if policy.Unreadable != nil {
+		return policy.Unreadable
+	}
 	var node *rpc.Position
 	err = cli.WithClient(global, func(client *rpc.Client) (err error) {
 		node, err = client.Position(ctx)

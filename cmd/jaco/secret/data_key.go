@@ -45,11 +45,12 @@ func (u *update) checkDataKey(ctx context.Context) error {
 }
 
 // historyOf returns the committed files that have a data key, and the first commit with such a file. It searches all paths
-// and branches, because a copy of a file keeps the key, also after `sops updatekeys`.
+// and branches, because a copy of a file keeps the key, also after `sops updatekeys`. After a squash merge, only an
+// approval tag still leads to the author's commit.
 func (u *update) historyOf(ctx context.Context, dataKey []byte) (versions []*sops.File, origin signing.Hash, err error) {
 	log, err := u.repo.Output(ctx, "log", "--format=%H", "--raw", "--no-abbrev", "--no-renames", "--no-show-signature", "--no-follow",
 		"--root", "-m", "--full-history", "--date-order", "--reverse",
-		"--branches", "--remotes", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*")
+		"--branches", "--remotes", "--glob=refs/*/approve/*", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*")
 	if err != nil {
 		return nil, origin, err
 	}

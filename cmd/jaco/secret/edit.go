@@ -52,6 +52,9 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	if err != nil {
 		return err
 	}
+	if f.variable != "" {
+		f.repo.FetchApprovals(ctx, "") // for historyOf
+	}
 	updates := make([]*update, len(files))
 	for i, selected := range files {
 		if updates[i], err = selected.prepare(ctx, client, options); err != nil {

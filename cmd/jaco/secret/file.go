@@ -64,7 +64,7 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 		return nil, cli.Usagef("--show and --rotate take one file, so replace %s with an environment", secretfile.AllPreviews)
 	}
 	f.identities = sync.OnceValue(func() secretfile.Identities { return secretfile.FindIdentities(cmd.Context(), f.root) })
-	if f.tree, err = worktree.Open(cmd.Context(), f.root); err != nil {
+	if f.tree, err = worktree.Open(cmd.Context(), f.root); err != nil && !options.show {
 		return nil, err
 	}
 	if f.data, err = f.read(); err != nil {

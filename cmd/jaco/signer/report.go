@@ -119,7 +119,7 @@ func (r *signerReport) printSecretsStep(subject string) {
 	command := fmt.Sprintf("git commit -S -m %q \\\n       %s", subject, strings.Join(paths, " \\\n       "))
 	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:", command+" && \\\n       "+worktree.Push("git"))
 	r.List("   These services restart, even with the same values, because their encrypted files change:", r.result.Restarts)
-	r.List("   These deployments are invalid, so their restarts are unknown; see `jaco status plan`:", r.result.Unknown())
+	r.List("   The restarts of these are unknown, because of invalid files; see `jaco status plan`:", r.result.Unknown())
 	if len(r.result.Restarts)+len(r.result.Unknown()) == 0 {
 		fmt.Fprintln(r.Out, "   No service restarts.")
 	} else {

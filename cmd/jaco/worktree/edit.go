@@ -56,6 +56,9 @@ func (t *Tree) Check(ctx context.Context, e Edit) (*Result, error) {
 	if err := t.CheckNotIgnored(ctx, needed); err != nil {
 		return nil, err
 	}
+	if t.Unreadable != nil {
+		return &Result{Deployments: []Deployment{{Name: "each deployment with an edited file"}}}, nil
+	}
 	deployments, err := changedDeployments(t.Files, t.with(e.Changes), e.Cluster)
 	if err != nil {
 		return nil, err

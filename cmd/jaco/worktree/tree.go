@@ -25,12 +25,14 @@ import (
 type Tree struct {
 	Dir   string
 	Files []preview.File
+	// Unreadable is the error of Open. Such a tree reads its files from disk, and cannot tell the effects of an edit.
+	Unreadable error
 }
 
-// Open reads the clone whose root is dir.
+// Open reads the clone whose root is dir. It returns a tree even with an error.
 func Open(ctx context.Context, dir string) (*Tree, error) {
 	files, err := cli.ReadTree(ctx, dir)
-	return &Tree{Dir: dir, Files: files}, err
+	return &Tree{Dir: dir, Files: files, Unreadable: err}, err
 }
 
 // ReadFile returns the content of a file. It reads a file from disk if git ignores it, or if it does not affect a cluster.

@@ -134,6 +134,8 @@ func (e *randomEditor) check(edit randomEdit) {
 		if isTemplate := strings.Contains(step[1], "FILE"); !isTemplate {
 			e.pushImageTag()
 			e.run(e.alice, "echo a token | "+step[1])
+		}
+		if strings.HasSuffix(step[1], "git push") {
 			e.settle()
 		}
 	}
