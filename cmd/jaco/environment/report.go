@@ -131,9 +131,22 @@ func (p *plan) printSteps(r *policyedit.Report) {
 	r.Step("Commit the deployment:", fmt.Sprintf("git add %s && git commit -S -m %q %[1]s && git push", folder, "Add "+strings.Join(references, ", ")))
 	r.Step("Approve it. If your rules need more approvals, the other signers run the same command:", "jaco audit review --sign")
 	if p.preview {
-		r.Step("Authorize the pipeline with its own key:",
-			"ssh-keygen -t ed25519 -N '' -f ~/preview-bot", "jaco bootstrap signer add preview-bot ~/preview-bot.pub --bot "+strings.Join(references, ","))
+		r.Step("Authorize the pipeline with its own key:", p.botCommands(references)...)
 	}
+}
+
+// botCommands returns the commands that let a bot open the new previews. Each deployment's previews have one bot.
+func (p *plan) botCommands(previews []string) []string {
+	name, grant := "preview-bot", " --bot "+strings.Join(previews, ",")
+	isOwn := func(granted string) bool { return strings.HasPrefix(granted, p.deployment+"@") }
+	isOthers := func(s signing.Signer) bool { return s.Name == name && len(s.Images) > 0 && !slices.ContainsFunc(s.Images, isOwn) }
+	if slices.ContainsFunc(p.policy.Before.Signers, isOthers) {
+		name = p.deployment + "-" + name
+	}
+	if key := "keys/" + name + ".pub"; p.policy.KeyFiles[key] != nil {
+		return []string{"jaco bootstrap signer add " + name + " " + key + grant}
+	}
+	return []string{"ssh-keygen -t ed25519 -N '' -f ~/" + name, "jaco bootstrap signer add " + name + " ~/" + name + ".pub" + grant}
 }
 
 // printPrivilegeStep prints the step for the privileges that the edit has not granted, if there are any.
