@@ -159,11 +159,22 @@ func (g *DataGate) MayNeed(d *desired.Deployment, service, engine string) bool {
 // is unrelated if there is none.
 func (g *DataGate) writerMatch(matches []match, data string) (best match) {
 	for _, m := range matches {
-		if m.evidence > best.evidence && g.hasDataIn(&m.old, data) {
+		if m.evidence > best.evidence && (g.hasDataIn(&m.old, data) || g.hasSwitchedTo(&m.old, data)) {
 			best = m
 		}
 	}
 	return best
+}
+
+// hasSwitchedTo reports whether a Docker volume has replaced a mount of a running service, in a rollout that has not
+// converged. For example, a restore has just completed.
+func (g *DataGate) hasSwitchedTo(old *formerService, engine string) bool {
+	v := g.byName[engine]
+	if v == nil || old.spec == nil || v.Binding.State != cluster.BindingCurrent {
+		return false
+	}
+	now := v.lastWriter().mounts[0]
+	return slices.ContainsFunc(old.mounts, func(m DataMount) bool { return m.ServiceKey == now.ServiceKey && m.Target == now.Target })
 }
 
 // hasDataIn reports whether a service has data in one of the given Docker volumes and host paths.

@@ -1,6 +1,9 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // TestHoldOutlastsFailover reverts a restore, which is held, and then loses the node. The failover must restore the
 // copy that was in use, and must not end the hold.
@@ -37,6 +40,23 @@ func TestRenameIsNoRequestToRestore(t *testing.T) {
 		c.folder = folders[1]
 		d.submit(c, "Rename")
 		d.pause()
+		if len(d.deployment(d.status()).DataWaits) == 0 {
+			d.fail("the renamed deployment does not wait: %s", d.reasons())
+		}
+	})
+}
+
+// TestRenameDuringARestore checks that the renamed folder still waits once the old folder's restore has completed.
+func TestRenameDuringARestore(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 1, func(d *dataRun) {
+		c := composeFile{folder: folders[0], web: "web:0", keep: 3}
+		d.deploy(c)
+		c.restore = "latest"
+		d.submit(c, "Restore")
+		d.pass(2 * time.Second)
+		c.folder = folders[1]
+		d.submit(c, "Rename")
+		d.pass(time.Minute)
 		if len(d.deployment(d.status()).DataWaits) == 0 {
 			d.fail("the renamed deployment does not wait: %s", d.reasons())
 		}
