@@ -275,10 +275,10 @@ func (c *Comparison) sourcesOf(id Hash, content unitContent) (parents []Hash, ch
 }
 
 // TagMessage returns the message of a tag on c.Head that approves exactly this change.
-func (c *Comparison) TagMessage(subject string) string { return subject + "\n\n" + c.Trailers() }
+func (c *Comparison) TagMessage(subject string) string { return subject + "\n\n" + c.TagTrailers() }
 
-// Trailers returns the lines that limit an approval to this change.
-func (c *Comparison) Trailers() string {
+// TagTrailers returns the lines that limit an approval to this change.
+func (c *Comparison) TagTrailers() string {
 	base := ""
 	if !c.Base.IsZero() {
 		base = fmt.Sprintf("%s: %s\n", BaseTrailer, c.Base)

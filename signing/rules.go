@@ -137,8 +137,8 @@ func (r Rules) checkPolicy(t *Trust) error {
 	return nil
 }
 
-// NeedsRules reports whether the policy has a field that the version before r refuses.
-func (t *Trust) NeedsRules(r Rules) bool { return (r - 1).checkPolicy(t) != nil }
+// Accepts reports whether a cluster with these rules knows every field of a policy.
+func (r Rules) Accepts(t *Trust) bool { return r.checkPolicy(t) == nil }
 
 func errNewField(name string) error {
 	return refuse(ReasonTrust, "trust.yaml: the field %s needs a newer version of JACO on every node: finish the upgrade first", name)

@@ -21,7 +21,7 @@ type TagApproval struct {
 }
 
 // ListMessage returns the message of a tag that lists approvals. Each message must consist of trailers; see
-// Comparison.Trailers.
+// Comparison.TagTrailers.
 func ListMessage(subject string, approvals []TagApproval) string {
 	var text strings.Builder
 	text.WriteString(subject + "\n")

@@ -35,7 +35,7 @@ func TestLongestListFitsIntoATag(t *testing.T) {
 	content := Content{Hash{1}, strings.Repeat("e", maxEnvironmentName)}
 	c := Comparison{CompareRequest: CompareRequest{Base: Hash{1}}, From: content, To: content}
 	scope := QualifiedName(strings.Repeat("d", 63), content.Environment)
-	message := ListMessage(scope, slices.Repeat([]TagApproval{{scope, c.Trailers()}}, MaxListed))
+	message := ListMessage(scope, slices.Repeat([]TagApproval{{scope, c.TagTrailers()}}, MaxListed))
 	if size := len(message) + headerAndSignature; size > MaxApprovalTag {
 		t.Errorf("the tag has %d bytes", size)
 	}

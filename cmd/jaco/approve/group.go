@@ -91,7 +91,7 @@ func (r *clusterReviewer) alignTags(ctx context.Context, tags []reviewTag) error
 
 // readsLists reports whether every cluster that the tags concern is known to read a tag that lists them.
 func (b *branchForecaster) readsLists(tags []reviewTag) bool {
-	if b.trust.NeedsRules(signing.RulesRelease7) {
+	if !signing.RulesRelease6.Accepts(b.trust) { // only upgraded clusters can have this policy in force
 		return true
 	}
 	if b.Node == nil || b.Node.Rules < signing.RulesRelease7 {

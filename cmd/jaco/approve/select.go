@@ -51,7 +51,7 @@ func approvalTag(c *signing.Comparison, scope, infix string) reviewTag {
 		commit:   c.Head,
 		scope:    scope,
 		infix:    infix,
-		trailers: c.Trailers(),
+		trailers: c.TagTrailers(),
 		change:   [2]signing.Content{c.From, c.To},
 	}
 }

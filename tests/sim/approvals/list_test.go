@@ -101,7 +101,7 @@ func reviewedChanges(h *history, target *commit) (approvals []signing.TagApprova
 		if err != nil {
 			return nil, err
 		}
-		approvals = append(approvals, signing.TagApproval{Scope: c.Scope, Message: c.Trailers()})
+		approvals = append(approvals, signing.TagApproval{Scope: c.Scope, Message: c.TagTrailers()})
 	}
 	return approvals, nil
 }
