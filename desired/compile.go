@@ -51,9 +51,7 @@ func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 // affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
 	c := newCompilation(fsys, name, prefix).in(options.Environment)
-	c.budget.enforced, c.rep.strict = options.Strict, options.Strict
-	c.legacy, c.rep.legacy = options.Legacy, options.Legacy
-	c.keepProxyLabels = options.KeepProxyLabels
+	c.setOptions(options)
 	d, err := c.compile(options)
 	if c.budget.exceeded() {
 		return nil, c.budget.problem(prefix)
@@ -68,11 +66,21 @@ func newCompilation(fsys fs.FS, name, prefix string) *compilation {
 	rep := newReport(prefix)
 	rep.budget = &budget{}
 	return &compilation{
-		fsys: &layeredFS{folder: &budgetFS{folder: fsys, budget: rep.budget, seen: map[string]bool{}}},
-		name: name, folder: name, prefix: prefix, rep: rep, budget: rep.budget,
+		files: fsys,
+		fsys:  &layeredFS{folder: &budgetFS{folder: fsys, budget: rep.budget, seen: map[string]bool{}}},
+		name:  name, folder: name, prefix: prefix, rep: rep, budget: rep.budget,
 		expander: &expander{budget: rep.budget}, envFiles: map[string][]byte{}, encrypted: map[string]parsedSecret{},
 		layeredValues: map[string]map[string]string{}, unset: map[int][]string{},
 		earlierBackups: earlierBackups{},
+	}
+}
+
+func (c *compilation) setOptions(options Options) {
+	c.budget.enforced, c.rep.strict = options.Strict, options.Strict
+	c.legacy, c.rep.legacy = options.Legacy, options.Legacy
+	c.keepProxyLabels = options.KeepProxyLabels
+	if options.Legacy || options.ExactMountTargets {
+		c.targets = matchText
 	}
 }
 
@@ -155,12 +163,18 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 	if tree == nil {
 		return nil, "", nil, c.rep.err()
 	}
+	if c.targets == matchTextFirst && !c.skipValidation && hasDuplicateTarget(tree) {
+		*c = *c.withCleanedTargets()
+		return c.read()
+	}
 	return over, files[0], tree, nil
 }
 
 // compilation holds the state of one call to Compile.
 type compilation struct {
+	files           fs.FS // the folder as the caller passed it; read it through fsys
 	fsys            *layeredFS
+	targets         targetMatching
 	name            string
 	folder          string // differs from name in a further environment
 	environmentName string // "" without environments

@@ -393,7 +393,7 @@ func (m *composer) merge(earlier, later *value, rep *report) *value {
 
 func (m *composer) merger(rep *report) *merger {
 	return &merger{
-		table: m.table, rep: rep, legacy: m.legacy,
+		table: m.table, rep: rep, legacy: m.legacy, targets: m.targets,
 		directory: func(line int) string { return m.sourceOf(line).directory },
 		variables: func(line int) map[string]string { return m.sourceOf(line).variables },
 	}

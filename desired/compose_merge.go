@@ -53,9 +53,10 @@ func ruleOf(path string) mergeRule {
 
 // merger merges trees that the checker has already processed.
 type merger struct {
-	table  *fieldTable
-	rep    *report
-	legacy bool // see Options.Legacy
+	table   *fieldTable
+	rep     *report
+	legacy  bool // see Options.Legacy
+	targets targetMatching
 	// directory returns the base directory for relative paths on a line.
 	directory func(line int) string
 	// variables returns the values for ${VAR} on a line.
@@ -258,10 +259,10 @@ func variableOf(v *value) string {
 	return name
 }
 
-// itemKey returns the function that identifies the items of the list at path. A later item replaces
+// writtenKey returns the function that identifies the items of the list at path. A later item replaces
 // an earlier item with the same key. For example, mounts are identified by their target. By
 // default, items are identified by their content.
-func (m *merger) itemKey(path string) func(*value) string {
+func (m *merger) writtenKey(path string) func(*value) string {
 	target := func(short func(text string) string) func(*value) string {
 		return func(v *value) string {
 			if v.shape == mapping {

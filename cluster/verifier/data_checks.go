@@ -40,7 +40,7 @@ func (e *Evaluation) refuseSecondWriters(
 		if !problems.Grantable() || e.Rules < signing.RulesRelease6 {
 			continue
 		}
-		refused, err := compileUnit(src, unitKey(name, e.Verdict.Position.Units[name]).under(e.Rules), desired.Options{Ungated: true})
+		refused, err := compileUnit(src, unitKey(name, e.Verdict.Position.Units[name]).under(e.Rules), ungatedOptions(e.Rules))
 		if err != nil {
 			return err
 		}

@@ -252,10 +252,15 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	return nil
 }
 
+// ungatedOptions returns the options for a revision that was not accepted. Nodes of all versions must get the same result.
+func ungatedOptions(rules signing.Rules) desired.Options {
+	return desired.Options{Ungated: true, ExactMountTargets: rules < signing.RulesRelease7}
+}
+
 // closePreview returns the empty deployment of an invalid revision that closes a preview, so that no mistake in a shared file keeps
 // unreviewed code running. For any other revision, it returns the invalid result.
 func closePreview(src signing.Source, key contentKey, invalid *compiled, rules signing.Rules) (*compiled, error) {
-	lenient, err := compileUnit(src, key, desired.Options{Ungated: true})
+	lenient, err := compileUnit(src, key, ungatedOptions(rules))
 	if err != nil || !lenient.deployment.IsPreview() || lenient.deployment.PreviewID() != "" {
 		return invalid, err
 	}

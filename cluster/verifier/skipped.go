@@ -91,13 +91,15 @@ func skippedVolumes(name string, replaced []*desired.Deployment, newest *desired
 // supersededRevisions compiles the last revisions of a deployment that the claim both approves and replaces, oldest
 // first. It omits those that are invalid or cannot be read.
 func (e *Evaluation) supersededRevisions(src signing.Source, name string) (revisions []*desired.Deployment) {
+	options := ungatedOptions(e.Rules)
+	options.Strict = true
 	all := e.superseded[name]
 	for _, passed := range all[max(0, len(all)-maxSuperseded):] {
 		if passed.Tree.IsZero() || name == signing.ClusterUnit {
 			continue
 		}
 		key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}.under(e.Rules)
-		if result, err := compileUnit(e.Verdict.Computed.Over(src), key, desired.Options{Ungated: true, Strict: true}); err == nil && result.invalid == nil {
+		if result, err := compileUnit(e.Verdict.Computed.Over(src), key, options); err == nil && result.invalid == nil {
 			revisions = append(revisions, result.deployment)
 		}
 	}
