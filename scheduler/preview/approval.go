@@ -1,7 +1,9 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -75,13 +77,28 @@ func unpinnedImages(u signing.UnitReview, next *desired.Deployment) (warnings []
 }
 
 // staleDigests returns a warning for each service of a deployment whose tag changes, but whose digest does not.
-func staleDigests(deployment string, running, next *desired.Deployment) (warnings []string) {
+// The parameter files is the folder of next.
+func staleDigests(deployment string, files fs.FS, running, next *desired.Deployment) (warnings []string) {
 	for _, c := range desired.ImageChanges(running, next) {
 		if warning := c.Warning(); warning != "" {
-			warnings = append(warnings, fmt.Sprintf("%s: %s\nTo update the digest, run: jaco bootstrap images --pin %[1]s/%[3]s --newest", deployment, warning, c.Service))
+			warnings = append(warnings, fmt.Sprintf("%s: %s\nTo update the digest, run: jaco bootstrap images --pin %s --newest",
+				deployment, warning, pinTarget(files, next, c.Service)))
 		}
 	}
 	return warnings
+}
+
+// pinTarget returns the argument of --pin for a service. It names the environment only if the command would edit that
+// environment's own file, which it always does for a tag in images.env.
+func pinTarget(files fs.FS, d *desired.Deployment, service string) string {
+	sources, _ := desired.ImageSources(files, d.Name, d.Path(), d.Environment) // the files have compiled
+	own := d.Path() + "/" + desired.EnvironmentPath(d.Environment, "") + "/"
+	for _, source := range sources {
+		if source.Service == service && (source.Updated || strings.HasPrefix(source.File, own)) {
+			return d.Reference() + "/" + service
+		}
+	}
+	return cmp.Or(d.Folder, d.Name) + "/" + service
 }
 
 // stricterRenames returns a warning if u is a new deployment that may replace a removed deployment with a weaker

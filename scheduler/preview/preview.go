@@ -594,7 +594,7 @@ func (p *planner) addDeployments() {
 		}
 		d.Unpinned = desired.UnpinnedChanges(running, after)
 		p.plan.Warn(status.CodeUnpinnedImage, unpinnedImages(p.changed[name], after)...)
-		p.plan.Warn(status.CodeUnpinnedImage, staleDigests(p.displayName(name), running, after)...)
+		p.plan.Warn(status.CodeUnpinnedImage, staleDigests(p.displayName(name), signing.NewTreeFS(p.source, p.after.Units[name].Tree), running, after)...)
 		p.plan.Warn(status.CodeDataRisk, imageReturns(p.displayName(name), p.accepted(name), running, after)...)
 		p.plan.Warn(status.CodeSecretRisk, passwordWarnings(p.displayName(name), running, after)...)
 		if after != nil {
