@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
 	"filippo.io/age/armor"
-	"filippo.io/age/plugin"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -37,29 +37,25 @@ const maxKeyFile = 1 << 20
 type Identities []age.Identity
 
 // FindIdentities reads the private keys from the places where sops looks for them, and from beside the key with which git
-// signs in a clone. It skips the keys that it cannot use.
-func FindIdentities(ctx context.Context, clone string) (found Identities) {
+// signs in a clone. It skips the keys that it cannot use. Keys that need a passphrase or a command come last.
+func FindIdentities(ctx context.Context, clone string) Identities {
+	return findIdentities(ctx, clone, terminal.AskHidden)
+}
+
+func findIdentities(ctx context.Context, clone string, ask askFunc) Identities {
 	home, _ := os.UserHomeDir()     // without a home, only the variables count
 	config, _ := os.UserConfigDir() // the same
-	text := os.Getenv("SOPS_AGE_KEY")
-	for _, name := range []string{os.Getenv("SOPS_AGE_KEY_FILE"), filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), config), "sops/age/keys.txt")} {
-		text += "\n" + string(readKeyFile(name))
-	}
-	for line := range strings.FieldsSeq(text) {
-		if parsed, err := age.ParseIdentities(strings.NewReader(line)); err == nil {
-			found = append(found, parsed...)
-		} else if identity, err := plugin.NewIdentity(line, cli.PluginUI()); err == nil {
-			found = append(found, identity)
-		}
-	}
+	s := keySearch{ask: ask, seen: map[string]bool{}}
+	s.addCommand(ctx, "SOPS_AGE_SSH_PRIVATE_KEY_CMD")
+	s.addCommand(ctx, "SOPS_AGE_KEY_CMD")
+	s.add("SOPS_AGE_KEY", []byte(os.Getenv("SOPS_AGE_KEY")))
 	for _, name := range []string{
+		os.Getenv("SOPS_AGE_KEY_FILE"), filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), config), "sops/age/keys.txt"),
 		os.Getenv(sshKeyVariable), filepath.Join(home, ".ssh/id_ed25519"), filepath.Join(home, ".ssh/id_rsa"), privateSigningKey(ctx, clone),
 	} {
-		if identity := sshIdentity(name, readKeyFile(name)); identity != nil {
-			found = append(found, identity)
-		}
+		s.add(name, readKeyFile(name))
 	}
-	return found
+	return s.identities()
 }
 
 // ReadIdentities reads a file with one private SSH key, or with private age keys. The file may be a pipe.
@@ -95,9 +91,18 @@ func readKeyFile(name string) []byte {
 
 // sshIdentity returns the key in a file, or nil. It asks for a passphrase only when a file is encrypted to the key.
 func sshIdentity(name string, data []byte) age.Identity {
+	return parseSSHKey(name, data, terminal.AskHidden)
+}
+
+func parseSSHKey(name string, data []byte, ask askFunc) age.Identity {
 	identity, err := agessh.ParseIdentity(data)
 	if missing, isLocked := errors.AsType[*ssh.PassphraseMissingError](err); isLocked && missing.PublicKey != nil {
-		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, func() ([]byte, error) { return askPassphrase(name, data) })
+		verify := func(passphrase []byte) ([]byte, error) {
+			_, err := ssh.ParseRawPrivateKeyWithPassphrase(data, passphrase)
+			return passphrase, err
+		}
+		askOnce := sync.OnceValues(func() ([]byte, error) { return unlock(name, ask, verify) })
+		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, askOnce)
 	}
 	if err != nil {
 		return nil
@@ -105,15 +110,19 @@ func sshIdentity(name string, data []byte) age.Identity {
 	return identity
 }
 
-func askPassphrase(name string, key []byte) ([]byte, error) {
+// askFunc is the type of terminal.AskHidden.
+type askFunc func(prompt string) ([]byte, error)
+
+// unlock asks for the passphrase of a key until try accepts it, and returns the result of try.
+func unlock(name string, ask askFunc, try func(passphrase []byte) ([]byte, error)) ([]byte, error) {
 	const attempts = 3
 	for range attempts {
-		passphrase, err := terminal.AskHidden("Passphrase of " + terminal.Sanitize(name) + ": ")
+		passphrase, err := ask("Passphrase of " + terminal.Sanitize(name) + ": ")
 		if err != nil {
 			return nil, err
 		}
-		if _, err := ssh.ParseRawPrivateKeyWithPassphrase(key, passphrase); err == nil {
-			return passphrase, nil
+		if result, err := try(passphrase); err == nil {
+			return result, nil
 		}
 	}
 	return nil, errors.New("the passphrase is wrong")
@@ -122,19 +131,21 @@ func askPassphrase(name string, key []byte) ([]byte, error) {
 // Decrypt decrypts a file, and verifies its MAC.
 func (ids Identities) Decrypt(file *sops.File) (*sops.Plaintext, error) {
 	failure := ErrNoIdentity
-	for i := 0; i < len(file.WrappedKeys()) && len(ids) > 0; i++ {
-		reader, err := age.Decrypt(armor.NewReader(strings.NewReader(file.WrappedKeys()[i].Armored)), ids...)
-		if err != nil {
-			if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); !isForOthers {
-				failure = fmt.Errorf("%w: %w", ErrNoIdentity, err)
+	for _, identity := range ids { // the outer loop, so that a later key prompts only if the earlier keys fail
+		for _, wrapped := range file.WrappedKeys() {
+			reader, err := age.Decrypt(armor.NewReader(strings.NewReader(wrapped.Armored)), identity)
+			if err != nil {
+				if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); !isForOthers {
+					failure = fmt.Errorf("%w: %w", ErrNoIdentity, err)
+				}
+				continue
 			}
-			continue
+			dataKey, err := io.ReadAll(io.LimitReader(reader, sops.KeyBytes+1))
+			if err != nil {
+				return nil, fmt.Errorf("%w: the data key is damaged", sops.ErrTampered)
+			}
+			return file.Decrypt(dataKey)
 		}
-		dataKey, err := io.ReadAll(io.LimitReader(reader, sops.KeyBytes+1))
-		if err != nil {
-			return nil, fmt.Errorf("%w: the data key is damaged", sops.ErrTampered)
-		}
-		return file.Decrypt(dataKey)
 	}
 	return nil, failure
 }

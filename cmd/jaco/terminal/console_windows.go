@@ -6,6 +6,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
+// The devices of the user's console.
+const consoleInput, consoleOutput = "CONIN$", "CONOUT$"
+
 // EnableEscapeSequences makes the console interpret the escape sequences for colours and for
 // clearing the screen. The classic Windows console prints them as text by default.
 func EnableEscapeSequences() {
