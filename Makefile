@@ -23,6 +23,15 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
 .DEFAULT_GOAL := help
 
+# All other targets compile jacod or use GNU tools.
+PORTABLE   := help schemas image
+LINUX_ONLY := $(filter-out $(PORTABLE),$(MAKECMDGOALS))
+ifneq ($(LINUX_ONLY),)
+ifneq ($(shell uname -s),Linux)
+$(error "make $(LINUX_ONLY)" needs Linux. To install only the CLI, run "go install ./cmd/jaco")
+endif
+endif
+
 .PHONY: build
 build: ## Build the static jaco and jacod binaries into bin/
 	version=$$(build/version.sh) && $(GO) build -ldflags "-s -w -X main.version=$$version" -o bin/ ./cmd/jaco ./cmd/jacod
@@ -131,7 +140,7 @@ sim: ## Simulate clusters with faults (SEEDS=n runs, starting at SEED=n; RUN=Tes
 	JACO_SIM_SEEDS=$(or $(SEEDS),100) JACO_SIM_SEED=$(or $(SEED),1) $(GO) test -C tests/sim -count=1 -timeout 24h -run '^($(or $(RUN),TestSimulation|TestDataSafety|TestWayBack))$$'
 
 .PHONY: check
-check: ## Check formatting, vet, lint, the architecture rules and generated code
+check: ## Check formatting, vet, lint, the architecture rules, generated code, and the CLI for macOS and Windows
 	build/check.sh
 
 .PHONY: lint

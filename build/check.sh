@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the checks that every commit must pass and that need no Docker Engine: formatting, vet,
-# lint, the architecture rules, and whether the generated code is up to date.
+# lint, the architecture rules, whether the generated code is up to date, and whether the CLI
+# compiles for macOS and Windows.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,4 +30,7 @@ go mod tidy -diff
 go test -vet=off ./tests
 # golangci-lint includes all checks of go vet.
 GOGC=${GOGC:-200} go tool -modfile=build/tools/lint/go.mod golangci-lint run --allow-parallel-runners ./...
+for platform in darwin/arm64 windows/amd64; do
+	GOOS=${platform%/*} GOARCH=${platform#*/} go build -o /dev/null ./cmd/jaco
+done
 echo "check: passed"

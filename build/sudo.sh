@@ -7,6 +7,8 @@
 # command uses root's own Go caches, so it leaves no files of root in the user's caches.
 set -euo pipefail
 
+[ "$(uname -s)" = Linux ] || { echo "sudo.sh: \"$*\" needs Linux" >&2; exit 1; }
+
 if [ "$(id -u)" -ne 0 ]; then
   command -v sudo >/dev/null || { echo "sudo.sh: sudo is not installed; run make as root" >&2; exit 1; }
   keep=$(compgen -e | grep -E '^(JACO_.*|DEMO_EXIT|CI|MAKEFLAGS|CGO_ENABLED|GOFLAGS|GOPROXY|GOTOOLCHAIN)$' | paste -s -d , || true)

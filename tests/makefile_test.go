@@ -2,7 +2,9 @@ package tests
 
 import (
 	"go/ast"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -47,5 +49,23 @@ func TestMakefileRunsEveryTest(t *testing.T) {
 	}
 	if len(unused) > 0 {
 		t.Errorf("SLOW in the Makefile lists tests that do not exist: %v", unused)
+	}
+}
+
+func TestMakeRefusesOtherSystems(t *testing.T) {
+	programs := t.TempDir()
+	if err := os.WriteFile(filepath.Join(programs, "uname"), []byte("#!/bin/sh\necho Darwin\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for line, needsLinux := range map[string]bool{
+		"make -n demo": true, "make -n test": true, "make -n help packages": true, "build/sudo.sh true": true, "make": false, "make help": false,
+	} {
+		command := exec.CommandContext(t.Context(), "sh", "-c", line)
+		command.Dir = ".."
+		command.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"))
+		out, err := command.CombinedOutput()
+		if (err != nil) != needsLinux || strings.Contains(string(out), "needs Linux") != needsLinux {
+			t.Errorf("%s: %v\n%s", line, err, out)
+		}
 	}
 }

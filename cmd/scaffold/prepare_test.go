@@ -309,3 +309,13 @@ func TestSignerName(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowsCloneKeepsLineEndings(t *testing.T) {
+	f := newFixture(t)
+	f.prepare(f.install(f.newKey("laptop", "ed25519"), "id_ed25519"))
+	clone := t.TempDir()
+	f.run("git", "clone", "-q", "-b", "main", "-c", "core.autocrlf=true", f.bare, clone)
+	if text := string(f.read(filepath.Join(clone, "trust.yaml"))); strings.Contains(text, "\r") {
+		t.Errorf("trust.yaml has CRLF: %q", text)
+	}
+}

@@ -17,7 +17,10 @@ const forgeSigner = "forge"
 // gitignore lists the files that file managers and editors leave behind. In keys/ or deployments/, such a file would need an approval.
 const gitignore = ".DS_Store\nThumbs.db\ndesktop.ini\n.*.swp\n"
 
-// TrustFiles returns the files of a repository's first commit, by path: the keys, a .gitignore, and a trust
+// gitattributes keeps LF line endings in a clone on Windows. sops cannot read a *.sops.env file with CRLF.
+const gitattributes = "* text=auto eol=lf\n"
+
+// TrustFiles returns the files of a repository's first commit, by path: the keys, .gitignore, .gitattributes, and a trust
 // policy for the requested merge workflow.
 func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	if err := checkMerges(request); err != nil {
@@ -66,6 +69,7 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	}
 	files["trust.yaml"] = []byte(b.String())
 	files[".gitignore"] = []byte(gitignore)
+	files[".gitattributes"] = []byte(gitattributes)
 	return files, nil
 }
 

@@ -40,7 +40,7 @@ func TestFirstFiles(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			files, err := scaffold.TrustFiles(&rpc.InitRequest{Signers: test.signers})
 			check(t, err)
-			paths := map[string]bool{".gitignore": true}
+			paths := map[string]bool{".gitignore": true, ".gitattributes": true}
 			for _, path := range test.paths {
 				paths[path] = true
 			}
