@@ -78,6 +78,9 @@ func issueToken(cmd *cobra.Command, global *cli.Flags, request rpc.TokenRequest)
 		return cli.Usagef("--owner is empty: it must be a signer in trust.yaml")
 	}
 	return cli.WithLocalClient(global, func(client *rpc.Client) error {
+		if request.Owner != "" {
+			cli.AwaitHeadBriefly(cmd.Context(), client) // the owner may be in a policy that was just pushed
+		}
 		issued, err := client.IssueNamedToken(cmd.Context(), request)
 		if err != nil {
 			return err

@@ -345,10 +345,8 @@ func TestPlanOfDivergedHeadReadsTheMerge(t *testing.T) {
 	}
 	m.sh("git checkout -q pr")
 	wantParts(t, read(), "a1", strings.TrimSpace(m.sh("git show main:"+shopImages)))
-	m.sh("echo >> " + shopFile)
-	if text := read(); text != "" {
-		t.Errorf("with an uncommitted change: %s", text)
-	}
+	m.sh("sed -i s/b0/b1/ " + shopFile)
+	wantParts(t, read(), "a1", "b1", "TAG=2")
 }
 
 func TestCheckNamesIgnoredTagsOfUnsignedSquash(t *testing.T) {

@@ -29,6 +29,13 @@ func AwaitHead(ctx context.Context, client *rpc.Client) {
 	}
 }
 
+// AwaitHeadBriefly is like AwaitHead, for a command that must answer soon even if the git host does not.
+func AwaitHeadBriefly(ctx context.Context, client *rpc.Client) {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	AwaitHead(ctx, client)
+}
+
 // awaitCommit waits until the cluster has verified a head of the branch. It returns false after headPollInterval.
 func awaitCommit(ctx context.Context, client *rpc.Client, head string) (isDone bool) {
 	ctx, cancel := context.WithTimeout(ctx, headPollInterval)

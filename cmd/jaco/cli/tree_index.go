@@ -24,7 +24,17 @@ var GitModes = map[string]preview.Mode{"100644": preview.Plain, "100755": previe
 //
 // It returns false if git is not installed, or sees none of the paths.
 func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool, err error) {
-	index := localgit.ScratchIndex{Dir: t.dir}
+	return withStaged(ctx, t.dir, tops, func(index localgit.ScratchIndex) error {
+		if err := refuseHidingAttributes(ctx, index, tops); err != nil {
+			return err
+		}
+		return t.readEntries(ctx, index, tops)
+	})
+}
+
+// withStaged stages the top-level paths in a temporary index, and calls use with it. It returns false as readStaged does.
+func withStaged(ctx context.Context, dir string, tops []string, use func(localgit.ScratchIndex) error) (found bool, err error) {
+	index := localgit.ScratchIndex{Dir: dir}
 	visible, listErr := index.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
 	if listErr != nil || visible == "" {
 		return false, ctx.Err()
@@ -44,14 +54,7 @@ func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool,
 	if _, err := index.Run(ctx, append([]string{"add", "--all", "--"}, tops...)...); err != nil {
 		return false, err
 	}
-	entries, err := index.Run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, tops...)...)
-	if err != nil {
-		return false, err
-	}
-	if err := refuseHidingAttributes(ctx, index, tops); err != nil {
-		return false, err
-	}
-	return true, t.readEntries(ctx, index, entries)
+	return true, use(index)
 }
 
 // refuseHidingAttributes returns an error if git shows a file differently from what a commit contains. Anyone who can
@@ -74,8 +77,12 @@ func refuseHidingAttributes(ctx context.Context, index localgit.ScratchIndex, to
 	return nil
 }
 
-// readEntries reads the files in the output of "git ls-files -z --stage".
-func (t *treeReader) readEntries(ctx context.Context, index localgit.ScratchIndex, entries string) error {
+// readEntries reads the files of an index below the top-level paths.
+func (t *treeReader) readEntries(ctx context.Context, index localgit.ScratchIndex, tops []string) error {
+	entries, err := index.Run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, tops...)...)
+	if err != nil {
+		return err
+	}
 	var files []preview.File
 	var ids strings.Builder
 	for entry := range strings.FieldsFuncSeq(entries, func(r rune) bool { return r == 0 }) {

@@ -3,53 +3,52 @@ package cli
 import (
 	"context"
 	"errors"
-	"os"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ReadMerge returns the files of the merge of HEAD with the cluster's accepted commit, if each has commits that the
-// other lacks. The files of HEAD alone would seem to undo the newer commits of the branch.
+// ErrNoMerge is returned by ReadMerge if git cannot merge, for example because of a conflict.
+var ErrNoMerge = errors.New("git cannot merge it with your changes")
+
+// ReadMerge returns the files of the merge of the working tree with the cluster's accepted commit, which it fetches if
+// necessary. The working tree alone would seem to undo the newer commits of the branch.
 //
-// It returns nil if HEAD has not diverged, the working tree has uncommitted changes, or git cannot merge cleanly.
-func ReadMerge(ctx context.Context, dir string, accepted signing.Hash) (_ []preview.File, err error) {
-	tree, found := cleanMerge(ctx, &Clone{Dir: dir}, accepted)
-	if !found {
+// It returns nil if HEAD contains the accepted commit, or has no common history with it.
+func ReadMerge(ctx context.Context, dir string, accepted signing.Hash) ([]preview.File, error) {
+	if !isBehind(ctx, &Clone{Dir: dir}, accepted) {
 		return nil, nil
 	}
-	temp, err := os.MkdirTemp("", "jaco-plan-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	index := localgit.ScratchIndex{Dir: dir}
-	if err := index.MoveTo(ctx, temp); err != nil {
-		return nil, err
-	}
-	if _, err := index.Run(ctx, "read-tree", tree.String()); err != nil {
-		return nil, err
-	}
-	entries, err := index.Run(ctx, append([]string{"ls-files", "-z", "--stage", "--"}, fleetPaths()...)...)
-	if err != nil {
-		return nil, err
-	}
 	t := treeReader{dir: dir}
-	err = t.readEntries(ctx, index, entries)
+	_, err := withStaged(ctx, dir, fleetPaths(), func(index localgit.ScratchIndex) error {
+		var id string // each command takes the result of the previous command
+		for _, command := range [][]string{
+			{"write-tree"},
+			{"-c", "user.name=jaco", "-c", "user.email=jaco@invalid", "commit-tree", "--no-gpg-sign", "-m", "Plan", "-p", "HEAD"},
+			{"merge-tree", "--write-tree", "--no-messages", accepted.String()},
+			{"read-tree"},
+		} {
+			var err error
+			if id, err = index.Run(ctx, append(command, strings.Fields(id)...)...); err != nil {
+				return errors.Join(ErrNoMerge, err)
+			}
+		}
+		return t.readEntries(ctx, index, fleetPaths())
+	})
 	return t.files, err
 }
 
-// cleanMerge returns the tree for ReadMerge, and whether there is one.
-func cleanMerge(ctx context.Context, repo *Clone, accepted signing.Hash) (signing.Hash, bool) {
+// isBehind reports whether HEAD lacks a commit with which it has a common history.
+func isBehind(ctx context.Context, repo *Clone, commit signing.Hash) bool {
 	head, err := localgit.ReadID(ctx, repo.Dir, "rev-parse", "HEAD")
-	if err != nil || accepted.IsZero() || repo.Contains(ctx, head, accepted) || repo.Contains(ctx, accepted, head) {
-		return signing.Hash{}, false
+	if err != nil || commit.IsZero() {
+		return false
 	}
-	uncommitted, err := repo.Output(ctx, append([]string{"status", "--porcelain", "--untracked-files=all", "--"}, fleetPaths()...)...)
-	if err != nil || uncommitted != "" {
-		return signing.Hash{}, false
+	if _, err := repo.Output(ctx, "cat-file", "-e", commit.String()); err != nil {
+		_, _ = repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "origin") // the plan reports a missing history
 	}
-	tree, conflicts, err := repo.MergedTree(ctx, accepted, head, false)
-	return tree, err == nil && !conflicts
+	base, err := repo.MergeBase(ctx, head, commit)
+	return err == nil && base != commit
 }

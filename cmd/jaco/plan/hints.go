@@ -2,13 +2,18 @@ package plan
 
 import (
 	"context"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // unreadFiles returns warnings about files in the working tree that docker compose would read, but that
@@ -31,4 +36,47 @@ func unreadFiles(ctx context.Context, dir string, files []preview.File, plan *pr
 		}
 	}
 	return warnings
+}
+
+// unreadSettings warns about each result of fleet.Tree.UnreadFiles that the change adds, edits or stops reading.
+func unreadSettings(ctx context.Context, dir string, files []preview.File, plan *preview.Plan) (warnings []string) {
+	tree, err := cli.OpenFiles(files)
+	if err != nil {
+		return nil
+	}
+	var folders []string
+	for _, u := range plan.Units {
+		folders = append(folders, strings.TrimSuffix(u.Unit, "--"+u.Environment))
+	}
+	unread := tree.UnreadFiles(folders)
+	if len(unread) == 0 {
+		return nil
+	}
+	before := unreadInCommit(ctx, dir, plan.Against, folders)
+	for _, file := range slices.Sorted(maps.Keys(unread)) {
+		remedy := "add it to `files` in jaco.yaml, or mount it"
+		if _, isEncrypted := sops.FormatOf(file); path.Ext(file) == ".env" {
+			remedy = "add it to `environment` in jaco.yaml, or to a service's `env_file`"
+		} else if isEncrypted {
+			remedy = "add it to `secrets` in the compose file"
+		}
+		if unread[file] != before[file] {
+			warnings = append(warnings, file+" is not read, so it has no effect; "+remedy)
+		}
+	}
+	return warnings
+}
+
+// unreadInCommit returns fleet.Tree.UnreadFiles of a commit, or nil if the clone lacks it.
+func unreadInCommit(ctx context.Context, dir string, commit signing.Hash, folders []string) map[string]string {
+	head, err := localgit.OpenHead(ctx, dir)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = head.Close() }() // it was only read
+	tree, err := fleet.OpenCommit(head, commit)
+	if err != nil {
+		return nil
+	}
+	return tree.UnreadFiles(folders)
 }

@@ -3,6 +3,7 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -140,6 +141,7 @@ func Compute(ctx context.Context, global *cli.Flags, dir string, files []preview
 		return nil, err
 	}
 	plan.Warn(status.CodeIgnoredSetting, unreadFiles(ctx, dir, files, plan)...)
+	plan.Warn(status.CodeIgnoredSetting, unreadSettings(ctx, dir, files, plan)...)
 	detailed := &Result{Plan: plan}
 	err = detailed.addCloneDetails(ctx, global, dir, how)
 	plan.SetWarnings(plan.CodedWarnings()) // puts both lists in the same order
@@ -168,6 +170,11 @@ func planOnlineOrMerge(ctx context.Context, global *cli.Flags, dir string, files
 		return nil, nil, err
 	}
 	merged, err := cli.ReadMerge(ctx, dir, plan.Against)
+	if errors.Is(err, cli.ErrNoMerge) {
+		plan.Warnf(status.CodePlanIncomplete, "HEAD lacks the accepted commit %s, and %v, so this plan seems to undo that commit\n"+
+			"To update the clone, run: git pull --rebase --autostash origin %s", plan.Against.Short(), cli.ErrNoMerge, status.ShellQuote(cmp.Or(plan.Branch, "main")))
+		return plan, files, nil
+	}
 	if err != nil || merged == nil {
 		return plan, files, err
 	}

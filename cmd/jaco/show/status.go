@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -159,6 +161,10 @@ func runStatus(ctx context.Context, client *rpc.Client, t cli.Target, flags stat
 		})
 	}
 	st, err := client.StatusOf(ctx, t.Deployment)
+	if err == nil && mayBeApproved(st, t.Deployment) {
+		cli.AwaitHeadBriefly(ctx, client)
+		st, err = client.StatusOf(ctx, t.Deployment)
+	}
 	if err != nil {
 		return err
 	}
@@ -172,6 +178,15 @@ func runStatus(ctx context.Context, client *rpc.Client, t cli.Target, flags stat
 		return nil
 	}
 	return unconverged
+}
+
+// mayBeApproved reports whether the status asks for an approval that a poll of the repository could find. An empty
+// deployment stands for all.
+func mayBeApproved(st *status.Status, deployment string) bool {
+	isShown := func(p status.Pending) bool { return deployment == "" || p.Deployment == deployment }
+	waits := slices.ContainsFunc(st.Sync.Pending, isShown) ||
+		slices.ContainsFunc(st.Sync.Outdated, func(o status.Outdated) bool { return isShown(o.Pending) })
+	return waits && st.Cluster.Leader != "" && st.Sync.State != cluster.SyncUnreachable
 }
 
 // showStatus prints the whole status, or the selected part of it.
@@ -203,6 +218,10 @@ func newStatusSubcommand(global *cli.Flags, flags *statusFlags, name, help strin
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithClient(global, func(client *rpc.Client) error {
 				st, err := client.Status(cmd.Context())
+				if err == nil && name == "sync" && mayBeApproved(st, "") {
+					cli.AwaitHeadBriefly(cmd.Context(), client)
+					st, err = client.Status(cmd.Context())
+				}
 				if err != nil {
 					return err
 				}

@@ -1,0 +1,74 @@
+package fleet
+
+import (
+	"io/fs"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// UnreadFiles returns the content of the files in the given folders that look like settings, but that no environment
+// reads. The keys are paths in the repository. It omits invalid folders, and files that the compiler warns about.
+func (t *Tree) UnreadFiles(folders []string) map[string]string {
+	drafts, _ := t.AllDrafts() // an invalid tree has no drafts
+	unread := map[string]string{}
+	skipped := map[string]bool{} // files and whole folders
+	for _, draft := range drafts {
+		if draft.OnlyIfRunning || !slices.Contains(folders, draft.Folder) {
+			continue
+		}
+		maps.Copy(unread, draft.settingsFiles())
+		draft.files = watchedFS{FS: draft.files, onRead: func(name string) {
+			replaced := strings.TrimPrefix(name, desired.EnvironmentPath(draft.Environment, "")+"/")
+			skipped[path.Join(draft.Path(), name)] = true
+			skipped[path.Join(draft.Path(), replaced)] = true
+		}}
+		d, err := draft.Compile()
+		if err != nil {
+			skipped[draft.Folder] = true
+			continue
+		}
+		for _, note := range d.Ignored {
+			skipped[note.File] = skipped[note.File] || note.Warning
+		}
+	}
+	maps.DeleteFunc(unread, func(file, _ string) bool { return skipped[file] || skipped[strings.Split(file, "/")[1]] })
+	return unread
+}
+
+// notSettings matches the paths of examples, and of the configuration of tools, such as .sops.yaml.
+var notSettings = regexp.MustCompile(`(^|[/._-])(example|sample|template|dist)s?[/._-]|(^|/)\.[^/]*\.ya?ml$`)
+
+// settingsFiles returns the content of .env, of the encrypted files, and of the environment's own env and YAML files.
+func (d Draft) settingsFiles() map[string]string {
+	found := map[string]string{}
+	own := desired.EnvironmentPath(d.Environment, "")
+	_ = fs.WalkDir(d.files, ".", func(name string, _ fs.DirEntry, err error) error { // the compiler reports errors
+		_, isEncrypted := sops.FormatOf(name)
+		isOwn := d.Environment != "" && path.Dir(name) == own && slices.Contains([]string{".env", ".yaml", ".yml"}, path.Ext(name))
+		if isSettings := name == ".env" || isEncrypted || isOwn; isSettings && !notSettings.MatchString(name) {
+			if data, _ := fs.ReadFile(d.files, name); len(data) > 0 {
+				found[path.Join(d.Path(), name)] = string(data)
+			}
+		}
+		return err
+	})
+	return found
+}
+
+// watchedFS calls onRead for each file whose content is read.
+type watchedFS struct {
+	fs.FS
+	onRead func(name string)
+}
+
+// ReadFile implements fs.ReadFileFS.
+func (w watchedFS) ReadFile(name string) ([]byte, error) {
+	w.onRead(name)
+	return fs.ReadFile(w.FS, name)
+}
