@@ -235,7 +235,7 @@ func (m *merger) removeRedefined(service *value, name string) {
 			continue
 		}
 		path := "services.*." + field
-		key := m.itemKey(path)
+		key := m.writtenKey(path) // two spellings of a target in one list are a mistake, which is refused later
 		if ruleOf(path) == mergeKeyValues {
 			key = variableOf
 		}

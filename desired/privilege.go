@@ -43,8 +43,8 @@ type Options struct {
 	// NoReachOrSchedules refuses `preview.reach` and `schedules` in jaco.yaml, which the releases up to log format 16 do not
 	// accept. Gate ignores this field.
 	NoReachOrSchedules bool
-	// ExactMountTargets refuses two mounts that spell one target differently, such as /data and /data/, as the releases
-	// up to log format 16 do. Otherwise the later mount wins. Gate ignores this field.
+	// ExactMountTargets refuses an override that spells a mount's target differently, such as /data for /data/, as the
+	// releases up to log format 16 do. Gate ignores this field.
 	ExactMountTargets bool
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to

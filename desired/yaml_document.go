@@ -175,6 +175,9 @@ func parse(data []byte, rep *report, overrides bool) *value {
 		if hint, found := yamlhint.Tab(data, line); found {
 			message += "; " + hint.Message
 		}
+		if bytes.HasPrefix(data, []byte("```")) {
+			message += "; remove the ``` lines of the Markdown code block"
+		}
 		rep.addf(line, "", "%s", message)
 		return nil
 	}

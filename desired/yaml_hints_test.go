@@ -18,6 +18,7 @@ func TestInvisibleCausesAreNamed(t *testing.T) {
 		{OverlayFile, "routes:\n\t- domain: a.example.com\n", tab},
 		{OverlayFile, "routes:\n  -\u00a0domain: a.example.com\n", space},
 		{OverlayFile, "routes: [{domain: a.example.com, service: web, port: \"80\"}]\n", quotes},
+		{OverlayFile, "```yaml\nschedules: false\n```\n", "Markdown"},
 		{ClusterFile, "sync:\n\tinterval: 30s\n", tab},
 		{ClusterFile, "sync:\n\u00a0\u00a0interval: 30s\n", space},
 		{ClusterFile, "notifications: {channels: {a: {type: slack, url: \"http://a.example\", insecure: \"true\"}}}\n", quotes},
