@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
-	"filippo.io/age/plugin"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -34,29 +34,25 @@ const maxKeyFile = 1 << 20
 type Identities []age.Identity
 
 // FindIdentities reads the private keys from the places where sops looks for them, and from beside the key with which git
-// signs in a clone. It skips the keys that it cannot use.
-func FindIdentities(ctx context.Context, clone string) (found Identities) {
+// signs in a clone. It skips the keys that it cannot use. Keys that need a passphrase or a command come last.
+func FindIdentities(ctx context.Context, clone string) Identities {
+	return findIdentities(ctx, clone, terminal.AskHidden)
+}
+
+func findIdentities(ctx context.Context, clone string, ask askFunc) Identities {
 	home, _ := os.UserHomeDir()     // without a home, only the variables count
 	config, _ := os.UserConfigDir() // the same
-	text := os.Getenv("SOPS_AGE_KEY")
-	for _, name := range []string{os.Getenv("SOPS_AGE_KEY_FILE"), filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), config), "sops/age/keys.txt")} {
-		text += "\n" + string(readKeyFile(name))
-	}
-	for line := range strings.FieldsSeq(text) {
-		if parsed, err := age.ParseIdentities(strings.NewReader(line)); err == nil {
-			found = append(found, parsed...)
-		} else if identity, err := plugin.NewIdentity(line, cli.PluginUI()); err == nil {
-			found = append(found, identity)
-		}
-	}
+	s := keySearch{ask: ask, seen: map[string]bool{}}
+	s.addCommand(ctx, "SOPS_AGE_SSH_PRIVATE_KEY_CMD")
+	s.addCommand(ctx, "SOPS_AGE_KEY_CMD")
+	s.add("SOPS_AGE_KEY", []byte(os.Getenv("SOPS_AGE_KEY")))
 	for _, name := range []string{
+		os.Getenv("SOPS_AGE_KEY_FILE"), filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), config), "sops/age/keys.txt"),
 		os.Getenv(sshKeyVariable), filepath.Join(home, ".ssh/id_ed25519"), filepath.Join(home, ".ssh/id_rsa"), privateSigningKey(ctx, clone),
 	} {
-		if identity := sshIdentity(name, readKeyFile(name)); identity != nil {
-			found = append(found, identity)
-		}
+		s.add(name, readKeyFile(name))
 	}
-	return found
+	return s.identities()
 }
 
 // ReadIdentities reads a file with one private SSH key, or with private age keys. The file may be a pipe.
@@ -92,9 +88,18 @@ func readKeyFile(name string) []byte {
 
 // sshIdentity returns the key in a file, or nil. It asks for a passphrase only when a file is encrypted to the key.
 func sshIdentity(name string, data []byte) age.Identity {
+	return parseSSHKey(name, data, terminal.AskHidden)
+}
+
+func parseSSHKey(name string, data []byte, ask askFunc) age.Identity {
 	identity, err := agessh.ParseIdentity(data)
 	if missing, isLocked := errors.AsType[*ssh.PassphraseMissingError](err); isLocked && missing.PublicKey != nil {
-		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, func() ([]byte, error) { return askPassphrase(name, data) })
+		verify := func(passphrase []byte) ([]byte, error) {
+			_, err := ssh.ParseRawPrivateKeyWithPassphrase(data, passphrase)
+			return passphrase, err
+		}
+		askOnce := sync.OnceValues(func() ([]byte, error) { return unlock(name, ask, verify) })
+		identity, err = agessh.NewEncryptedSSHIdentity(missing.PublicKey, data, askOnce)
 	}
 	if err != nil {
 		return nil
@@ -102,15 +107,19 @@ func sshIdentity(name string, data []byte) age.Identity {
 	return identity
 }
 
-func askPassphrase(name string, key []byte) ([]byte, error) {
+// askFunc is the type of terminal.AskHidden.
+type askFunc func(prompt string) ([]byte, error)
+
+// unlock asks for the passphrase of a key until try accepts it, and returns the result of try.
+func unlock(name string, ask askFunc, try func(passphrase []byte) ([]byte, error)) ([]byte, error) {
 	const attempts = 3
 	for range attempts {
-		passphrase, err := terminal.AskHidden("Passphrase of " + terminal.Sanitize(name) + ": ")
+		passphrase, err := ask("Passphrase of " + terminal.Sanitize(name) + ": ")
 		if err != nil {
 			return nil, err
 		}
-		if _, err := ssh.ParseRawPrivateKeyWithPassphrase(key, passphrase); err == nil {
-			return passphrase, nil
+		if result, err := try(passphrase); err == nil {
+			return result, nil
 		}
 	}
 	return nil, errors.New("the passphrase is wrong")
