@@ -25,9 +25,14 @@ func CancelledEdits(before, after fs.FS, name, prefix string, options Options) [
 	var notes []Note
 	for _, o := range next.overrides {
 		was, existed := oldContent[o.loser.key()]
+		isChanged := !existed || was != o.loser.content
+		if name, isFile := strings.CutPrefix(o.loser.id, "/"); isFile && !existed { // the file was not replaced before
+			data, err := readFile(before, name)
+			isChanged = err != nil || fileContent(data) != o.loser.content
+		}
 		if note, _ := o.extensionNote(); note.Warning {
 			notes = append(notes, note)
-		} else if o.changesValue() && (!existed || was != o.loser.content) {
+		} else if o.changesValue() && isChanged {
 			advice := "make the change in that file"
 			if name != path.Base(prefix) { // the first environment may still need the change
 				advice = "if " + options.Environment + " needs the change, repeat it in that file"
@@ -185,12 +190,15 @@ func (f *layerFinder) replacedFiles() (all []*definition) {
 		}
 		for _, layer := range f.c.fsys.layers(name) {
 			if data, err := readFile(f.c.fsys.folder, layer); err == nil {
-				all = append(all, &definition{id: "/" + name, file: path.Join(f.c.prefix, layer), content: fmt.Sprintf("%x", sha256.Sum256(data))})
+				all = append(all, &definition{id: "/" + name, file: path.Join(f.c.prefix, layer), content: fileContent(data)})
 			}
 		}
 	}
 	return all
 }
+
+// fileContent returns the value of definition.content for a whole file.
+func fileContent(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
 
 // variables returns the assignments in env files, in order of precedence. Each field starts with the given prefix.
 func (f *layerFinder) variables(prefix string, names ...string) (all []*definition) {

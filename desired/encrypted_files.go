@@ -35,6 +35,9 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 			problem := readError(err)
 			if errors.Is(err, fs.ErrNotExist) && c.environmentName != "" {
 				problem += "; create " + sanitize(path.Join(c.prefix, EnvironmentPath(c.environmentName, name))) + " with `jaco bootstrap secret`"
+				if c.preview != nil {
+					problem += " (env/@previews/ selects all previews)"
+				}
 			}
 			rep.addf(at.line, at.name, "%s: %s", quoted(name), problem)
 			return none, nil, false

@@ -1,8 +1,11 @@
 package status
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -34,4 +37,31 @@ func (p *Preview) String() string {
 func (d *Deployment) IsFreePreview() bool {
 	isUnused := d.Preview != nil && d.Preview.PullRequest == "" && len(d.Services) == 0
 	return isUnused && d.Sync != AxisInvalid
+}
+
+// UnlimitedReach starts the warning about previews without `reach`. Their names follow it.
+const UnlimitedReach = "`preview: true` lets unreviewed code reach the nodes and your LAN from"
+
+// ReachAdvice returns the ways to end that warning for the deployment in a folder of the repository.
+func ReachAdvice(folder string) string {
+	return "To keep that access, write `preview: {reach: [0.0.0.0/0]}`.\n" +
+		"To allow only public addresses, run: jaco status plan " + folder + " --patch | git apply"
+}
+
+// reachWarnings returns a warning for each folder that has previews without `reach`. The view may be nil.
+func reachWarnings(view *verified.View, format uint32) (warnings []string) {
+	if view == nil || format < cluster.FormatRelease7 {
+		return nil
+	}
+	previews := map[string][]string{}
+	for _, a := range view.Deployments {
+		if d := a.Desired; d.IsPreview() && d.Preview.Reach == nil && !a.Removed {
+			previews[d.Path()] = append(previews[d.Path()], d.Reference())
+		}
+	}
+	for _, folder := range slices.Sorted(maps.Keys(previews)) {
+		slices.Sort(previews[folder])
+		warnings = append(warnings, UnlimitedReach+" "+cluster.ListNames(previews[folder])+"\n"+ReachAdvice(folder))
+	}
+	return warnings
 }

@@ -33,6 +33,7 @@ func clusterWarnings(in Input, nodes []Node) (out causes) {
 	if in.View != nil {
 		out.add(CodeRiskyField, BotRuleWarnings(in.View.StaleBotRules)...)
 	}
+	out.add(CodeRiskyField, reachWarnings(in.View, in.Snapshot.Format())...)
 	out.add(CodeIgnoredSetting, metricsWarnings(in.View)...)
 	out.add(CodeIgnoredSetting, webhookWarnings(in)...)
 	out.add(CodeIgnoredSetting, giveUpWarnings(in)...)

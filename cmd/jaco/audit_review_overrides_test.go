@@ -8,3 +8,8 @@ func TestReviewAndPlanNameTheFileThatCancelsAnEdit(t *testing.T) {
 	wantParts(t, p.jaco(t, "", "audit review shop@prod --head HEAD"), warning, "!env/staging")
 	wantParts(t, p.jaco(t, "", "status plan --offline --base origin/main"), warning)
 }
+
+func TestNewOverrideCancelsNoEdit(t *testing.T) {
+	p := newPullRequest(t, map[string]string{"deployments/shop/env/prod/docs/extra.yaml": "services: {}\n"})
+	wantParts(t, p.jaco(t, "", "audit review --head HEAD"), "Change of shop@prod", "!has no effect")
+}

@@ -213,3 +213,12 @@ func TestBuildEndsTheWaitOfAnotherPreviewsClose(t *testing.T) {
 	m.bot("--preview 8 " + m.build("shop/TAG", "c"))
 	m.wantWaiting("shop--pr1")
 }
+
+func TestBotPrefersAPreviewThatDoesNotWait(t *testing.T) {
+	m := newPipelineTeam(t, 1, "pr2")
+	m.as("root").sh("git branch -qu origin/main")
+	m.followSteps(m.run("", "bootstrap environment add shop pr2 --preview"))
+	m.as("alice").run("y\n", "audit review shop@pr2 --sign")
+	m.pushAsGuest("deployments/shop/env/pr1/jaco.yaml", "$a# note")
+	wantParts(t, m.bot("--preview 7 "+m.build("shop/TAG", "a")), "uses shop@pr2")
+}

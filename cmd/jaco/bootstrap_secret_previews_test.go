@@ -82,3 +82,16 @@ func TestSecretPrintsGeneratedSetting(t *testing.T) {
 	plain := rig.Must[io.Reader](t)(age.Decrypt(armor.NewReader(strings.NewReader(armored.String())), key))
 	wantParts(t, report.String(), "show it again: "+string(rig.Must[[]byte](t)(io.ReadAll(plain)))+"\n")
 }
+
+func TestPlantedPreviewGetsNoSharedValue(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	m := newTeam(t, teamRules(1)+"  - {paths: [\"deployments/**\"], environments: [staging], signers: [alice, bob, carol, erin]}\n", "prod", "a", "staging")
+	m.serve()
+	for signer, environment := range map[string]string{"alice": "a", "erin": "staging"} {
+		m.commit(t, m.keys[signer], map[string]string{"deployments/shop/env/" + environment + "/jaco.yaml": "preview: {reach: []}\n"})
+	}
+	m.push()
+	wantParts(t, m.as("alice").run("x", "bootstrap secret "+previewsFolder+"key.sops.txt"), "erin may approve shop@staging but not shop@a")
+	m.wantClean()
+	m.setSecret("", previewsFolder+"key.sops.txt --generate")
+}

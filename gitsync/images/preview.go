@@ -82,7 +82,7 @@ func (s *snapshot) previewSlots(folder string) (slots []previewSlot, err error) 
 // findSlot returns the preview environments of a folder, and the environment of a pull request or nil.
 func findSlot(head *snapshot, folder string, pullRequest uint64) (all []previewSlot, own *previewSlot, err error) {
 	if all, err = head.previewSlots(folder); err == nil && len(all) == 0 {
-		err = fmt.Errorf("%s/%s has no preview environment; to add some, run: jaco bootstrap environment add %[2]s pr1 pr2 pr3 --preview", deployments, folder)
+		err = fmt.Errorf("%s/%s has no preview environment; to add some, run: jaco bootstrap environment add %[2]s amber blue coral --preview", deployments, folder)
 	}
 	if i := slices.IndexFunc(all, func(s previewSlot) bool { return s.file.opened.pullRequest == pullRequest }); i >= 0 {
 		own = &all[i]
@@ -121,7 +121,7 @@ func (u *Updater) SetPreview(ctx context.Context, pullRequest uint64, assignment
 		var file previewFile
 		if slot != nil {
 			file = slot.file
-		} else if i := slices.IndexFunc(all, func(s previewSlot) bool { return s.file.isFree() }); i >= 0 {
+		} else if i := head.freeSlot(all); i >= 0 {
 			slot, file = &all[i], previewFile{closed: all[i].file.closed, opened: this}
 		} else {
 			return nil, errNoFreeSlot(all)
@@ -145,6 +145,19 @@ func (u *Updater) SetPreview(ctx context.Context, pullRequest uint64, assignment
 		}
 		return u.pushPreview(ctx, head, e, Preview{PullRequest: pullRequest, State: PreviewOpen, Target: slot.target, URL: url})
 	})
+}
+
+// freeSlot returns the index of the first free environment, or -1. It prefers one for which the cluster reports no waiting change.
+func (s *snapshot) freeSlot(all []previewSlot) int {
+	isFree := func(slot previewSlot) bool { return slot.file.isFree() }
+	isUsable := func(slot previewSlot) bool {
+		unit := s.cluster.unit(slot.target)
+		return isFree(slot) && (unit == "" || s.cluster.Status.Sync.PendingOf(unit) == nil)
+	}
+	if i := slices.IndexFunc(all, isUsable); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(all, isFree)
 }
 
 func errNoFreeSlot(all []previewSlot) error {

@@ -25,7 +25,9 @@ func InheritedRisks(d, production *desired.Deployment) (risks []string) {
 	for i := range d.Services {
 		s := &d.Services[i]
 		risks = append(risks, f.riskyVariables(s, variablesOf(s))...)
-		if f.pointsOutside(strings.Join(slices.Concat(s.Container.Entrypoint, s.Container.Command), " ")) {
+		if command := strings.Join(slices.Concat(s.Container.Entrypoint, s.Container.Command), " "); f.namesProduction(command) {
+			risks = append(risks, s.Name+": the command names a domain of production")
+		} else if f.pointsOutside(command) {
 			risks = append(risks, s.Name+": the command has an outside address")
 		}
 		for _, m := range s.Container.Mounts {

@@ -87,8 +87,8 @@ func newFleetChange(p *planner) fleetChange {
 }
 
 func (c fleetChange) addWarnings(plan *Plan) {
-	known := slices.Concat(bypassRisks(c.before), ingressRisks(c.before, c.oldIngress, c.pool))
-	risks := slices.Concat(bypassRisks(c.after), ingressRisks(c.after, c.ingress, c.pool))
+	known := slices.Concat(bypassRisks(c.before), sharedPortRisks(c.before), ingressRisks(c.before, c.oldIngress, c.pool))
+	risks := slices.Concat(bypassRisks(c.after), sharedPortRisks(c.after), ingressRisks(c.after, c.ingress, c.pool))
 	plan.Warn(status.CodeRouteRisk, riskWarnings(risks, known)...)
 	plan.Warn(status.CodeRouteRisk, DomainClashes(c.after, slices.Collect(maps.Keys(c.edited)))...)
 
@@ -102,15 +102,27 @@ func (c fleetChange) addWarnings(plan *Plan) {
 			settings = append(settings, newlyInherited(c.before[name], d, production, c.rules)...)
 		}
 		if d.IsPreview() && d.Preview.Reach == nil && c.rules >= signing.RulesRelease7 {
-			settings = append(settings, risk{
-				problem: "`preview: true` lets unreviewed code reach the nodes and your LAN from",
-				subject: d.Reference(),
-				fix: "To keep that access, write `preview: {reach: [0.0.0.0/0]}`.\n" +
-					"To allow only public addresses, run: jaco status plan " + d.Path() + " --patch | git apply",
-			})
+			settings = append(settings, risk{problem: status.UnlimitedReach, subject: d.Reference(), fix: status.ReachAdvice(d.Path())})
 		}
 	}
 	plan.Warn(status.CodeRiskyField, riskWarnings(settings, nil)...)
+}
+
+// sharedPortRisks finds the ports that would keep a free preview from opening.
+func sharedPortRisks(fleet openFleet) (risks []risk) {
+	for _, d := range fleet {
+		if !d.IsPreview() || d.PreviewID() != "" {
+			continue
+		}
+		for _, port := range d.SharedPorts {
+			risks = append(risks, risk{
+				problem: fmt.Sprintf("host port %d is in a shared file, which can keep a preview from opening in", port),
+				subject: d.Reference(),
+				fix:     "Give the service `ports: !reset []` in each preview's override file.",
+			})
+		}
+	}
+	return risks
 }
 
 // ingressRisks finds the settings of the ingress that let a container pose as another client. The settings may be nil.

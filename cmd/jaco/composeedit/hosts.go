@@ -1,9 +1,12 @@
 package composeedit
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // Hosts maps the domains of production, in lower case, to the domains of a new environment.
@@ -26,4 +29,22 @@ func (h Hosts) Replace(text string) string {
 		}
 		return use
 	})
+}
+
+// plainAssignment matches a line of an env file whose value ends on that line.
+var plainAssignment = regexp.MustCompile(`(?m)^(?:export )?(\w+)=("[^"\\\r\n]*"|'[^'\r\n]*'|[^\s"']+)(?:[ \t]+#.*|[ \t]*\r?)$`)
+
+// Assignments returns the assignments of an env file that name a domain of production, with the new domain. It omits the
+// values that look like secrets.
+func (h Hosts) Assignments(text []byte) (lines []string) {
+	values := map[string]string{} // the last assignment wins
+	for _, match := range plainAssignment.FindAllStringSubmatch(string(text), -1) {
+		values[match[1]] = match[2]
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if value := h.Replace(values[name]); value != values[name] && !desired.LooksSecret(name, strings.Trim(value, `"'`)) {
+			lines = append(lines, name+"="+value)
+		}
+	}
+	return lines
 }

@@ -1,6 +1,7 @@
 package composeedit
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -28,6 +29,8 @@ type IsolationOptions struct {
 	HasLabelFile bool // the shared files use label_file
 	Preview      bool
 	Hosts        Hosts
+	// WithOwnVariables is the deployment once the environment's env files have Hosts.Assignments.
+	WithOwnVariables *desired.Deployment
 }
 
 // isolator builds an Isolation.
@@ -58,7 +61,7 @@ func Isolate(d *desired.Deployment, options IsolationOptions) (result Isolation,
 			i.removePorts(&d.Services[at])
 			i.removeProxySettings(&d.Services[at])
 			i.replaceMounts(&d.Services[at])
-			result.Replaced = append(result.Replaced, i.replaceHosts(&d.Services[at], options.Hosts)...)
+			result.Replaced = append(result.Replaced, i.replaceHosts(&d.Services[at], options)...)
 			if options.Preview {
 				i.limitResources(&d.Services[at])
 			}
@@ -121,7 +124,7 @@ func (i *isolator) removeProxySettings(s *desired.Service) {
 
 // replaceHosts overrides the variables that name a domain of production, whichever file sets them, and lists them. An encrypted
 // variable stays a reference, and a value that looks like a secret is not copied.
-func (i *isolator) replaceHosts(s *desired.Service, hosts Hosts) (replaced []string) {
+func (i *isolator) replaceHosts(s *desired.Service, options IsolationOptions) (replaced []string) {
 	values := map[string]string{} // in the syntax of a compose file
 	emptied := proxyimport.HostVariables(s.Container.Environment)
 	for name, value := range s.Container.Environment {
@@ -135,9 +138,12 @@ func (i *isolator) replaceHosts(s *desired.Service, hosts Hosts) (replaced []str
 			values[name] = text.String()
 		}
 	}
+	derived := cmp.Or(options.WithOwnVariables, i.deployment).Service(s.Name).Container.Environment
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if value := hosts.Replace(values[name]); value != values[name] {
-			i.set(i.mapping(i.service(s), "environment"), name, word(value))
+		if value := options.Hosts.Replace(values[name]); value != values[name] {
+			if verbatim(derived[name]).Value != value { // an override would fix the value's other variables
+				i.set(i.mapping(i.service(s), "environment"), name, word(value))
+			}
 			replaced = append(replaced, s.Name+": "+name+"="+desired.HideSecrets("environment."+name, value))
 		}
 	}
@@ -167,6 +173,7 @@ func (i *isolator) limitResources(s *desired.Service) {
 	}
 	i.set(service, "mem_reservation", reset())
 	if !s.Triggered() { // a job has no deploy section
+		i.set(service, "ports", reset()) // a later port of a shared file belongs to production
 		i.set(i.mapping(service, "deploy"), "resources", flowMapping(scalar("reservations"), reset(), scalar("limits"), limits))
 	}
 }

@@ -164,12 +164,17 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 	if err != nil {
 		return nil, err
 	}
-	isolation, err := composeedit.Isolate(inherited, composeedit.IsolationOptions{HasLabelFile: f.mentions("label_file"), Preview: isPreview, Hosts: overlay.Hosts})
+	variables := f.overrideVariables(name, overlay.Hosts)
+	options := composeedit.IsolationOptions{HasLabelFile: f.mentions("label_file"), Preview: isPreview, Hosts: overlay.Hosts}
+	if options.WithOwnVariables, err = f.compileTrial(name, fleet.Draft.CompileWithProxyLabels); err != nil {
+		return nil, err
+	}
+	isolation, err := composeedit.Isolate(inherited, options)
 	if err != nil {
 		return nil, err
 	}
 	f.files[overrideFile] = isolation.Text
-	a := &addition{name: name, differences: isolation.Differences, replaced: slices.Concat(isolation.Replaced, routeOptions)}
+	a := &addition{name: name, differences: isolation.Differences, replaced: slices.Concat(variables, isolation.Replaced, routeOptions)}
 	if a.deployment, err = f.compileTrial(name, fleet.Draft.Compile); err != nil {
 		return nil, err
 	}
@@ -186,6 +191,19 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 		f.files[ownTags] = f.files[tags]
 	}
 	return a, err
+}
+
+// overrideVariables gives an environment its own domain in the shared files' values for ${VAR}, and lists those variables.
+func (f *folderEdit) overrideVariables(environment string, hosts composeedit.Hosts) (replaced []string) {
+	names, _ := f.files.VariableFiles(environment)
+	for _, name := range names {
+		own, lines := desired.EnvironmentPath(environment, name), hosts.Assignments(f.files[name])
+		if len(lines) > 0 && !isEncrypted(name) && !f.has(own) {
+			f.files[own] = []byte(strings.Join(lines, "\n") + "\n")
+			replaced = append(replaced, name+": "+strings.Join(lines, ", "))
+		}
+	}
+	return replaced
 }
 
 // filesOf returns the compose files of a new environment, or nil if the shared files already select them.

@@ -141,7 +141,9 @@ func (p *plan) printSteps(r *policyedit.Report) {
 func (p *plan) botCommands(previews []string) []string {
 	name, grant := "preview-bot", " --bot "+strings.Join(previews, ",")
 	isOwn := func(granted string) bool { return strings.HasPrefix(granted, p.deployment+"@") }
-	isOthers := func(s signing.Signer) bool { return s.Name == name && len(s.Images) > 0 && !slices.ContainsFunc(s.Images, isOwn) }
+	isOthers := func(s signing.Signer) bool {
+		return s.Name == name && len(s.Images) > 0 && !slices.ContainsFunc(s.Images, isOwn)
+	}
 	if slices.ContainsFunc(p.policy.Before.Signers, isOthers) {
 		name = p.deployment + "-" + name
 	}
@@ -154,7 +156,16 @@ func (p *plan) botCommands(previews []string) []string {
 // printPrivilegeStep prints the step for the privileges that the edit has not granted, if there are any.
 func (p *plan) printPrivilegeStep(r *policyedit.Report) {
 	const guide = "(docs/deploy/environments.md#replace-a-host-file-or-a-shared-network)"
-	switch privileges := terminal.Sanitize(strings.Join(p.additions[0].ungranted, ", ")); {
+	ungranted := p.additions[0].ungranted
+	isLogin := func(privilege string) bool { return strings.HasPrefix(privilege, "auth:") }
+	const ownLogin = "the route's login with basic, oidc or a service of this deployment, in\n   "
+	if usesLogin := slices.ContainsFunc(ungranted, isLogin); usesLogin && p.preview {
+		r.Step("A preview cannot use another deployment's forward auth. Replace " + ownLogin + p.ownFiles(desired.OverlayFile) + ".")
+		ungranted = slices.DeleteFunc(slices.Clone(ungranted), isLogin)
+	} else if usesLogin {
+		r.Step("The deployment of the forward auth service needs this environment too. Otherwise,\n   replace " + ownLogin + p.ownFiles(desired.OverlayFile) + ".")
+	}
+	switch privileges := terminal.Sanitize(strings.Join(ungranted, ", ")); {
 	case privileges == "":
 	case p.preview:
 		r.Step("A preview cannot have " + privileges + ".\n   Replace those settings in each " + p.folder.override + " " + guide + ".")

@@ -68,6 +68,8 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	nextValue := sync.OnceValues(func() ([]byte, error) { return f.askValue(cmd) })
 	if options.generate {
 		nextValue = generateValue
+	} else if err := checkSameApprovers(updates); err != nil && !options.remove {
+		return err
 	}
 	changes := make([]cli.FileChange, len(updates))
 	for i, u := range updates {

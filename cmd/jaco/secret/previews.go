@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -43,4 +44,26 @@ func (f *file) expand() (files []*file, err error) {
 		return nil, cli.WithHint(fmt.Errorf("%s has no preview environment", folder), "To add previews, see `jaco bootstrap environment add --help`.")
 	}
 	return files, nil
+}
+
+// checkSameApprovers returns an error if a signer controls only some of the environments that would share a value. Such a
+// signer could have added a preview in order to get the value.
+func checkSameApprovers(updates []*update) error {
+	trust := updates[0].readers.cluster.Trust
+	for _, s := range trust.Signers {
+		controls := func(u *update) bool {
+			at := u.readers.at
+			overlay := path.Join("deployments", at.Folder, desired.EnvironmentPath(at.Environment, desired.OverlayFile))
+			rules := trust.In(at.Environment)
+			return rules.MayApprove(at.Path, s.Name) || rules.MayApprove(overlay, s.Name)
+		}
+		own := slices.IndexFunc(updates, controls)
+		other := slices.IndexFunc(updates, func(u *update) bool { return !controls(u) })
+		if own >= 0 && other >= 0 {
+			return cli.WithHint(fmt.Errorf("%s may approve %s but not %s, so they cannot share a value",
+				s.Name, updates[own].readers.deployments[0].name, updates[other].readers.deployments[0].name),
+				"Check that both are meant to be previews. Then name each environment's file, or add --generate.")
+		}
+	}
+	return nil
 }

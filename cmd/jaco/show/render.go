@@ -263,7 +263,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
 		terminal.OrDash(terminal.ShortID(d.Revision)), terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
-	if d.Preview != nil {
+	if p := d.Preview; p != nil && (p.PullRequest != "" || d.Sync != status.AxisInvalid) { // the invalid revision may have a pull request
 		fmt.Fprintf(out, "Preview  %s\n", d.Preview)
 	}
 	if d.Requests != nil {

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"testing"
+)
+
+func TestFreePreviewIsJudgedAsIfOpen(t *testing.T) {
+	m := newImportedTeam(t)
+	m.followSteps(m.run("", "bootstrap environment add shop a --preview"))
+	m.propose("deployments/shop/env/a/jaco.yaml", "s,10.0.0.0/8,0.0.0.0/0,")
+	wantParts(t, m.run("", "audit review --head pr"), "the client addresses that may use route")
+
+	const plan, warning = "status plan --offline", "host port 9000 is in a shared file"
+	m.sh(`sed -i 's/files: {image: nginx,/& ports: ["9000:80"],/' ` + shopFile)
+	wantParts(t, m.run("", plan), "!"+warning)
+	m.sh(`git checkout -q . && sed -i 's/^services:/&\n  new: {image: new, ports: ["9000:80"]}/' ` + shopFile)
+	wantParts(t, m.run("", plan), warning, "ports: !reset []")
+	m.sh(`sed -i 's/^services:/&\n  new: {ports: !reset []}/' deployments/shop/env/a/override.yaml`)
+	wantParts(t, m.run("", plan), "!"+warning)
+}
+
+func TestNewEnvironmentOverridesTheDomainsVariable(t *testing.T) {
+	m := newImportedTeam(t)
+	check(t, m.Write(map[string]string{
+		"deployments/blog/compose.yaml": "services:\n  web:\n    image: blog:1\n    command: ['--host=${DOMAIN}']\n    environment: {ASSETS: 'https://${DOMAIN}/${V}'}\n",
+		"deployments/blog/.env":         "DOMAIN=blog.test\nV=1\n",
+		"deployments/blog/jaco.yaml":    "routes: [{domain: blog.test, service: web, port: 80}]\n",
+	}))
+	m.pushAll("root")
+	m.followSteps(m.as("root").run("", "bootstrap environment add blog staging"))
+	m.edit("deployments/blog/.env", "s/V=1/V=2/").push()
+	web := m.mustBeApproved("blog--staging", true).Service("web").Container
+	if web.Command[0] != "--host=staging.blog.test" || web.Environment["ASSETS"] != "https://staging.blog.test/2" {
+		t.Errorf("staging has %v and %v", web.Command, web.Environment)
+	}
+}
+
+func TestPreviewWithSharedForwardAuth(t *testing.T) {
+	m := newImportedTeam(t)
+	m.edit("deployments/shop/jaco.yaml", "s/basic: users/forward: {service: login.sso, port: 80}/").push()
+	out := m.run("", "bootstrap environment add shop a --preview")
+	wantParts(t, out, "a service of this deployment, in\n   deployments/shop/env/a/jaco.yaml", "!Replace those settings")
+	m.sh("sed -i s/login.sso/files/ deployments/shop/env/a/jaco.yaml")
+	m.followSteps(out)
+	m.mustBeApproved("shop--a", true)
+}
