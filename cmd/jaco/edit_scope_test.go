@@ -21,6 +21,11 @@ func TestIgnoredFileStopsAnEdit(t *testing.T) {
 		t.Errorf("production has lost its files: %+v", production)
 	}
 	m.mustBeApproved("shop--staging", true)
+
+	// The ignored folder now has tracked files.
+	m.sh("rm .gitignore")
+	m.obey(m.as("root").run("", "bootstrap environment add shop qa"))
+	wantParts(t, m.run("", "bootstrap environment add shop qa"), "!error")
 }
 
 func TestSecretChangesOnlyTheNamedEnvironments(t *testing.T) {

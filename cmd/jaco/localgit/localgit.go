@@ -115,9 +115,9 @@ func IgnoredFiles(ctx context.Context, dir string, paths ...string) []string {
 	return splitNames(out)
 }
 
-// WouldIgnore returns the names that git would ignore. The files need not exist.
-func WouldIgnore(ctx context.Context, dir string, names []string) []string {
-	cmd := command(ctx, dir, "check-ignore", "-z", "--stdin")
+// WouldIgnore returns the names that git would ignore. The files need not exist. The options are those of git check-ignore.
+func WouldIgnore(ctx context.Context, dir string, names []string, options ...string) []string {
+	cmd := command(ctx, dir, append([]string{"check-ignore", "-z", "--stdin"}, options...)...)
 	cmd.Stdin = strings.NewReader(strings.Join(names, "\x00"))
 	out, _ := cmd.Output() // it fails if no file is ignored
 	return splitNames(out)

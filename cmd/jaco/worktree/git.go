@@ -35,14 +35,14 @@ func (t *Tree) CheckNotIgnored(ctx context.Context, names []string) error {
 	if len(ignored) == 0 {
 		return nil
 	}
-	var paths []string // git does not look into an ignored folder, so each needs an exception too
+	var paths []string // git does not look into an ignored folder, so each needs an exception, even if it has tracked files
 	for _, name := range ignored {
 		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
 			paths = append(paths, dir+"/")
 		}
 	}
 	var exceptions []string
-	for _, name := range append(localgit.WouldIgnore(ctx, t.Dir, paths), ignored...) {
+	for _, name := range append(localgit.WouldIgnore(ctx, t.Dir, paths, "--no-index"), ignored...) {
 		exceptions = append(exceptions, status.ShellQuote(terminal.Sanitize("!/"+inAnyEnvironment(name))))
 	}
 	slices.Sort(exceptions)
