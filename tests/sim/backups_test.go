@@ -76,7 +76,7 @@ func (p *player) restore() {
 		p.pass(time.Duration(p.dice.IntN(60)) * time.Second)
 		p.machines = slices.DeleteFunc(slices.Clone(p.machines), func(m *machine) bool { return m == lost })
 	}
-	newest := p.backups()
+	requested := time.Now()
 	p.say("git: request a restore of the database from its newest backup")
 	p.move(p.fleet.steps[p.at].restored)
 	if p.dice.IntN(2) == 0 { // kill the leader during the restore
@@ -96,10 +96,10 @@ func (p *player) restore() {
 	p.archive.mu.Lock()
 	began, restores := p.archive.restored, p.archive.restores
 	// After a move, the old node may finish its backup last, so compare the starts. The value latest skips a backup whose
-	// verification was interrupted.
+	// verification has not finished.
 	var last time.Time
-	for _, b := range p.archive.saved[:newest] {
-		if !b.passedAt.IsZero() && b.At.After(last) {
+	for _, b := range p.archive.saved {
+		if wasVerified := !b.passedAt.IsZero() && !b.passedAt.After(requested); wasVerified && b.At.After(last) {
 			last = b.At
 		}
 	}
