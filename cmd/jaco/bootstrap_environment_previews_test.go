@@ -37,10 +37,11 @@ func TestNewEnvironmentOverridesTheDomainsVariable(t *testing.T) {
 
 func TestPreviewWithSharedForwardAuth(t *testing.T) {
 	m := newImportedTeam(t)
-	m.edit("deployments/shop/jaco.yaml", "s/basic: users/forward: {service: login.sso, port: 80}/").push()
+	m.edit("deployments/shop/jaco.yaml", "s/basic: users/forward: {service: login.sso, port: 81}/").push()
 	out := m.run("", "bootstrap environment add shop a --preview")
 	wantParts(t, out, "a service of this deployment, in\n   deployments/shop/env/a/jaco.yaml", "!Replace those settings")
-	m.sh("sed -i s/login.sso/files/ deployments/shop/env/a/jaco.yaml")
+	m.sh("sed -i s/login.sso/web/ deployments/shop/env/a/jaco.yaml")
 	m.followSteps(out)
+	m.wantWaiting()
 	m.mustBeApproved("shop--a", true)
 }

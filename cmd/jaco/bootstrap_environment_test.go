@@ -215,15 +215,15 @@ func TestEnvironmentAddReplacesDomains(t *testing.T) {
 		"deployments/shop/compose.yaml": `services:
   web:
     image: web
-    command: [serve, "${DOMAIN}"]
+    command: [serve, shop.example.com]
     env_file: web.env
     environment:
       - APP_URL=https://${DOMAIN}/$$page
       - HOOK=https://app:${DB}@${DOMAIN}
       - PLAIN=https://app:hunter2@${DOMAIN}
-      - MIXED=https://app:hunter2@${DOMAIN}/${DB}
-      - SENDER=info@${DOMAIN}
-      - RELAY=mail.${DOMAIN}
+      - MIXED=https://app:hunter2@shop.example.com/${DB}
+      - SENDER=info@shop.example.com
+      - RELAY=mail.shop.example.com
 `,
 		"deployments/shop/jaco.yaml": `environment: [.env, app.sops.env]
 routes:

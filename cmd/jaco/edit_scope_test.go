@@ -1,6 +1,8 @@
 package main
 
 import (
+	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -62,4 +64,43 @@ func TestPrintedVariablesLineChangesNoService(t *testing.T) {
 		}
 	}
 	wantParts(t, m.setSecret("x", "deployments/shop/env/prod/b.sops.env C"), "!jaco.yaml")
+	wantParts(t, m.setSecret("x", "deployments/shop/env/prod/c.sops.txt"), "First set it in staging too")
+}
+
+func TestSecretReportsIndirectEffects(t *testing.T) {
+	m := newImportedTeam(t)
+	m.edit(shopFile, "s/image: nginx,/& depends_on: {web: {condition: service_started, restart: true}},/").push()
+	wantParts(t, m.setSecret("2", "deployments/shop/app.sops.env DB"), "restart: shop/web, shop/files\n")
+	wantParts(t, m.setSecret("2", "deployments/shop/env/staging/app.sops.env DB"), "staging is no environment", "!environment: [")
+	m.setSecret("2", "deployments/shop/app.sops.env OTHER")
+	wantParts(t, m.setSecret("", "deployments/shop/app.sops.env DB --remove"), "Warning: shop becomes invalid")
+}
+
+func TestSignerRemovalBesideAnotherSecret(t *testing.T) {
+	m := newSecretsTeam(t, "{signers: [alice]}")
+	out := m.run("", "bootstrap signer add dave "+m.publicKeyFile("dave"))
+	m.runGitStep(out, 0)
+	m.runGitStep(out, 1)
+	prepareValue := func(value string) { // as a colleague would in another clone
+		m.setSecret(value, "deployments/shop/app.sops.env OTHER")
+		m.sh("git commit -qam Value && git branch -f value && git reset -q --hard HEAD~")
+	}
+	pushValue := "git push -q " + m.origin + " value:main"
+
+	prepareValue("1")
+	m.sh(pushValue)
+	m.sync()
+	wantParts(t, m.run("", "bootstrap signer remove dave"), "the clone is behind")
+	m.sh("git pull -q")
+
+	prepareValue("2")
+	out = m.run("", "bootstrap signer remove dave")
+	m.sh(pushValue)
+	m.runGitStep(out, 0)
+	commit := regexp.MustCompile(`(?s)git diff --cached.*?git push`).FindString(out)
+	wantParts(t, m.sh(commit+" || echo stopped"), "Unmerged path", "stopped")
+	remedy := regexp.MustCompile("run `(.*)`, and\n   then jaco (.*) '(.*)'").FindStringSubmatch(strings.ReplaceAll(out, "\\\n", ""))
+	m.sh(remedy[1])
+	m.runGitStep(m.jacoReading(t, strings.NewReader(""), append(strings.Fields(remedy[2]), remedy[3])), 0)
+	wantParts(t, m.readableBy("dave"), "!deployments")
 }

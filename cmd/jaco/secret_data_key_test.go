@@ -95,6 +95,16 @@ func TestSecretReplacesAnExposedDataKey(t *testing.T) {
 			m.setSecret("1", file+" A --age "+unitKey(m.t, "friend").Recipient())
 			m.sh("git commit -qam Share && git checkout -q main")
 		}, "", "shared with the key age1"},
+		"shared in a rejected pull request": {func(m *team) {
+			m.setSecret("1", file+" A --age "+unitKey(m.t, "friend").Recipient())
+			m.sh("git commit -qam Share && git push -q origin HEAD:refs/pull/1/head && git reset -q --hard HEAD~ && git reflog expire --expire=all --all")
+		}, "", "shared with the key age1"},
+		"cherry-picked": {func(m *team) {
+			m.sh("rm " + file)
+			m.setSecret("planted", file+" A")
+			m.sh("git commit -qam Pick --author 'erin <erin@other.example>'")
+			m.push()
+		}, "", "no reader has signed"},
 		"shallow": {func(m *team) { m.sh("git fetch -q --depth 1") }, "", "a shallow clone"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -152,14 +162,31 @@ func TestSecretKeepsTheDataKeyOfASquashedPullRequest(t *testing.T) {
 	m := newTeam(t, teamRules(1))
 	m.as("alice").serve()
 	m.setSecret("1", file+" A")
-	m.sh(`git checkout -qb pr && git add -A && GIT_COMMITTER_DATE="$(date -R -d '1 hour ago')" git commit -qm Secret && git checkout -q main`)
-	m.as("bob").run("y\n", signHead)
-	m.squash()
-	m.sh("git branch -D pr && git tag | xargs git tag -d")
+	m.sh(`git checkout -qb pr && git add -A && git commit -qm Secret && git checkout -q main`)
+	wantParts(t, m.as("bob").run("y\n", signHead), "shop starts with 1", "Pushed the tag")
+	m.as("hub").sh(`git merge -q --squash pr && GIT_COMMITTER_DATE="$(date -R -d '1 minute')" git commit -qm Squash`)
+	m.push()
+	m.wantWaiting()
+	m.sh("git branch -D pr && git tag | xargs git tag -d && git reflog expire --expire=all --all")
 
 	key := m.dataKeyOf("carol", file)
 	wantParts(t, m.as("carol").setSecret("2", file+" B"), "!data key")
 	if !m.parseSecret(file).HasDataKey(key) {
 		t.Error("the file has a new data key")
 	}
+}
+
+func TestRotateReplacesTheDataKey(t *testing.T) {
+	m := newStagingTeam(t).withSOPS()
+	const file = prodFolder + "a.sops.env"
+	m.setSecret("1", file+" A")
+	m.pushAll("alice")
+	old := m.dataKeyOf("alice", file)
+	m.setSecret("2", file+" A")
+	wantParts(t, m.sh("git diff -U0 | grep '^[-+]'"), "!AGE ENCRYPTED")
+	m.pushAll("alice")
+	m.setSecret("", file+" --rotate")
+	m.wantOtherDataKey(file, old)
+	openAs(t, "shop", m.parseSecret(file))
+	wantParts(t, m.sopsDecrypt("bob", file), "A=2")
 }

@@ -419,6 +419,6 @@ func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
 	}
 	if changed[0] != trustFile {
 		fmt.Fprintf(notes, "Check the result with `jaco status plan`, and push it:\n"+
-			"  %s add deployments && %[1]s commit -S -m '%[2]s' && %[3]s\n", git, subject, worktree.Push(git))
+			"  %s && %s add deployments && %[2]s commit -S -m '%s' && %s\n", worktree.NoConflicts(git), git, subject, worktree.Push(git))
 	}
 }

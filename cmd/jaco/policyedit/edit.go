@@ -43,7 +43,8 @@ func Open(ctx context.Context, global *cli.Flags, dir string) (*Edit, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Tree, _ = worktree.Open(ctx, root) // a file that anyone can push must not prevent the removal of a signer
+	p.Tree, _ = worktree.Open(ctx, root)                                              // a file that anyone can push must not prevent the removal of a signer
+	_, _ = repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head") // the edit also works offline
 	if upstream, err := localgit.ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "@{upstream}"); err == nil && p.IsBehind(ctx, upstream) {
 		return nil, Refuse("the clone is behind its upstream branch", "Run git pull, and then this command again.")
 	}

@@ -80,7 +80,7 @@ section "backup", use "backup".`,
 	cmd.Flags().BoolVar(&f.show, "show", false, "print the plaintext of the file or the variable")
 	cmd.Flags().BoolVar(&f.generate, "generate", false, "use 64 random hexadecimal digits, which differ for each environment")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "delete the variable")
-	cmd.Flags().BoolVar(&f.rotate, "rotate", false, "encrypt an approved file for the new cluster secret")
+	cmd.Flags().BoolVar(&f.rotate, "rotate", false, "replace an approved file's data key, or its cluster secret")
 	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
 	cmd.Flags().StringSliceVar(&f.readers, "readers", nil, "comma-separated `signers` who may read the file, in place of the default")
 	cmd.Flags().StringArrayVar(&f.keys, "age", nil, "another public age or SSH `key` that may read the secret (repeatable)")

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -39,18 +40,34 @@ func (u *update) checkDataKey(ctx context.Context) error {
 		}
 	}
 	if !u.isSignedByReader(ctx, origin) { // the author of a file knows its key without being listed
-		return fmt.Errorf("no reader has signed commit %s, which added the old key", origin.Short())
+		return fmt.Errorf("no reader has signed commit %s as its author, which added the old key (docs/reference/sops.md#data-keys)", origin.Short())
 	}
 	return nil
 }
 
+// proposalRefs holds origin's branches and pull requests, also after origin has deleted them.
+const proposalRefs = "refs/jaco/proposals/"
+
+// fetchProposals fetches the commits that are not on the branch, but can show who has had a data key. Forges keep the commits
+// of squashed and rejected pull requests.
+func fetchProposals(ctx context.Context, repo *cli.Clone) {
+	repo.FetchApprovals(ctx, "")
+	arguments := []string{"fetch", "--quiet", "--no-tags", "--no-prune", "--no-write-fetch-head", "--refmap=", "origin"}
+	for _, refs := range []string{"heads/*", "pull/*/head", "merge-requests/*/head"} {
+		arguments = append(arguments, "+refs/"+refs+":"+proposalRefs+refs)
+	}
+	_, _ = repo.Output(ctx, arguments...) // without origin, the clone's own history decides
+}
+
 // historyOf returns the committed files that have a data key, and the first commit with such a file. It searches all paths
-// and branches, because a copy of a file keeps the key, also after `sops updatekeys`. After a squash merge, only an
-// approval tag still leads to the author's commit.
+// and branches, because a copy of a file keeps the key, also after `sops updatekeys`.
 func (u *update) historyOf(ctx context.Context, dataKey []byte) (versions []*sops.File, origin signing.Hash, err error) {
-	log, err := u.repo.Output(ctx, "log", "--format=%H", "--raw", "--no-abbrev", "--no-renames", "--no-show-signature", "--no-follow",
+	visited, _ := u.repo.Output(ctx, "rev-list", "--walk-reflogs", "--max-count=500", "HEAD") // a clone may have no reflog
+	log, err := u.repo.Output(ctx, slices.Concat([]string{"log"}, strings.Fields(visited), []string{
+		"--format=%H", "--raw", "--no-abbrev", "--no-renames", "--no-show-signature", "--no-follow",
 		"--root", "-m", "--full-history", "--date-order", "--reverse",
-		"--branches", "--remotes", "--glob=refs/*/approve/*", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*")
+		"--branches", "--remotes", "--glob=refs/*/approve/*", "--glob=" + proposalRefs + "*", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*",
+	})...)
 	if err != nil {
 		return nil, origin, err
 	}
@@ -80,10 +97,10 @@ func (u *update) historyOf(ctx context.Context, dataKey []byte) (versions []*sop
 	return versions, origin, nil
 }
 
-// isSignedByReader reports whether the user or one of the new readers has signed a commit.
+// isSignedByReader reports whether the user or one of the new readers has written and signed a commit.
 func (u *update) isSignedByReader(ctx context.Context, id signing.Hash) bool {
 	commit, err := signing.ReadCommit(u.repo, id)
-	if err != nil {
+	if err != nil || commit.Author.Email != commit.Committer.Email {
 		return false
 	}
 	signature, err := u.readers.cluster.Trust.SignerOf(commit, u.readers.now)

@@ -53,7 +53,7 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 		return err
 	}
 	if f.variable != "" {
-		f.repo.FetchApprovals(ctx, "") // for historyOf
+		fetchProposals(ctx, f.repo)
 	}
 	updates := make([]*update, len(files))
 	for i, selected := range files {
@@ -114,7 +114,8 @@ func editOf(updates []*update, changes []cli.FileChange) worktree.Edit {
 	return worktree.Edit{
 		Changes: changes,
 		Allows:  func(e worktree.Effect) bool { return units[signing.UnitName(pinned, e.Folder, e.Environment)] },
-		Advice:  "Name each environment that uses the file with --environment, or give each its own file in env/NAME/.",
+		Advice: "Name each environment that uses the file with --environment, or give each its own file in env/NAME/.\n" +
+			"To add an environment, see `jaco bootstrap environment add --help`.",
 		Cluster: &worktree.Cluster{Environments: pinned},
 	}
 }
@@ -158,7 +159,7 @@ func (u *update) keepsDataKey(ctx context.Context) bool {
 func (u *update) encrypt(ctx context.Context) (_ cli.FileChange, err error) {
 	var data []byte
 	if c := u.content; u.keepsDataKey(ctx) {
-		data, err = secretfile.Update(c.source, c.dataKey, c.values, u.readers.recipients())
+		data, err = secretfile.Update(c.source, u.readers.approved[0], c.dataKey, c.values, u.readers.recipients())
 	} else {
 		data, err = secretfile.Encrypt(u.format, c.values, u.readers.recipients(), c.nonces)
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
-// rotate replaces the deployments' earlier recipients in an approved file, during a rotation of the cluster secret.
+// rotate replaces the data key of an approved file. During a rotation of the cluster secret, it also replaces the deployments'
+// earlier recipients, and skips a file that has none.
 func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) error {
 	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
 	if err != nil {
@@ -27,17 +28,19 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 	}
 	l := &readerList{cluster: cluster, at: secretfile.Locate(cluster.Trust, f.path), others: map[string]string{}}
 	listed := readers.Listed(parsed)
+	isRotating := false
 	for _, unit := range cluster.Users(l.at) {
 		d := deployment{name: cluster.DisplayName(unit)}
 		if d.key, err = client.QueryRecipient(ctx, rpc.RecipientQuery{Unit: unit}); err != nil {
 			return err
 		}
 		l.others[d.key.Key] = d.name
+		isRotating = isRotating || len(d.key.Earlier) > 0
 		if slices.ContainsFunc(d.key.Earlier, func(key string) bool { return slices.Contains(listed, key) }) {
 			l.deployments = append(l.deployments, d)
 		}
 	}
-	if len(l.deployments) == 0 {
+	if isRotating && len(l.deployments) == 0 {
 		fmt.Fprintf(out, "%s has no recipient that a rotation replaces.\n", terminal.Sanitize(f.path))
 		return nil
 	}

@@ -31,21 +31,32 @@ func printUsage(out io.Writer, updates []*update) {
 	prefix := "deployments/" + first.readers.at.Folder
 	name := strings.TrimPrefix(strings.TrimPrefix(first.path, prefix+"/"), "env/"+first.readers.at.Environment+"/")
 	files := first.tree.Folder(prefix)
+	if environment := first.environmentFolder(); environment != "" && first.readers.at.Environment == "" {
+		fmt.Fprintf(out, "No service uses it, and %s is no environment. To add it, delete the file, and see `jaco bootstrap environment add --help`.\n",
+			terminal.Sanitize(environment))
+		return
+	}
+	for _, u := range updates {
+		files[strings.TrimPrefix(u.path, prefix+"/")] = nil
+	}
+	declared := first.readers.cluster.Trust.Environments
 	if first.format == sops.Binary {
 		secret, _, _ := strings.Cut(path.Base(name), ".sops.")
 		fmt.Fprintf(out, "No service uses it yet. In compose.yaml, add %s to a service's `secrets`, and this entry to the top-level `secrets`:\n"+
 			"  %[1]s: {file: %s}\n", terminal.Sanitize(secret), terminal.Sanitize(name))
+		if lacking := environmentsWithout(files, name, declared); len(lacking) > 0 {
+			fmt.Fprintf(out, "First set it in %s too, or add those lines only to the override file of %s.\n", strings.Join(lacking, ", "), first.readers.at.Environment)
+		}
 		return
 	}
 	var environments []string
 	for _, u := range updates {
-		files[strings.TrimPrefix(u.path, prefix+"/")] = nil
 		for _, d := range u.readers.deployments {
 			_, environment := signing.SplitQualifiedName(d.name)
 			environments = append(environments, environment)
 		}
 	}
-	overlays := variableLines(files, name, environments, first.readers.cluster.Trust.Environments)
+	overlays := variableLines(files, name, environments, declared)
 	if len(overlays) == 0 {
 		fmt.Fprintln(out, "No service uses it yet. To use a variable, write ${NAME} in compose.yaml.")
 	}
@@ -53,6 +64,15 @@ func printUsage(out io.Writer, updates []*update) {
 		fmt.Fprintf(out, "No service uses it yet. To use its variables in compose.yaml, set this in %s:\n  %s\n",
 			terminal.Sanitize(strings.Join(overlays[line], ", ")), terminal.Sanitize(line))
 	}
+}
+
+// environmentsWithout returns the environments of a folder in which a file does not exist.
+func environmentsWithout(files composeedit.Files, name string, declared []string) []string {
+	_, isShared := files[name]
+	return slices.DeleteFunc(slices.Clone(declared), func(environment string) bool {
+		_, isOwn := files[desired.EnvironmentPath(environment, name)]
+		return isShared || isOwn || !files.HasEnvironment(environment)
+	})
 }
 
 // variableLines returns the lines of jaco.yaml that add a file of variables to some environments, each with the files that

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,11 +28,18 @@ func Encrypt(format sops.Format, values map[string]string, recipients []string, 
 }
 
 // Update returns a SOPS file with the data key of an earlier version. Unchanged values keep their ciphertexts, so their users
-// do not restart. Every other value gets a random nonce.
-func Update(earlier *sops.File, dataKey []byte, values map[string]string, recipients []string) ([]byte, error) {
+// do not restart. Every other value gets a random nonce. The readers of the approved version, which must have the same key, keep
+// their entries.
+func Update(earlier, approved *sops.File, dataKey []byte, values map[string]string, recipients []string) ([]byte, error) {
 	envelope, err := newEnvelope(dataKey, recipients)
 	if err != nil {
 		return nil, err
+	}
+	holders := Holders(approved)
+	for _, entry := range approved.WrappedKeys() {
+		if at := slices.Index(recipients, entry.Recipient); at >= 0 && slices.Contains(holders, entry.Recipient) {
+			envelope.Keys[at] = entry
+		}
 	}
 	envelope.Ciphertexts = earlier.Ciphertexts()
 	return sops.Encrypt(earlier.Format(), values, envelope)

@@ -59,7 +59,7 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 		r.List("   `ssh-keygen -lf FILE` or `gpg --show-keys FILE` must print:", fingerprints)
 	}
 	r.PrintPolicySteps("Add signer " + name)
-	r.printSecretsStep("Let " + name + " read secrets")
+	r.printSecretsStep("Let "+name+" read secrets", "repeat `jaco bootstrap signer add`.")
 	if isNew {
 		r.Step("Once the policy is in force, issue a read token for "+name+" on a node:",
 			fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --ttl 8760h", name))
@@ -108,7 +108,8 @@ func (r *signerReport) rulesWithout() (locations []string) {
 	return locations
 }
 
-func (r *signerReport) printSecretsStep(subject string) {
+// printSecretsStep prints how to commit the secrets. The parameter repeat says how to edit them again.
+func (r *signerReport) printSecretsStep(subject, repeat string) {
 	if len(r.secrets.changes) == 0 {
 		return
 	}
@@ -117,7 +118,9 @@ func (r *signerReport) printSecretsStep(subject string) {
 		paths = append(paths, status.ShellQuote(terminal.Sanitize(c.Path)))
 	}
 	command := fmt.Sprintf("git commit -S -m %q \\\n       %s", subject, strings.Join(paths, " \\\n       "))
-	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:", command+" && \\\n       "+worktree.Push("git"))
+	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:",
+		worktree.NoConflicts("git")+" && "+command+" && \\\n       "+worktree.Push("git"))
+	fmt.Fprintln(r.Out, "   If a path is unmerged, run `git checkout HEAD -- '*.sops.*'`, and\n   then "+repeat)
 	r.List("   These services restart, even with the same values, because their encrypted files change:", r.result.Restarts)
 	r.List("   The restarts of these are unknown, because of invalid files; see `jaco status plan`:", r.result.Unknown())
 	if len(r.result.Restarts)+len(r.result.Unknown()) == 0 {

@@ -33,6 +33,7 @@ type Result struct {
 	Restarts []string
 	// Deployments lists the existing deployments whose files change.
 	Deployments []Deployment
+	broken      []Effect
 }
 
 // Apply is like Check, and then writes all of the changes or none.
@@ -69,10 +70,11 @@ func (t *Tree) Check(ctx context.Context, e Edit) (*Result, error) {
 		for _, effect := range deployments[i].effects() {
 			if e.Allows == nil || !e.Allows(effect) {
 				refused = append(refused, "\n  "+terminal.Sanitize(effect.String()))
-			} else if effect.restarts() {
-				result.Restarts = append(result.Restarts, effect.Name+"/"+effect.Service)
+			} else if effect.Kind == Broken {
+				result.broken = append(result.broken, effect)
 			}
 		}
+		result.Restarts = append(result.Restarts, deployments[i].restarts()...)
 	}
 	if len(refused) > 0 {
 		return nil, cli.WithHint(errors.New("nothing was changed, because the edit would have these other effects:"+strings.Join(refused, "")), e.Advice)
@@ -92,6 +94,9 @@ func (r *Result) Unknown() (names []string) {
 
 // Print prints which services restart.
 func (r *Result) Print(out io.Writer) {
+	for _, effect := range r.broken {
+		fmt.Fprintln(out, "Warning:", terminal.Sanitize(effect.String()))
+	}
 	unknown := r.Unknown()
 	if len(r.Restarts) > 0 {
 		fmt.Fprintln(out, "Once you push it, these services restart:", terminal.Sanitize(strings.Join(r.Restarts, ", ")))

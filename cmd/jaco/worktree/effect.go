@@ -67,12 +67,29 @@ func (e Effect) UsesSecret(name string) bool {
 	return e.Kind == desired.Replaced && slices.ContainsFunc(e.After.Service(e.Service).EncryptedFiles(), isFile)
 }
 
-func (e Effect) restarts() bool {
-	if e.Kind != desired.Replaced {
-		return false
+// restarts returns the replaced services that have replicas, and the services that restart with them.
+func (d *Deployment) restarts() (names []string) {
+	var services []string
+	add := func(s *desired.Service) {
+		if hasReplicas := s.Replicas > 0 || s.Mode == desired.Global; hasReplicas && !slices.Contains(services, s.Name) {
+			services = append(services, s.Name)
+		}
 	}
-	s := e.After.Service(e.Service)
-	return s.Replicas > 0 || s.Mode == desired.Global
+	for _, e := range d.effects() {
+		if e.Kind == desired.Replaced {
+			add(d.After.Service(e.Service))
+		}
+	}
+	for i := 0; i < len(services); i++ { // the list grows
+		follows := func(on desired.Dependency) bool { return on.Restart && on.Service == services[i] }
+		for j := range d.After.Services {
+			if s := &d.After.Services[j]; slices.ContainsFunc(s.DependsOn, follows) {
+				add(s)
+			}
+		}
+		names = append(names, d.Name+"/"+services[i])
+	}
+	return names
 }
 
 // effects returns nothing for files that were invalid, because they do not show what runs.

@@ -21,6 +21,10 @@ import (
 // each command, such as "git" or "git -C DIR".
 func Push(git string) string { return git + " pull -q --rebase --autostash -S && " + git + " push" }
 
+// NoConflicts returns a command that must precede a commit if an earlier step has run Push. It fails if that step has left
+// conflict markers in the uncommitted files.
+func NoConflicts(git string) string { return git + " diff --cached --exit-code --diff-filter=U" }
+
 // IsBehind reports whether a commit has changes that HEAD lacks. Image tags do not count, because bots change them at any
 // time, and Push merges them. The result is true if the clone does not have the commit.
 func (t *Tree) IsBehind(ctx context.Context, commit signing.Hash) bool {

@@ -116,7 +116,7 @@ func (e *randomEditor) patch(string) randomEdit {
 }
 
 // printedStep matches the commands that edit, commit or push files.
-var printedStep = regexp.MustCompile(`(?m)^ {2,5}((?:git (?:add|commit) |jaco bootstrap secret |jaco status plan --patch).*)`)
+var printedStep = regexp.MustCompile(`(?m)^ {2,5}((?:git (?:add|commit|diff) |jaco bootstrap secret |jaco status plan --patch).*)`)
 
 // check runs an edit with its steps, and compares the node's specs. A command may refuse only if it then changes nothing.
 func (e *randomEditor) check(edit randomEdit) {
