@@ -45,3 +45,9 @@ func TestPreviewWithSharedForwardAuth(t *testing.T) {
 	m.wantWaiting()
 	m.mustBeApproved("shop--a", true)
 }
+
+func TestNewEnvironmentOfAnAuthService(t *testing.T) {
+	m := newImportedTeam(t)
+	check(t, m.Write(map[string]string{"cluster.yaml": "ingress: {login_cookies: {session: [web.shop, web.blog]}}\n"}))
+	wantOnce(t, m.run("", "bootstrap environment add shop staging"), "login_cookies", "web.shop--staging under login_cookies.session in cluster.yaml")
+}

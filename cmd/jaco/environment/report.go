@@ -112,6 +112,25 @@ func (p *plan) notes(a *addition) (notes []string) {
 			notes = append(notes, "previews reach the nodes and your LAN"+when+"`preview: {reach: []}` there")
 		}
 	}
+	return append(notes, p.loginCookieNotes(a)...)
+}
+
+// loginCookieNotes returns a note for each login cookie that only production's auth service would receive. A preview
+// must not receive such a cookie.
+func (p *plan) loginCookieNotes(a *addition) (notes []string) {
+	file := signing.ClusterFilePath(p.node.Units[signing.ClusterUnit].Environment)
+	text, _ := p.policy.ReadFile(file) // a missing file has no cookies
+	settings, err := desired.ParseCluster(text)
+	if err != nil || settings.Ingress == nil || p.preview {
+		return nil
+	}
+	for _, cookie := range settings.Ingress.LoginCookies {
+		for _, receiver := range cookie.Services {
+			if service, found := strings.CutSuffix(receiver, "."+p.deployment); found {
+				notes = append(notes, fmt.Sprintf("its login needs %s.%s under login_cookies.%s in %s", service, a.deployment.Name, cookie.Name, file))
+			}
+		}
+	}
 	return notes
 }
 
