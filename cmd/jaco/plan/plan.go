@@ -172,7 +172,7 @@ func planOnlineOrMerge(ctx context.Context, global *cli.Flags, dir string, files
 	merged, err := cli.ReadMerge(ctx, dir, plan.Against)
 	if errors.Is(err, cli.ErrNoMerge) {
 		plan.Warnf(status.CodePlanIncomplete, "HEAD lacks the accepted commit %s, and %v, so this plan seems to undo that commit\n"+
-			"To update the clone, run: git pull --rebase --autostash origin %s", plan.Against.Short(), cli.ErrNoMerge, status.ShellQuote(cmp.Or(plan.Branch, "main")))
+			"To update the clone, run: git pull --rebase --autostash -S origin %s", plan.Against.Short(), cli.ErrNoMerge, status.ShellQuote(cmp.Or(plan.Branch, "main")))
 		return plan, files, nil
 	}
 	if err != nil || merged == nil {

@@ -9,7 +9,7 @@ import (
 // No existing service may restart.
 func checkEnvironmentAdd(f *fleet) {
 	const added = "shop--qa"
-	f.requireCapability("SYS_TIME", shop)
+	f.requireCapability("SYS_PTRACE", shop)
 	f.applyPatch("jaco status plan --patch")
 	f.pushPolicy()
 	f.land()
