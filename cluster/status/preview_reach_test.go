@@ -15,7 +15,7 @@ func TestReachWarnings(t *testing.T) {
 		d := &desired.Deployment{Name: "shop--" + environment, Folder: "shop", Environment: environment, Preview: &desired.Preview{Reach: reach}}
 		view.Deployments[d.Name] = &verified.Accepted{Desired: d}
 	}
-	want := []string{UnlimitedReach + " shop@a and shop@b\n" + ReachAdvice("deployments/shop")}
+	want := []string{UnlimitedReach + " shop@a, shop@b\n" + ReachAdvice("deployments/shop")}
 	if got := reachWarnings(view, cluster.FormatRelease7); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -34,7 +34,7 @@ func sampleRecord() *Record {
 		}},
 		StaleRestores: []string{"jaco_shop_copy.latest"},
 		Promotion:     &signing.Promotion{Revision: signing.Hash{4}},
-		Standing:      &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true,
+		Standing:      &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Displaced: true,
 		Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
 	return &Record{
 		ClusterID: "0123456789abcdef",

@@ -79,8 +79,8 @@ func (e *randomEditor) pin(unit string) randomEdit {
 }
 
 func (e *randomEditor) changeSigner(string) (edit randomEdit) {
-	for _, unit := range e.shops() {
-		edit.scope = append(edit.scope, unit+"/web") // it mounts the whole encrypted file
+	for _, unit := range append([]string{"wiki"}, e.shops()...) { // checkImport adds the wiki
+		edit.scope = append(edit.scope, unit+"/web") // it mounts a whole encrypted file
 	}
 	if len(e.colleagues) > 0 {
 		edit.command = "jaco bootstrap signer remove " + e.colleagues[0]
