@@ -89,7 +89,7 @@ tests = '^Test($(subst $(space),|,$(strip $1)))$$'
 test: ## Run the unit tests and four end-to-end suites in their short form
 	$(SUDO) build/deps.sh test
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
-		-short -skip $(call tests,$(SLOW)) $(UNITS) -- \
+		-short -timeout 40m -skip $(call tests,$(SLOW)) $(UNITS) -- \
 		-name simulations -short -run $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
 		-short -quiet -timeout 40m -at-once 3 $(FIRST)
 

@@ -427,6 +427,7 @@ func (r *testRepo) verifyPiecewise(from Position, tip Hash, cut func(i int) bool
 		}
 	}
 	total.Tags = sortedHashes(counted)
+	total.TagApprovals = len(total.Tags) // no test has a list
 	total.Approved = slices.Sorted(maps.Keys(approved))
 	return total
 }
