@@ -35,8 +35,8 @@ routes:
   - {domain: shop--staging.test, service: web, port: 8080, tls: off}
 `
 
-// maxStagingCommands is the most commands, including git, that a working staging may take.
-const maxStagingCommands = 8
+// maxStagingCommands is the most command lines, including git, that a working staging may take.
+const maxStagingCommands = 5
 
 // addStaging follows the page "Environments" for the shop, and promotes a build. The blog keeps its folder
 // without env/. From then on, a change of staging needs only one person.
@@ -68,7 +68,7 @@ func startStaging(m *month) {
 	m.staging = &site{deployment: deployment{m: m, name: "shop--staging", environment: "staging"}, committed: m.shop.committed}
 	command := stage.SectionCommands(m.t, "docs/deploy/environments.md", "Add staging")[0]
 	if count := followEnvironmentSteps(m, strings.Replace(command, "staging.example.com", "shop--staging.test", 1)); count > maxStagingCommands {
-		m.t.Errorf("staging took %d commands, want at most %d", count, maxStagingCommands)
+		m.t.Errorf("staging took %d command lines, want at most %d", count, maxStagingCommands)
 	}
 	m.shop.environment = "prod"
 	m.staging.waitForRollout()
@@ -88,13 +88,13 @@ func startStaging(m *month) {
 }
 
 // followEnvironmentSteps runs "jaco bootstrap environment add" and the commands that it prints, up to the approval. It returns
-// the number of alice's commands. Bob gives the second approval.
+// the number of alice's command lines. Bob gives the second approval.
 func followEnvironmentSteps(m *month, command string) (count int) {
 	out := m.alice.Run(command)
 	m.t.Logf("$ %s\n%s", command, out)
 	for _, match := range regexp.MustCompile(`(?m)^ {5}((?:git|jaco) .*)`).FindAllStringSubmatch(out, -1) {
 		line := match[1]
-		count += 1 + strings.Count(line, " && ")
+		count++
 		m.t.Logf("$ %s\n%s", line, m.alice.Run("echo test-secret | "+strings.Replace(line, "jaco audit", "yes | jaco audit", 1)))
 		if strings.HasPrefix(line, "jaco audit") {
 			m.bob.Run("yes | " + line)
