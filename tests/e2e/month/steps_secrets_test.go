@@ -15,7 +15,7 @@ func changeAPIKey(m *month) {
 	m.shop.waitForRollout()
 
 	before := m.shop.checkServed()
-	m.wantText(m.alice.Run("echo second | "+secret), "these services restart: "+m.shop.qualifiedName()+"/web\n")
+	m.wantText(m.alice.Run("echo second | "+secret)+"\n", "these services restart: "+m.shop.qualifiedName()+"/web\n")
 	m.push("Change the API key")
 	review := m.bob.Run("yes | jaco audit review " + m.shop.qualifiedName() + " --sign")
 	if !strings.Contains(review, "API_KEY") || slices.Contains(strings.Fields(review), "POSTGRES_PASSWORD:") {
