@@ -206,6 +206,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.foreign.views = a.Views
 	g.Go(func() error { return a.foreign.run(ctx) })
 	l := &loop{Agent: a, reports: rep, inspect: insp, ports: newPortWatcher(a, in.put)}
+	defer l.ports.running.Wait()
 	l.reset()
 	g.Go(func() error { return l.hostNames.persist(ctx) })
 	g.Go(func() error { return a.exec.images.Run(ctx) })
@@ -214,7 +215,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return newPathChecker(a).run(ctx, a.Ready) })
 	g.Go(func() error { return watch.run(ctx) })
 	g.Go(func() error { return insp.run(ctx) })
-	g.Go(func() error { return l.ports.run(ctx) })
 	g.Go(func() error { return rep.run(ctx) })
 	g.Go(func() error { return l.run(ctx) })
 	return g.Wait()

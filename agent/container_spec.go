@@ -43,6 +43,10 @@ func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *v
 		spec.Container.Resources = previewResources(s.Container.Resources)
 	}
 	spec.Container.Healthcheck = s.DeclaredHealthcheck()
+	if s.Container.NodeCheck != nil {
+		spec.Container.Healthcheck = &desired.Healthcheck{Disable: true}
+		spec.Container.SecretFields.Healthcheck = desired.SecretCommand{}
+	}
 	for _, m := range s.Container.Mounts {
 		if m.Kind == desired.VolumeMount && m.Volume != "" {
 			spec.Volumes[m.Volume] = a.Desired.EngineVolume(m.Volume)

@@ -46,9 +46,10 @@ func newDiffer(in *input) (d *differ, strays []*engine.Container) {
 	d = &differ{
 		input: in,
 		plan: &plan{
-			outcomes:  map[string]outcome{},
-			waiting:   map[string]time.Time{},
-			unsettled: map[string]bool{},
+			outcomes:    map[string]outcome{},
+			waiting:     map[string]time.Time{},
+			unsettled:   map[string]bool{},
+			portTargets: map[string]portTarget{},
 		},
 		mesh:        in.networks.of(in.view),
 		recorded:    in.recordsByName(),
@@ -329,7 +330,10 @@ func (d *differ) planEarlyCheck(r cluster.Replica, c *engine.Container) {
 	if c.Health != engine.HealthStarting || m.passed == c.ID {
 		return
 	}
-	if s, _ := specOf(d.view, r); s.BehindTraefik() {
+	switch s, _ := specOf(d.view, r); {
+	case nodeCheckOf(s) != nil:
+		return // the port watcher checks the container
+	case s.BehindTraefik():
 		return // Traefik ignores the container until the engine has a result, so the old replica must keep serving
 	}
 	due := c.StartedAt
@@ -428,17 +432,14 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 		if d.memory[r.ID].passed == c.ID {
 			rep.Phase = cluster.Healthy
 		}
+		if nodeCheckOf(s) != nil && c.HealthOutput != "" {
+			rep.Reason = "healthcheck has not passed yet: " + c.HealthOutput
+		}
 	case engine.HealthHealthy:
 		rep.Phase = cluster.Healthy
 	case engine.HealthUnhealthy:
 		rep.Phase = cluster.Unhealthy
-		rep.Reason = "healthcheck failed"
-		if d.staysUnhealthy(r, c, s) {
-			rep.Reason, rep.ReasonCode = "healthcheck keeps failing", cluster.ReplicaStaysUnhealthy
-		}
-		if c.HealthOutput != "" {
-			rep.Reason += "; " + logsHint(d.view, r)
-		}
+		rep.Reason, rep.ReasonCode = d.unhealthyReason(r, c, s)
 	}
 	first := ""
 	if s != nil {

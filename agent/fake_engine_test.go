@@ -21,6 +21,8 @@ import (
 // fakeEngine is an in-memory engine that logs every request. As in a real engine, each operation
 // takes time and completes even if the caller has gone.
 type fakeEngine struct {
+	probes fakeProbes
+
 	log *journal
 
 	mu          sync.Mutex // guards the fields below

@@ -35,7 +35,7 @@ type loop struct {
 	gone            map[string]time.Time    // removal times of containers since the last listing, by ID
 	endedByShutdown map[string]bool         // IDs of containers that ended in an engine or machine shutdown
 	volumes         map[string]engine.Volume
-	portStates      map[string]cluster.PortState // the port watcher's results, by container ID
+	checked         map[string]checkResult // the port watcher's results, by container ID
 	disk            volumeMemory
 	prefetches      prefetcher
 	lastConverged   convergedClaims
@@ -148,7 +148,7 @@ func (l *loop) execute(ctx context.Context, in *input, p *plan) {
 	} else {
 		l.RouteLocally(nil)
 	}
-	l.ports.setTargets(p.portTargets, l.settled.hasContainer)
+	l.ports.setTargets(ctx, p.portTargets, l.settled.hasContainer)
 	for _, key := range p.cancel {
 		l.cancels[key]()
 	}
@@ -188,7 +188,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		unnamed:       l.disk.unnamed,
 		lastConverged: l.lastConverged,
 		imageKey:      l.exec.images.Key,
-		ports:         l.portStates,
+		checked:       l.checked,
 		health:        l.health,
 		alone:         l.Isolation.Alone(),
 	}
@@ -197,6 +197,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	in.records, in.inventoryComplete = l.disk.recordsIn(snapshot, l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
 	in.arriving = snapshot.MovesTo(l.cfg.Node)
 	l.addUnsettled(in, snapshot)
+	in.addNodeHealth()
 	l.health.observe(in)
 	in.covered = covered(snapshot, in.assigned)
 	l.trackAnonymousVolumes(in.containers)
@@ -358,8 +359,8 @@ func (l *loop) receive(m message) {
 	case actionResult:
 		l.onActionResult(m)
 	case portsChecked:
-		l.settled.portsChanged(l.portStates, m.states)
-		l.portStates = m.states
+		l.settled.portsChanged(l.checked, m.results)
+		l.checked = m.results
 	case prefetchResult:
 		m.image.recordResult(m.err)
 		if errors.Is(m.err, engine.ErrNoSpace) {

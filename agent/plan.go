@@ -56,8 +56,8 @@ type input struct {
 	records []cluster.Volume
 	// inventoryComplete is true once this node has reported all of its volumes.
 	inventoryComplete bool
-	// ports holds the results of the port checks, by container ID.
-	ports map[string]cluster.PortState
+	// checked holds the results of the port watcher, by container ID.
+	checked map[string]checkResult
 	// format is the cluster's log format.
 	format uint32
 	memory map[string]memory // by action key
@@ -155,7 +155,7 @@ type plan struct {
 	wakes    int                     // the number of calls to wakeAt
 	// unsettled holds the deployments that the next pass must plan again. See settledSet.
 	unsettled map[string]bool
-	// portTargets holds the containers whose routed ports must be checked, by container ID.
+	// portTargets holds the containers that the port watcher must check, by container ID.
 	portTargets map[string]portTarget
 }
 

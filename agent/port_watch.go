@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -12,11 +13,11 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 const (
-	// portInterval is the interval between checks of open ports. All containers are checked in the
-	// same wake-up.
+	// portInterval is the interval between checks of open ports.
 	portInterval = 10 * time.Second
 	// A port that is not open is checked again after a sixteenth of the time for which it has not been
 	// open, within the bounds portRetryMinDelay and portInterval.
@@ -27,32 +28,73 @@ const (
 	portCloseDelay = 2 * time.Second
 	// maxOtherPorts limits PortState.Other, which is only a hint for the operator.
 	maxOtherPorts = 8
+	// The checks of checksPerWakeUp containers share one wake-up, which costs more than a check. These groups are wakeUpSpacing
+	// apart, so that a full node gets no burst of requests.
+	checksPerWakeUp = 16
+	wakeUpSpacing   = 61 * time.Millisecond
 )
 
-// portTarget is a container whose routed ports must be checked.
+// retryDelay returns the delay before the next check of a container that has not been ready for the given time.
+func retryDelay(waited time.Duration) time.Duration {
+	return max(waited/portRetryDivisor, portRetryMinDelay)
+}
+
+// rounds is a series of times at a fixed interval.
+type rounds struct {
+	first    time.Time // in the past
+	interval time.Duration
+}
+
+// after returns the first time of the series after t.
+func (r rounds) after(t time.Time) time.Time {
+	return r.first.Add(t.Sub(r.first).Truncate(r.interval) + r.interval)
+}
+
+// portTarget is a container that has routed ports, an x-jaco-healthcheck, or both.
 type portTarget struct {
 	container engine.Container
-	address   netip.Addr
+	address   netip.Addr // in a mesh network; without it, ports is empty
 	ports     cluster.PortSet
+	check     desired.NodeCheck // zero for none
+}
+
+func (t portTarget) same(other portTarget) bool {
+	isSameEndpoint := t.address == other.address && t.container.PID == other.container.PID
+	return isSameEndpoint && t.ports == other.ports && t.check == other.check
+}
+
+// checkResult holds the port watcher's results for one container. A field is zero until it has a result.
+type checkResult struct {
+	ports cluster.PortState
+	nodeHealth
 }
 
 // portsChecked carries the latest results of the port watcher, by container ID.
-type portsChecked struct{ states map[string]cluster.PortState }
+type portsChecked struct{ results map[string]checkResult }
 
 func (portsChecked) message() {}
 
-// portWatcher checks the routed ports of running containers, and notifies the loop of changes.
+// portWatcher checks the routed ports and the health of running containers, and notifies the loop of changes. Each check has its
+// own goroutine, so that a hanging container delays no other check.
 type portWatcher struct {
+	engine  engine.Engine
 	checker engine.PortChecker // nil if the engine cannot check ports
 	put     func(message)
 	log     *slog.Logger
-	wake    chan struct{}
+	began   time.Time
+	running sync.WaitGroup
 
-	mu      sync.Mutex            // guards the field below
-	targets map[string]portTarget // by container ID
+	mu      sync.Mutex               // guards the fields below
+	watched map[string]watchedTarget // by container ID
+	results map[string]checkResult   // by container ID
 }
 
-// watchedPorts is the watcher's state for one container.
+type watchedTarget struct {
+	portTarget
+	stop context.CancelFunc
+}
+
+// watchedPorts is the state of the checks of one container's routed ports.
 type watchedPorts struct {
 	portTarget
 	state     cluster.PortState
@@ -63,82 +105,77 @@ type watchedPorts struct {
 
 func newPortWatcher(a *Agent, put func(message)) *portWatcher {
 	checker, _ := a.Engine.(engine.PortChecker)
-	return &portWatcher{checker: checker, put: put, log: a.Log, wake: make(chan struct{}, 1), targets: map[string]portTarget{}}
+	return &portWatcher{
+		engine: a.Engine, checker: checker, put: put, log: a.Log, began: time.Now(),
+		watched: map[string]watchedTarget{}, results: map[string]checkResult{},
+	}
 }
 
-// setTargets replaces the containers to check, except for those that keep selects.
-func (w *portWatcher) setTargets(targets map[string]portTarget, keep func(container string) bool) {
+// setTargets replaces the containers to check, except for those that keep selects. The checks of a new or changed target begin at
+// once, and end with ctx.
+func (w *portWatcher) setTargets(ctx context.Context, targets map[string]portTarget, keep func(container string) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	changed := false
-	for id := range w.targets {
-		if _, wanted := targets[id]; !wanted && !keep(id) {
-			delete(w.targets, id)
-			changed = true
+	known := len(w.results)
+	for id, c := range w.watched {
+		switch target, wanted := targets[id]; {
+		case wanted && target.same(c.portTarget), !wanted && keep(id):
+			continue
+		case !wanted:
+			delete(w.results, id)
 		}
+		c.stop()
+		delete(w.watched, id)
+	}
+	if len(w.results) < known {
+		w.put(portsChecked{maps.Clone(w.results)})
 	}
 	for id, target := range targets {
-		changed = changed || !target.same(w.targets[id])
-		w.targets[id] = target
-	}
-	if changed {
-		wait.Wake(w.wake)
-	}
-}
-
-func (t portTarget) same(other portTarget) bool {
-	return t.address == other.address && t.ports == other.ports
-}
-
-func (w *portWatcher) run(ctx context.Context) error {
-	began := time.Now()
-	timer := time.NewTimer(portInterval)
-	defer timer.Stop()
-	timer.Stop()
-	watched := map[string]*watchedPorts{}
-	var sent map[string]cluster.PortState
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-w.wake:
-			w.syncTargets(watched)
-		case <-timer.C:
-		}
-		now := time.Now()
-		round := began.Add(now.Sub(began).Truncate(portInterval) + portInterval)
-		var checks sync.WaitGroup
-		for _, c := range watched {
-			if !c.due.After(now) {
-				checks.Go(func() { w.check(ctx, c, round) })
-			}
-		}
-		checks.Wait()
-		states, next := make(map[string]cluster.PortState, len(watched)), round
-		for id, c := range watched {
-			if states[id] = c.state; c.due.Before(next) {
-				next = c.due
-			}
-		}
-		if !maps.Equal(states, sent) {
-			sent = states
-			w.put(portsChecked{states})
-		}
-		if len(watched) > 0 {
-			timer.Reset(time.Until(next))
+		if _, isWatched := w.watched[id]; !isWatched {
+			w.startLocked(ctx, target)
 		}
 	}
 }
 
-// syncTargets updates watched to match the targets. A new or changed target is due at once.
-func (w *portWatcher) syncTargets(watched map[string]*watchedPorts) {
+// startLocked starts the checks of a container.
+func (w *portWatcher) startLocked(ctx context.Context, t portTarget) {
+	id := t.container.ID
+	first := w.began.Add(-time.Duration(len(w.watched)/checksPerWakeUp) * wakeUpSpacing)
+	ctx, stop := context.WithCancel(ctx)
+	w.watched[id] = watchedTarget{t, stop}
+	if t.ports != "" {
+		w.running.Go(func() { w.watchPorts(ctx, t, rounds{first, portInterval}) })
+	}
+	if t.check.Port != 0 {
+		checker := &nodeChecker{
+			check:   t.check,
+			probe:   func(ctx context.Context) error { return w.engine.Probe(ctx, t.container.PID, t.address, &t.check) },
+			rounds:  rounds{first, t.check.Interval},
+			publish: func(h nodeHealth) { w.publish(ctx, id, func(r *checkResult) { r.nodeHealth = h }) },
+			state:   cmp.Or(w.results[id].nodeHealth, nodeHealth{health: t.container.Health}),
+		}
+		w.running.Go(func() { checker.run(ctx) })
+	}
+}
+
+// publish edits the result of a container, and notifies the loop of a change. It ignores a check that was stopped.
+func (w *portWatcher) publish(ctx context.Context, id string, edit func(*checkResult)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(watched, func(id string, c *watchedPorts) bool { return !c.same(w.targets[id]) })
-	for id, target := range w.targets {
-		if watched[id] == nil {
-			watched[id] = &watchedPorts{portTarget: target, refusedAt: map[uint16]time.Time{}}
-		}
+	result := w.results[id]
+	if edit(&result); ctx.Err() == nil && result != w.results[id] {
+		w.results[id] = result
+		w.put(portsChecked{maps.Clone(w.results)})
+	}
+}
+
+// watchPorts checks a container's routed ports until ctx ends.
+func (w *portWatcher) watchPorts(ctx context.Context, t portTarget, regular rounds) {
+	c := &watchedPorts{portTarget: t, refusedAt: map[uint16]time.Time{}}
+	for ctx.Err() == nil {
+		w.check(ctx, c, regular.after(time.Now()))
+		w.publish(ctx, t.container.ID, func(r *checkResult) { r.ports = c.state })
+		wait.Sleep(ctx, time.Until(c.due))
 	}
 }
 
@@ -170,7 +207,7 @@ func (w *portWatcher) check(ctx context.Context, c *watchedPorts, round time.Tim
 			c.refusedAt[port] = now
 		}
 		refused := now.Sub(c.refusedAt[port])
-		if retry := now.Add(max(refused/portRetryDivisor, portRetryMinDelay)); retry.Before(c.due) {
+		if retry := now.Add(retryDelay(refused)); retry.Before(c.due) {
 			c.due = retry
 		}
 		if refused >= portCloseDelay {
@@ -182,78 +219,4 @@ func (w *portWatcher) check(ctx context.Context, c *watchedPorts, round time.Tim
 		other := slices.Compact(slices.Sorted(slices.Values(result.Other)))
 		c.state.Loopback, c.state.Other = cluster.NewPortSet(result.Loopback...), cluster.NewPortSet(other[:min(len(other), maxOtherPorts)]...)
 	}
-}
-
-// routedPorts returns the ports of r to which a route may send requests. These are the ports in
-// the deployment's revisions, back to the last converged revision. A revision that was rolled back
-// counts only for its own replicas.
-func (d *differ) routedPorts(r cluster.Replica) cluster.PortSet {
-	var status cluster.DeploymentStatus
-	if i := slices.IndexFunc(d.deployments, func(s cluster.DeploymentStatus) bool { return s.Name == r.Deployment }); i >= 0 {
-		status = d.deployments[i]
-	}
-	var ports []uint16
-	for a := d.view.Deployments[r.Deployment]; a != nil; a = a.Previous {
-		if !a.RunsEarlierRevision(status) || a.Revision == r.Revision {
-			ports = append(ports, a.RoutedPorts(r.Service)...)
-		}
-		if a.Revision == status.Converged {
-			break
-		}
-	}
-	return cluster.NewPortSet(ports...)
-}
-
-// planPortChecks plans the checks of a running container's routed ports, and returns the state to
-// report. The zero value leaves the recorded state unchanged.
-func (d *differ) planPortChecks(r cluster.Replica, c *engine.Container, addresses cluster.NetworkAddresses) cluster.PortState {
-	if d.format < cluster.FormatRelease3 || d.view == nil {
-		return cluster.PortState{}
-	}
-	ports := d.routedPorts(r)
-	if ports == "" {
-		return cluster.PortState{Reported: r.Ports.Reported}
-	}
-	for _, address := range addresses.Sorted() { // routes use the first address
-		if d.plan.portTargets == nil {
-			d.plan.portTargets = map[string]portTarget{}
-		}
-		d.plan.portTargets[c.ID] = portTarget{container: *c, address: address, ports: ports}
-		return mergePorts(r, ports, d.ports[c.ID])
-	}
-	// Routes cannot use a replica without an address in a mesh network, so there is nothing to check.
-	return cluster.PortState{Reported: true, Open: ports}
-}
-
-// mergePorts combines the watcher's results with the replica's record. A port without a result
-// keeps its recorded state, so that a restart of jacod changes nothing. The ports of a new replica
-// are closed until a check finds them open.
-func mergePorts(r cluster.Replica, ports cluster.PortSet, checked cluster.PortState) cluster.PortState {
-	var open, closed, dropped []uint16
-	for _, port := range ports.Ports() {
-		switch {
-		case checked.Open.Has(port), r.Ports.Open.Has(port) && !checked.Closed.Has(port):
-			open = append(open, port)
-		case checked.Closed.Has(port), r.Ports.Closed.Has(port), !r.Phase.Live():
-			closed = append(closed, port)
-			if r.Ports.Open.Has(port) || r.Ports.Dropped.Has(port) {
-				dropped = append(dropped, port)
-			}
-		}
-	}
-	if len(open)+len(closed) == 0 && !r.Ports.Reported {
-		return cluster.PortState{}
-	}
-	state := cluster.PortState{Reported: true, Open: cluster.NewPortSet(open...), Closed: cluster.NewPortSet(closed...), Dropped: cluster.NewPortSet(dropped...)}
-	switch {
-	case state.Closed == "":
-	case checked.Closed == "":
-		state.Loopback, state.Other = r.Ports.Loopback, r.Ports.Other
-	case state.Closed == r.Ports.Closed && r.Ports.Other != "":
-		// Keep the recorded hint. A program that listens on changing ports must not fill the log.
-		state.Loopback, state.Other = checked.Loopback, r.Ports.Other
-	default:
-		state.Loopback, state.Other = checked.Loopback, checked.Other
-	}
-	return state
 }

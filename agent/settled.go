@@ -99,8 +99,8 @@ func (s *settledSet) containerChanged(c *engine.Container) {
 	s.remove(s.replicas[c.Labels[engine.LabelReplica]])
 }
 
-// portsChanged removes the deployments of the containers whose port states differ.
-func (s *settledSet) portsChanged(old, now map[string]cluster.PortState) {
+// portsChanged removes the deployments of the containers whose results differ.
+func (s *settledSet) portsChanged(old, now map[string]checkResult) {
 	for id, d := range s.containers {
 		if old[id] != now[id] {
 			s.remove(d)

@@ -112,7 +112,7 @@ func (s *settledScene) change(t *rapid.T, r cluster.Replica) {
 			edit(func(r *cluster.Replica) { r.Ports = cluster.PortState{Reported: true, Open: cluster.NewPortSet(8080)} })
 		},
 		"port closes": func() {
-			s.receive(portsChecked{map[string]cluster.PortState{r.ContainerID: {Closed: cluster.NewPortSet(8080)}}})
+			s.receive(portsChecked{map[string]checkResult{r.ContainerID: {ports: cluster.PortState{Closed: cluster.NewPortSet(8080)}}}})
 		},
 		"exit":      func() { inspect(func(c *engine.Container) { c.Status = engine.StatusExited }) },
 		"unhealthy": func() { inspect(func(c *engine.Container) { c.Health = engine.HealthUnhealthy }) },

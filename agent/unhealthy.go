@@ -41,6 +41,23 @@ func (h healthHistory) observe(in *input) {
 	}
 }
 
+// unhealthyReason returns the reason to report for an unhealthy container. The spec may be nil.
+func (d *differ) unhealthyReason(r cluster.Replica, c *engine.Container, s *desired.Service) (reason string, code cluster.ReplicaReason) {
+	reason = "healthcheck failed"
+	if d.staysUnhealthy(r, c, s) {
+		reason, code = "healthcheck keeps failing", cluster.ReplicaStaysUnhealthy
+	}
+	switch isNodeCheck := nodeCheckOf(s) != nil; {
+	case isNodeCheck && c.HealthOutput == "": // this process has no result yet
+		return r.Reason, r.ReasonCode
+	case isNodeCheck:
+		reason += ": " + c.HealthOutput
+	case c.HealthOutput != "": // only readers of logs may see a command's output
+		reason += "; " + logsHint(d.view, r)
+	}
+	return reason, code
+}
+
 // staysUnhealthy reports whether an unhealthy container was healthy before, and has used up its time to recover.
 // That time doubles with each short-lived replica in the slot. A container that is still starting has no limit.
 func (d *differ) staysUnhealthy(r cluster.Replica, c *engine.Container, s *desired.Service) bool {

@@ -26,6 +26,9 @@ func HasHealthcheck(spec *desired.Service) bool {
 	if spec == nil {
 		return false
 	}
+	if spec.Container.NodeCheck != nil {
+		return true
+	}
 	h := spec.Container.Healthcheck
 	return h != nil && !h.Disable && len(h.Test) > 0 && h.Test[0] != "NONE"
 }

@@ -105,6 +105,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	b := &builder{
 		compilation: c, rep: c.fileReport(file), tree: tree, overlay: over,
 		folders: map[string]string{}, mountBackups: map[string]mountBackup{}, folderData: map[string]string{},
+		noNodeChecks: options.NoNodeChecks && !options.Ungated,
 	}
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
@@ -241,6 +242,7 @@ type builder struct {
 	mounted    int
 	// mountBackups is keyed by the name of the mount's volume, or by its HostPathName.
 	mountBackups map[string]mountBackup
+	noNodeChecks bool // see Options.NoNodeChecks
 
 	secretChecks *secretChecker
 	routeSecrets routeSecretChecker
@@ -281,6 +283,7 @@ func (b *builder) deployment() *Deployment {
 	b.replaceOtherProxies(d)
 	previews := previewIsolator{compilation: b.compilation, deployment: d, tree: b.tree, overlay: b.overlay}
 	previews.isolate()
+	addNodeChecks(b, d)
 	for i := range d.Services {
 		s := &d.Services[i]
 		separateSecretFields(b.secretChecks, s.Name, &s.Container)

@@ -230,7 +230,7 @@ func unknownExtension(key string) string {
 	switch key {
 	case "x-jaco-exclusive":
 		return refused(planned, "not implemented yet; remove it")
-	case "x-jaco-drain", CanaryField, replaceUnhealthyField, timeoutField, "x-jaco-update", LeaveDataField, ShareWritesField:
+	case "x-jaco-drain", CanaryField, NodeCheckField, replaceUnhealthyField, timeoutField, "x-jaco-update", LeaveDataField, ShareWritesField:
 		return "only allowed on a service"
 	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-restore",
 		"x-jaco-ignore-backups", "x-jaco-failover":

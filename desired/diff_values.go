@@ -75,6 +75,7 @@ func (c Change) Values(old, new *Deployment) []FieldChange {
 
 var privateFields = []string{
 	"environment", "labels", "annotations", "command", "entrypoint", "healthcheck", "post_start", "pre_stop", "logging", "volume", "routes", "x-jaco-backup",
+	NodeCheckField,
 }
 
 // HideSecrets replaces the parts of a plaintext value that look like a password or a key. It replaces the
@@ -160,6 +161,7 @@ func fieldValues(d *Deployment, s *Service) map[string]any {
 		"update_config": s.Update, "rollback_config": s.Rollback, "restart_policy": s.Restart, "depends_on": s.DependsOn, "x-jaco-drain": s.Drain,
 		"x-jaco-timeout": s.Timeout, "x-jaco-backup": backupsOf(d, c), "rebalance": strconv.FormatBool(!s.NoRebalance), "triggers": s.Schedules,
 		replaceUnhealthyField: s.ReplaceUnhealthy.text(), LeaveDataField: s.LeaveData, ShareWritesField: s.ShareWrites, CanaryField: s.Canary,
+		NodeCheckField: c.NodeCheck,
 	}
 }
 

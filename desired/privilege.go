@@ -43,6 +43,8 @@ type Options struct {
 	// NoReachOrSchedules refuses `preview.reach` and `schedules` in jaco.yaml, which the releases up to log format 16 do not
 	// accept. Gate ignores this field.
 	NoReachOrSchedules bool
+	// NoNodeChecks refuses x-jaco-healthcheck, which the releases up to log format 16 do not accept. Gate ignores this field.
+	NoNodeChecks bool
 	// ExactMountTargets refuses an override that spells a mount's target differently, such as /data for /data/, as the
 	// releases up to log format 16 do. Gate ignores this field.
 	ExactMountTargets bool

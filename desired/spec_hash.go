@@ -179,6 +179,22 @@ func specFields(d *Deployment, c *Container) encodedFields {
 	f.group("secret_healthcheck", secretCommandFields(&c.SecretFields.Healthcheck))
 	f.pairs("secret_labels", encodedSecretTexts(c.SecretFields.Labels))
 	f.text("preview", d.PreviewID())
+	if c.NodeCheck != nil {
+		f.group(NodeCheckField, nodeCheckFields(c.NodeCheck))
+	}
+	return f
+}
+
+func nodeCheckFields(c *NodeCheck) (f encodedFields) {
+	f.text("path", c.Path)
+	f.number("port", int64(c.Port))
+	f.text("host", c.Host)
+	f.flag("https", c.HTTPS)
+	f.flag("behind_tls", c.BehindTLS)
+	f.number("interval", int64(c.Interval))
+	f.number("timeout", int64(c.Timeout))
+	f.number("start_period", int64(c.StartPeriod))
+	f.number("retries", int64(c.Retries))
 	return f
 }
 

@@ -208,6 +208,7 @@ type Container struct {
 	Networks    []Attachment // sorted by network; non-empty unless Isolation.Network is set
 	Mounts      []Mount      // sorted by target
 	Healthcheck *Healthcheck // nil uses the image's healthcheck
+	NodeCheck   *NodeCheck   `json:",omitempty"` // if set, the engine runs no healthcheck
 	Resources   Resources
 	StopSignal  string        // "" uses the image's signal, or SIGTERM
 	StopGrace   time.Duration // default 10 s

@@ -274,7 +274,9 @@ func (s *service) describeProgress(h ServiceHealth) (status.Code, string) {
 		}
 	}
 	for i := range s.slots {
-		if r := s.slots[i].current; r != nil && !r.Phase.Live() && r.Reason != "" {
+		r := s.slots[i].current
+		isStarting := r != nil && (!r.Phase.Live() || r.Phase == cluster.Running)
+		if isStarting && r.Reason != "" {
 			return status.ReplicaCode(r), fmt.Sprintf("%s; slot %d on node %s is %s: %s", text, r.Slot, r.Node, r.Phase, r.Reason)
 		}
 	}

@@ -18,7 +18,8 @@ func ranOtherPreview(s *service, r *cluster.Replica) bool {
 // A rolling update would keep that replica serving until its successor is healthy, and let both pull requests call each other.
 func clearPreviews(services *serviceSet) {
 	for _, s := range services.all {
-		if !isPreview(s) || s.refused || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && ranOtherPreview(s, r) }) {
+		isLeftOver := func(r *cluster.Replica) bool { return active(r) && ranOtherPreview(s, r) }
+		if !isPreview(s) || s.refused || !slices.ContainsFunc(s.replicas, isLeftOver) {
 			continue
 		}
 		for _, other := range services.of(s.key.Deployment) {

@@ -106,6 +106,9 @@ func (p *pass) rolloutPortFailure(s *service, r *cluster.Replica) string {
 
 // startAllowance returns the time that the compose file gives a container to start.
 func startAllowance(spec *desired.Service) time.Duration {
+	if check := spec.Container.NodeCheck; check != nil {
+		return max(spec.Update.Monitor, check.StartPeriod)
+	}
 	if check := spec.Container.Healthcheck; check != nil {
 		return max(spec.Update.Monitor, check.StartPeriod)
 	}

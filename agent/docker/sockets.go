@@ -25,22 +25,7 @@ const (
 // listeningSockets lists the listening TCP sockets in the network namespace of a process. A process
 // that has exited has no sockets.
 func listeningSockets(ctx context.Context, pid int) ([]listener, error) {
-	if pid == 0 {
-		return nil, errors.New("the container's process is unknown")
-	}
-	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer namespace.Close()
-	// Wait for the thread even if ctx ends, because it uses the file. None of its calls can block.
-	return onNewThread(context.WithoutCancel(ctx), func() ([]listener, error) {
-		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
-			return nil, os.NewSyscallError("setns", err)
-		}
+	sockets, err := inNetworkOf(ctx, pid, func() ([]listener, error) {
 		fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 		if err != nil {
 			return nil, os.NewSyscallError("socket", err)
@@ -53,6 +38,34 @@ func listeningSockets(ctx context.Context, pid int) ([]listener, error) {
 		}
 		v6, err := dumpListeners(fd, unix.AF_INET6, buffer)
 		return append(v4, v6...), err
+	})
+	if errors.Is(err, errProcessGone) {
+		return nil, nil
+	}
+	return sockets, err
+}
+
+var errProcessGone = errors.New("the container's process has exited")
+
+// inNetworkOf calls f in the network namespace of a process. It waits for f even if ctx ends.
+func inNetworkOf[T any](ctx context.Context, pid int, f func() (T, error)) (T, error) {
+	var none T
+	if pid == 0 {
+		return none, errors.New("the container's process is unknown")
+	}
+	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	if errors.Is(err, os.ErrNotExist) {
+		return none, errProcessGone
+	}
+	if err != nil {
+		return none, err
+	}
+	defer namespace.Close()
+	return onNewThread(context.WithoutCancel(ctx), func() (T, error) {
+		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+			return none, os.NewSyscallError("setns", err)
+		}
+		return f()
 	})
 }
 

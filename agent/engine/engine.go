@@ -30,6 +30,8 @@ var (
 	// ErrNoSpace is returned when a request fails for lack of disk space, inodes or quota. Smaller
 	// requests may still succeed, so only Images.Disk determines that the disk is full.
 	ErrNoSpace = errors.New("the engine's disk is full")
+	// ErrNotProbed is returned by Probe if the failure says nothing about the container.
+	ErrNotProbed = errors.New("the node cannot make the check")
 )
 
 // Engine is this node's container engine. List and the container events are limited to one cluster
@@ -104,6 +106,10 @@ type Engine interface {
 	// passed. The result does not affect the health status in the engine. It returns false for a
 	// container without a healthcheck.
 	Check(ctx context.Context, id string) (passed bool, err error)
+	// Probe makes one HTTP or TCP check of the container with the given main process, and returns nil if it passes. It connects to the
+	// address, or else to the container's loopback interface. It works while the engine is unreachable. The error contains none of the
+	// container's output.
+	Probe(ctx context.Context, pid int, address netip.Addr, check *desired.NodeCheck) error
 	// Exec runs a command in a container, and returns its exit status and output. It refuses a
 	// command that needs more than the given privileges.
 	Exec(ctx context.Context, id string, command desired.Hook, privileges []string) (status int, output string, err error)
@@ -159,6 +165,18 @@ const (
 	HealthUnhealthy Health = "unhealthy"
 )
 
+// RecordedHealth returns the result of a container's healthcheck, according to the record of its replica.
+func RecordedHealth(r *cluster.Replica, containerID string) Health {
+	switch {
+	case r.ContainerID != containerID:
+	case r.Phase == cluster.Healthy:
+		return HealthHealthy
+	case r.Phase == cluster.Unhealthy:
+		return HealthUnhealthy
+	}
+	return HealthStarting
+}
+
 // Container is the result of inspecting a container.
 type Container struct {
 	ID       string
@@ -169,7 +187,7 @@ type Container struct {
 	PID      int  // of the main process; 0 if the container is not running
 	Dead     bool // the engine failed to remove the container, which cannot start again
 	Health   Health
-	// HealthOutput is the output of the last failed check. It is set only with HealthUnhealthy.
+	// HealthOutput is the output of the last failed check. The engine sets it only with HealthUnhealthy.
 	HealthOutput string
 	// HealthDue is when the next healthcheck result is due, or zero if there is no healthcheck.
 	HealthDue time.Time

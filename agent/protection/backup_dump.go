@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -59,6 +60,7 @@ const dumpHealthTimeout = 5 * time.Minute
 func (k *backupKeeper) awaitHealthy(ctx context.Context, service, id string) error {
 	for end := time.Now().Add(dumpHealthTimeout); ; {
 		c, err := engine.Call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return k.Engine.Inspect(ctx, id) })
+		c.Health = cmp.Or(c.Health, k.nodeHealth(&c))
 		switch starting := c.Health == engine.HealthStarting; {
 		case err != nil:
 			return fmt.Errorf("inspect the container of service %s: %w", service, err)
@@ -71,6 +73,19 @@ func (k *backupKeeper) awaitHealthy(ctx context.Context, service, id string) err
 			return ctx.Err()
 		}
 	}
+}
+
+// nodeHealth returns the recorded result of a container's x-jaco-healthcheck, or HealthNone if it has no such check.
+func (k *backupKeeper) nodeHealth(c *engine.Container) engine.Health {
+	for _, r := range k.State.Read().Assignments(k.cfg.Node) {
+		if r.ID != c.Labels[engine.LabelReplica] {
+			continue
+		}
+		if s, _ := k.Views.View().Spec(r.Deployment, r.Service, r.SpecHash); s != nil && s.Container.NodeCheck != nil {
+			return engine.RecordedHealth(r, c.ID)
+		}
+	}
+	return engine.HealthNone
 }
 
 // dump reads the output of a command. The command starts at the first Read, after the backup's

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -265,7 +266,7 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 	if err := s.Engine.Start(ctx, id); err != nil {
 		return fmt.Errorf("start container %s: %w", spec.Name, err)
 	}
-	if err := s.waitReady(ctx, id); err != nil {
+	if err := s.waitReady(ctx, id, service.Container.NodeCheck); err != nil {
 		if loadsDump {
 			return fmt.Errorf("service %s did not start on an empty volume: %w", service.Name, err)
 		}
@@ -302,9 +303,11 @@ func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace tim
 	return nil
 }
 
-// waitReady waits until a container has finished its first-time initialization and is healthy.
-func (s *scratch) waitReady(ctx context.Context, id string) error {
+// waitReady waits until a container has finished its first-time initialization and is healthy. The service's
+// x-jaco-healthcheck may be nil.
+func (s *scratch) waitReady(ctx context.Context, id string, check *desired.NodeCheck) error {
 	began := time.Now()
+	var failure string           // of the last x-jaco-healthcheck, as the end of a message
 	var initializingAt time.Time // when the entrypoint script was last seen running
 	for passes := 0; ; {
 		c, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.Engine.Inspect(ctx, id) })
@@ -317,6 +320,11 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 		switch {
 		case s.initializing(ctx, id):
 			passes, initializingAt = 0, time.Now()
+		case check != nil:
+			passes++
+			if err := s.Engine.Probe(ctx, c.PID, netip.Addr{}, check); err != nil {
+				passes, failure = 0, ": "+err.Error()
+			}
 		case c.Health == engine.HealthNone:
 			if time.Since(c.StartedAt) >= scratchReadyDelay && time.Since(initializingAt) >= scratchReadyDelay {
 				return nil
@@ -326,12 +334,15 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 			if passes++; !passed || err != nil {
 				passes = 0
 			}
-			if passes == scratchPasses {
-				return nil
-			}
+		}
+		if passes == scratchPasses {
+			return nil
+		}
+		if check != nil {
+			c.StartPeriod = check.StartPeriod
 		}
 		if limit := max(scratchStartTimeout, c.StartPeriod); !wait.Sleep(ctx, scratchPollInterval) || time.Since(began) >= limit {
-			timeout := fmt.Errorf("its healthcheck did not pass within %s", limit)
+			timeout := fmt.Errorf("its healthcheck did not pass within %s%s", limit, failure)
 			if time.Since(initializingAt) < scratchReadyDelay {
 				timeout = fmt.Errorf("its entrypoint script was still running after %s: the script must start the server with exec", limit)
 			}

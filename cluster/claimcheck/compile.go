@@ -37,6 +37,7 @@ func CompileOptions(rules signing.Rules, trust *signing.Trust, at signing.Positi
 	options.Legacy = rules < signing.RulesChanges
 	options.NoPreviews = rules < signing.RulesRelease6
 	options.NoReachOrSchedules = rules < signing.RulesRelease7
+	options.NoNodeChecks = rules < signing.RulesRelease7
 	options.ExactMountTargets = rules < signing.RulesRelease7
 	return options
 }

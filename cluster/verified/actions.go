@@ -168,6 +168,7 @@ func ExecSpec(d *desired.Deployment, s *desired.Service) *desired.Service {
 	e.DependsOn, e.Placement.MaxReplicasPerNode, e.HealthcheckDefaults = nil, 0, desired.HealthcheckDefaults{}
 	c := &e.Container
 	c.Ports, c.Labels, c.PostStart, c.PreStop, c.Healthcheck = nil, nil, nil, nil, &desired.Healthcheck{Disable: true}
+	c.NodeCheck = nil
 	c.SecretFields = desired.SecretFields{Entrypoint: c.SecretFields.Entrypoint} // the request replaces the command
 	c.Networks = slices.Clone(c.Networks)
 	for i := range c.Networks {

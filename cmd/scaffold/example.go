@@ -22,8 +22,9 @@ services:
       - echo "$$MESSAGE from $$(hostname)" > /tmp/index.html && exec httpd -f -p 8080 -h /tmp
     environment:
       MESSAGE: Hello
-    healthcheck:
-      test: wget -q -O /dev/null http://127.0.0.1:8080/
+    x-jaco-healthcheck:
+      path: /
+      port: 8080
       interval: 5s
     deploy:
       replicas: 1

@@ -13,9 +13,10 @@ services:
     volumes: [site:/var/www/html]
     depends_on:
       db: {condition: service_healthy}
-    healthcheck:
+    x-jaco-healthcheck:
       # This page connects to the database, and works before the site is installed.
-      test: [CMD, curl, -fsS, -o, /dev/null, "http://127.0.0.1/wp-login.php"]
+      path: /wp-login.php
+      port: 80
       interval: 10s
       start_period: 1m
 

@@ -106,6 +106,9 @@ func (c fleetChange) addWarnings(plan *Plan) {
 		}
 	}
 	plan.Warn(status.CodeRiskyField, riskWarnings(settings, nil)...)
+	if c.rules >= signing.RulesRelease7 {
+		plan.Warn(status.CodeCostlyHealthcheck, nodeCheckSuggestions(c.before, c.after)...)
+	}
 }
 
 // sharedPortRisks finds the ports that would keep a free preview from opening.

@@ -394,6 +394,11 @@ func (c *client) Check(ctx context.Context, id string) (passed bool, err error) 
 	return passed, err
 }
 
+// Probe is not simulated, because no simulated service has an x-jaco-healthcheck.
+func (*client) Probe(context.Context, int, netip.Addr, *desired.NodeCheck) error {
+	return engine.ErrNotProbed
+}
+
 func (c *client) Exec(ctx context.Context, id string, _ desired.Hook, _ []string) (status int, output string, err error) {
 	return 0, "", c.call(ctx, createTime, func() error { _, err := c.findLocked(id); return err })
 }

@@ -118,6 +118,12 @@ func (f *composeFile) formatSlot(s *service, slot int) (out mapping, err error) 
 	if s.TemplateLabels != nil {
 		f.addNote(s.Name + " gets fixed values for its templates, with the architecture " + task.Architecture)
 	}
+	switch {
+	case s.losesHealthcheck():
+		f.addNote(s.Name + " loses its " + desired.NodeCheckField + ", so other services wait only for its start; add a healthcheck for Compose")
+	case s.Container.NodeCheck != nil:
+		f.addNote(s.Name + " gets its healthcheck in place of its " + desired.NodeCheckField)
+	}
 	c := s.Container
 	c.Healthcheck = s.DeclaredHealthcheck()
 	if c.Hostname, c.Environment, err = s.Expand(task); err != nil {
@@ -141,6 +147,12 @@ func (f *composeFile) formatSlot(s *service, slot int) (out mapping, err error) 
 	return out, nil
 }
 
+// losesHealthcheck reports whether the compose file gives the service only a healthcheck that Compose cannot run.
+func (s *service) losesHealthcheck() bool {
+	kept := s.Container.Healthcheck
+	return s.Container.NodeCheck != nil && (kept == nil || len(kept.Test) == 0)
+}
+
 func formatRestart(s *service) string {
 	switch {
 	case s.isManual() || s.Restart.Condition == desired.RestartNone:
@@ -161,6 +173,9 @@ func (f *composeFile) formatDependencies(s *service) mapping {
 		target := slices.IndexFunc(f.services, isStarted)
 		if !on.Required || target < 0 {
 			continue
+		}
+		if on.Condition == desired.Healthy && f.services[target].losesHealthcheck() {
+			on.Condition = desired.Started // Compose would refuse to wait
 		}
 		dependency := newMapping()
 		dependency.setText("condition", string(on.Condition))

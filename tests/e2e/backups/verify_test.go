@@ -157,7 +157,7 @@ func TestDocumentedVerification(t *testing.T) {
     stop_signal: SIGINT
     volumes: ["data:/data"]
     configs: [{source: init, target: /init.sql}]
-    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 2s, start_period: 3m}
+    x-jaco-healthcheck: {port: 5432, interval: 2s, start_period: 3m}
     deploy: {update_config: {monitor: 1s}}
 configs:
   init:

@@ -398,6 +398,10 @@ func (p *process) Stop(ctx context.Context, id string) error {
 func (*process) Recheck(context.Context, string) error       { return nil }
 func (*process) Check(context.Context, string) (bool, error) { return false, nil }
 
+func (*process) Probe(context.Context, int, netip.Addr, *desired.NodeCheck) error {
+	return engine.ErrNotProbed
+}
+
 func (p *process) Remove(ctx context.Context, id string) error {
 	return tell(ctx, p, "remove", id, takesRemove, func() error {
 		c, err := p.findLocked(id)

@@ -88,7 +88,8 @@ func (e *Edge) follow() {
 	e.report.Applied, e.report.Names, e.report.Networks = last.Index, last.Index, nil
 	for _, n := range last.Networks {
 		for _, s := range n.Slices {
-			e.report.Networks = append(e.report.Networks, edgestate.SliceStatus{Network: n.Name, Serial: s.Serial, Prefix: s.Prefix, Ready: true, Reach: n.ReachKey()})
+			ready := edgestate.SliceStatus{Network: n.Name, Serial: s.Serial, Prefix: s.Prefix, Ready: true, Reach: n.ReachKey()}
+			e.report.Networks = append(e.report.Networks, ready)
 		}
 	}
 	e.report.Events = slices.DeleteFunc(slices.Clone(e.report.Events), func(ev edgestate.Event) bool { return ev.Number <= last.EventsSeen })

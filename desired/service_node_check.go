@@ -1,0 +1,167 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// NodeCheckField is the key of a service that sets Container.NodeCheck.
+const NodeCheckField = "x-jaco-healthcheck"
+
+// MinNodeCheckInterval is the shortest interval of a NodeCheck.
+const MinNodeCheckInterval = time.Second
+
+// maxCheckPath limits the length of NodeCheck.Path.
+const maxCheckPath = 1024
+
+// NodeCheck is a healthcheck that the node makes itself, over HTTP or TCP. It replaces the engine's healthcheck.
+//
+// The values that come from a route are part of the spec hash too. A route that the application refuses therefore fails
+// a rollout, instead of making all replicas unhealthy at once.
+type NodeCheck struct {
+	Path string `json:",omitempty"` // with its query; "" for a TCP check
+	Port uint16
+	// Host is the route's host name, or "" without an HTTP route.
+	Host string `json:",omitempty"`
+	// HTTPS is set if the container expects TLS on Port, and BehindTLS if the route's clients use TLS.
+	HTTPS     bool `json:",omitempty"`
+	BehindTLS bool `json:",omitempty"`
+
+	Interval    time.Duration
+	Timeout     time.Duration
+	StartPeriod time.Duration
+	Retries     int
+}
+
+// Request describes the check, such as "GET /healthz". It omits the query, which may hold a token.
+func (c *NodeCheck) Request() string {
+	if c.Path == "" {
+		return fmt.Sprintf("TCP port %d", c.Port)
+	}
+	path, _, _ := strings.Cut(c.Path, "?")
+	return "GET " + path
+}
+
+// addNodeChecks reads the x-jaco-healthcheck of each service. The deployment must already have its routes.
+func addNodeChecks(b *builder, d *Deployment) {
+	for i := range d.Services {
+		s := &d.Services[i]
+		value, isSet := b.project.Services[s.Name].Extensions[NodeCheckField]
+		if !isSet {
+			continue
+		}
+		place := []string{"services", s.Name, NodeCheckField}
+		fields, isMapping := value.(map[string]any)
+		switch {
+		case b.noNodeChecks:
+			b.failf(place, "%s", needsUpgrade)
+			continue
+		case !isMapping:
+			b.failf(place, "must be a mapping, such as {path: /healthz} for HTTP or {port: 6379} for TCP")
+			continue
+		case s.BehindTraefik():
+			b.warnf(place, "Traefik sees only Docker's healthchecks, so it sends requests to replicas that are not ready; use healthcheck instead")
+		}
+		check := nodeCheckReader{b: b, place: place, fields: fields}.read()
+		routes := slices.DeleteFunc(slices.Clone(d.Routes), func(r Route) bool { return r.Service != s.Name || r.RedirectTo() != "" })
+		if _, hasPort := fields["port"]; !hasPort {
+			if check.Port = onlyPort(routes); check.Port == 0 {
+				b.failf(place, "needs a port, because the service has no route, or routes to several ports")
+			}
+		}
+		check.imitate(routes)
+		s.Container.NodeCheck = check
+	}
+}
+
+// onlyPort returns the container port that all routes share, or 0.
+func onlyPort(routes []Route) uint16 {
+	if len(routes) == 0 || slices.ContainsFunc(routes, func(r Route) bool { return r.Port != routes[0].Port }) {
+		return 0
+	}
+	return routes[0].Port
+}
+
+// imitate makes an HTTP check look like a request through one of the service's routes. It takes the first HTTP route in the
+// file, so that a further route changes nothing, but prefers a route to the checked port.
+func (c *NodeCheck) imitate(routes []Route) {
+	routes = slices.DeleteFunc(routes, func(r Route) bool { return r.Listen != 0 })
+	if c.Path == "" || len(routes) == 0 {
+		return
+	}
+	slices.SortStableFunc(routes, func(a, b Route) int { return cmp.Compare(a.Line, b.Line) })
+	route := routes[max(0, slices.IndexFunc(routes, func(r Route) bool { return r.Port == c.Port }))]
+	c.Host = strings.Replace(route.Domain, "*", "healthcheck", 1)
+	c.HTTPS = route.HTTPS && route.Port == c.Port
+	c.BehindTLS = route.TLS.Mode != TLSOff
+}
+
+// nodeCheckReader reads the fields of one x-jaco-healthcheck, and reports invalid values.
+type nodeCheckReader struct {
+	b      *builder
+	place  []string
+	fields map[string]any // as compose-go returns an extension
+}
+
+func (r nodeCheckReader) read() *NodeCheck {
+	check := &NodeCheck{
+		Path:        r.path(),
+		Port:        r.number("port"),
+		Interval:    cmp.Or(r.duration("interval"), defaultInterval),
+		Timeout:     cmp.Or(r.duration("timeout"), defaultTimeout),
+		StartPeriod: r.duration("start_period"),
+		Retries:     int(cmp.Or(r.number("retries"), defaultRetries)),
+	}
+	if check.Interval < MinNodeCheckInterval {
+		r.fail("interval", "must be at least "+MinNodeCheckInterval.String())
+	}
+	return check
+}
+
+func (r nodeCheckReader) fail(field, message string) {
+	r.b.failf(append(slices.Clone(r.place), field), "%s", message)
+}
+
+func (r nodeCheckReader) path() string {
+	value, isSet := r.fields["path"]
+	path, _ := value.(string)
+	if isSet && !isRequestPath(path) {
+		r.fail("path", fmt.Sprintf("must be a URL path of at most %d characters, such as /healthz; write a space as %%20", maxCheckPath))
+	}
+	return path
+}
+
+// isRequestPath reports whether a text is a path, with an optional query, that can go into a request line unchanged.
+func isRequestPath(text string) bool {
+	needsEscape := func(c rune) bool { return c <= ' ' || c > '~' || c == '#' }
+	if len(text) > maxCheckPath || !strings.HasPrefix(text, "/") || strings.ContainsFunc(text, needsEscape) {
+		return false
+	}
+	_, err := url.ParseRequestURI(text)
+	return err == nil
+}
+
+func (r nodeCheckReader) number(field string) uint16 {
+	value, isSet := r.fields[field]
+	n, err := strconv.ParseUint(fmt.Sprint(value), 10, 16)
+	if isSet && (err != nil || n == 0) {
+		r.fail(field, fmt.Sprintf("must be a number from 1 to %d", math.MaxUint16))
+	}
+	return uint16(n)
+}
+
+func (r nodeCheckReader) duration(field string) time.Duration {
+	var d types.Duration
+	if value, isSet := r.fields[field]; isSet && (checkDuration(value) != nil || d.DecodeMapstructure(value) != nil) {
+		r.fail(field, "must be a duration, such as 5s")
+	}
+	return time.Duration(d)
+}

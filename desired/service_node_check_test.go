@@ -1,0 +1,72 @@
+package desired
+
+import (
+	"testing"
+	"time"
+)
+
+func compileNodeCheck(check, routes string, options Options) (*Deployment, error) {
+	return CompileWith(files(
+		"compose.yaml", "services:\n  web:\n    image: web\n    x-jaco-healthcheck: "+check+"\n",
+		"jaco.yaml", "routes: [\n"+routes+"]\n",
+	), "shop", "deployments/shop", options)
+}
+
+const checkedRoute = "{domain: shop.test, service: web, port: 80, redirect_from: [a.test]},\n"
+
+func TestNodeCheck(t *testing.T) {
+	const admin = "{domain: admin.test, service: web, port: 81, scheme: https, tls: 'off'},\n"
+	for _, test := range []struct {
+		check, routes string
+		want          NodeCheck
+	}{
+		{"{port: 6379}", "", NodeCheck{Port: 6379}},
+		{"{port: '${PORT:-81}', path: '/up?deep=1'}", "", NodeCheck{Port: 81, Path: "/up?deep=1"}},
+		{"{}", checkedRoute, NodeCheck{Port: 80}},
+		{"{path: /}", checkedRoute, NodeCheck{Port: 80, Path: "/", Host: "shop.test", BehindTLS: true}},
+		{"{path: /}", checkedRoute + "{domain: b.test, service: web, port: 80}", NodeCheck{Port: 80, Path: "/", Host: "shop.test", BehindTLS: true}},
+		{"{path: /, port: 81}", checkedRoute + admin, NodeCheck{Port: 81, Path: "/", Host: "admin.test", HTTPS: true}},
+		{"{path: /, port: 90}", admin, NodeCheck{Port: 90, Path: "/", Host: "admin.test"}},
+		{"{path: /}", "{domain: '*.shop.test', service: web, port: 80, tls: 'off'}", NodeCheck{Port: 80, Path: "/", Host: "healthcheck.shop.test"}},
+		{"{path: /}", "{listen: 8000/tcp, service: web, port: 80}", NodeCheck{Port: 80, Path: "/"}},
+		{"{port: 1, interval: 2s, timeout: 1s, retries: 5, start_period: 1m, start_interval: 1s}", "",
+			NodeCheck{Port: 1, Interval: 2 * time.Second, Timeout: time.Second, Retries: 5, StartPeriod: time.Minute}},
+	} {
+		d, err := compileNodeCheck(test.check, test.routes, Options{})
+		if err != nil {
+			t.Fatalf("%s: %v", test.check, err)
+		}
+		if test.want.Retries == 0 {
+			test.want.Interval, test.want.Timeout, test.want.Retries = 30*time.Second, 30*time.Second, 3
+		}
+		if got := *d.Services[0].Container.NodeCheck; got != test.want {
+			t.Errorf("%s with the routes %s: got %+v, want %+v", test.check, test.routes, got, test.want)
+		}
+	}
+}
+
+func TestInvalidNodeCheck(t *testing.T) {
+	for check, want := range map[string]string{
+		"/healthz":                       "must be a mapping",
+		"":                               "must be a mapping",
+		"{path: /}":                      "needs a port",
+		"{port: 0}":                      "port: must be a number",
+		"{port: 65536}":                  "port: must be a number",
+		"{port: [80]}":                   "port: must be a number",
+		"{port: 80, retries: -1}":        "retries: must be a number",
+		"{port: 80, interval: 10ms}":     "at least 1s",
+		"{port: 80, timeout: 5}":         "timeout: must be a duration",
+		"{port: 80, timeout: -5s}":       "timeout: must be a duration",
+		"{port: 80, test: curl}":         "unknown field",
+		"{port: 80, path: healthz}":      "must be a URL path",
+		"{port: 80, path: 'http://a/'}":  "must be a URL path",
+		"{port: 80, path: /%zz}":         "must be a URL path",
+		`{port: 80, path: "/\r\nA: b"}`:  "must be a URL path",
+		`{port: 80, path: "/ HTTP/1.0"}`: "must be a URL path",
+	} {
+		_, err := compileNodeCheck(check, checkedRoute+"{domain: b.test, service: web, port: 81}", Options{})
+		wantProblem(t, err, "compose.yaml:4", want)
+	}
+	_, err := compileNodeCheck("{port: 80}", "", Options{NoNodeChecks: true})
+	wantProblem(t, err, needsUpgrade)
+}

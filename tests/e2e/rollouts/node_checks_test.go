@@ -1,0 +1,105 @@
+package rollouts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/rig/load"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
+)
+
+// nodeCheckedCompose has an image without a shell, so its healthcheck for plain Compose could never pass.
+const nodeCheckedCompose = `services:
+  web:
+    image: %[1]s
+    pull_policy: never
+    environment: {%[2]s}
+    healthcheck: {test: curl -f localhost, interval: 1s, retries: 1}
+    x-jaco-healthcheck: {path: /healthz, interval: 1s, timeout: 15s, retries: 1, start_period: %[3]s}
+    x-jaco-replace-unhealthy: 5s
+    deploy: {replicas: 2}
+  offline:
+    image: %[1]s
+    pull_policy: never
+    network_mode: none
+    depends_on: {web: {condition: service_healthy}}
+    x-jaco-healthcheck: {port: 8080, interval: 1s, start_period: 5m}
+`
+
+func nodeCheckedShop(environment string, startPeriod time.Duration) map[string]string {
+	files := routedShop(0, "", 8080)
+	files[stage.Path("shop")] = fmt.Sprintf(nodeCheckedCompose, stage.PeerImage, environment, startPeriod)
+	return files
+}
+
+// TestNodeCheck takes a service with x-jaco-healthcheck through releases and faults. No request may fail.
+func TestNodeCheck(t *testing.T) {
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{stage.NewPeerImage(t)}})
+	c.Deploy(nodeCheckedShop("", settleTime))
+	c.Settle(settleTime)
+	c.MeshReady(settleTime)
+	clients := c.Load(load.Config{URL: "http://" + domain + "/", HTTP1: 1})
+
+	good := nodeCheckedShop("HTTP_AFTER: 2s", settleTime)
+	c.Deploy(good)
+	c.Settle(settleTime)
+
+	t.Run("broken release", func(t *testing.T) {
+		c.In(t)
+		before := c.Started("shop")
+		c.Commit(nodeCheckedShop(`HTTP_ADDRESS: "127.0.0.1:8080"`, 0))
+		c.Push()
+		out := c.Any().JacoFails(3, "status", "--wait", "--timeout", failTime.String())
+		if !strings.Contains(out, "was rolled back") || !strings.Contains(out, "GET /healthz: connection refused") {
+			t.Errorf("status --wait reports no rollback with the failed check:\n%s", out)
+		}
+		c.Deploy(good)
+		c.Settle(settleTime)
+		if now := c.Started("shop"); !maps.Equal(now, before) {
+			t.Errorf("the containers %v became %v", before, now)
+		}
+	})
+	t.Run("sick replica", func(t *testing.T) {
+		c.In(t)
+		all := c.Endpoints()
+		sick := all[len(all)-1]
+		c.TellHealth(sick, false)
+		c.Eventually(settleTime, "a new replica", func(st *status.Status) (bool, string) {
+			return !slices.ContainsFunc(c.Containers(), func(p stage.Placed) bool { return p.ID == sick.ID }), stage.Summary(st)
+		})
+		c.Settle(settleTime)
+		if events := c.Any().Jaco("status", "events"); !strings.Contains(events, "GET /healthz: 503") {
+			t.Errorf("no event names the failed check:\n%s", events)
+		}
+	})
+	t.Run("stall and restart of jacod", func(t *testing.T) {
+		stage.Full(t)
+		c.In(t)
+		node, before := c.Any(), c.Started("shop")
+		c.Check(node.Daemon.Pause(t.Context()))
+		stage.Pass(t, 20*time.Second)
+		c.Check(node.Daemon.Resume(t.Context()))
+		c.Settle(settleTime)
+		c.Kill(node)
+		c.Start(node)
+		c.Settle(settleTime)
+		index := c.Quiet(settleTime)
+		stage.Pass(t, 10*time.Second)
+		if now := c.Started("shop"); !maps.Equal(now, before) {
+			t.Errorf("the containers %v became %v", before, now)
+		}
+		if now := node.Status().Cluster.Index; now != index {
+			t.Errorf("passing checks wrote %d raft entries", now-index)
+		}
+	})
+	c.In(t)
+	if err := clients.Stop().Err(); err != nil {
+		t.Error(err)
+	}
+}
