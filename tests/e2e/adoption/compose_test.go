@@ -143,7 +143,7 @@ func TestComposeHost(t *testing.T) {
 	} {
 		h.wantNoSecret(line, h.Run(line))
 	}
-	h.wantNoSecret("the log", h.node.Tail(10_000))
+	h.wantNoSecret("the log", h.node.ReadLog(h.node.T))
 	if labels := h.Run("docker ps --format '{{.Labels}}'"); strings.Contains(labels, "traefik.http") {
 		t.Errorf("a container still has Traefik's labels: %s", labels)
 	}

@@ -98,5 +98,5 @@ func TestSecretsInCommands(t *testing.T) {
 	} {
 		h.wantNoSecret(line, h.Run(line))
 	}
-	h.wantNoSecret("the log", h.node.Tail(10_000))
+	h.wantNoSecret("the log", h.node.ReadLog(h.node.T))
 }

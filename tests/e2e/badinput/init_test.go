@@ -142,7 +142,7 @@ func TestInit(t *testing.T) {
 	})
 	out := rig.Must[string](t)(n.init(t.Context(), remote("fleet.git")...))
 	readable(t, out, h.tip, "alice: SHA256:")
-	log := n.daemon.Tail(10_000)
+	log := n.daemon.ReadLog(t)
 	for _, secret := range []string{h.http.Password, "nonsense-token", "PRIVATE KEY"} {
 		if strings.Contains(log, secret) {
 			t.Errorf("log contains a secret (%s)", secret)

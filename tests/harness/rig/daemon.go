@@ -195,10 +195,16 @@ func (d *Daemon) Running() bool { return d.proc != nil && d.proc.Running() }
 // Proc returns the most recently started jacod process, or nil before the first Start.
 func (d *Daemon) Proc() *Proc { return d.proc }
 
-// Tail returns the last lines of jacod's log. Every start appends to the same log.
-func (d *Daemon) Tail(lines int) string {
-	return tailFile(filepath.Join(d.Node.Dir, "jacod.log"), lines)
+// Tail is like Proc.Tail for jacod's log. Every start appends to the same log.
+func (d *Daemon) Tail(lines int) string { return tailFile(d.logFile(), lines) }
+
+// ReadLog returns jacod's whole log, including the lines that Tail omits.
+func (d *Daemon) ReadLog(t TB) string {
+	t.Helper()
+	return string(Must[[]byte](t)(os.ReadFile(d.logFile())))
 }
+
+func (d *Daemon) logFile() string { return filepath.Join(d.Node.Dir, "jacod.log") }
 
 // Run runs "jaco --socket SOCKET ARGS…" and returns its trimmed standard output, even if the
 // command fails. The error is a *CommandError with the exit code and standard error.

@@ -150,3 +150,17 @@ func TestWrongClock(t *testing.T) {
 		t.Errorf("the log is %s ahead, want an hour", ahead)
 	}
 }
+
+func TestTailOmitsRequests(t *testing.T) {
+	const (
+		request = `time=1 level=DEBUG msg="selected upstream" process=edge logger=http.handlers.jaco` + "\n"
+		others  = `time=1 level=DEBUG msg="scheduling decision"` + "\n" + `time=1 level=WARN msg=aborting logger=http.handlers.jaco` + "\n"
+	)
+	p := &rig.Proc{Log: filepath.Join(t.TempDir(), "jacod.log")}
+	if err := os.WriteFile(p.Log, []byte("older\n"+others+request+request), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := p.Tail(2), "--- "+p.Log+"\n"+others; got != want {
+		t.Errorf("tail = %q, want %q", got, want)
+	}
+}

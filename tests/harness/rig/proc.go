@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -211,7 +212,7 @@ func checkDial(ctx context.Context, ns NetNS, network, address string) error {
 	return nil
 }
 
-// Tail returns the last lines of the log under a heading.
+// Tail returns the last lines of the log under a heading. It omits the debug lines about single requests.
 func (p *Proc) Tail(lines int) string { return tailFile(p.Log, lines) }
 
 func tailFile(path string, lines int) string {
@@ -220,6 +221,12 @@ func tailFile(path string, lines int) string {
 		return fmt.Sprintf("--- %s: %v\n", path, err)
 	}
 	all := strings.Split(strings.TrimRight(string(data), "\n"), "\n")
+	all = slices.DeleteFunc(all, isRequestLine)
 	all = all[max(0, len(all)-lines):]
 	return fmt.Sprintf("--- %s\n%s\n", path, strings.Join(all, "\n"))
+}
+
+// isRequestLine reports whether a log line is among the debug lines that the edge's proxy writes for every request.
+func isRequestLine(line string) bool {
+	return strings.Contains(line, " level=DEBUG ") && strings.Contains(line, " logger=http.handlers.")
 }

@@ -35,14 +35,22 @@ func (t *tally) handleEvent(ev gotest.Event) {
 	case "pass", "fail", "skip":
 		reason := gotest.SkipReason(t.output[ev.Test])
 		if ev.Action == "fail" {
-			for _, words := range gotest.LastWords(t.output[ev.Test]) {
-				t.failures = append(t.failures, ev.Test+": "+words)
-			}
+			t.reportFailure(ev.Test)
 		}
 		delete(t.output, ev.Test)
 		if ev.Action == "skip" && ev.Test != "" && !strings.HasPrefix(reason, gotest.OnPurpose) {
 			t.unexpectedSkips = append(t.unexpectedSkips, ev.Test+": "+cmp.Or(reason, "no reason given"))
 		}
+	}
+}
+
+// reportFailure repeats a failed test's last messages after its log excerpts, and keeps their first lines for the summary.
+func (t *tally) reportFailure(test string) {
+	if reason := gotest.FailureReason(t.output[test]); reason != "" {
+		_, _ = fmt.Fprintf(t.out, "Last messages of %s:\n%s", test, reason)
+	}
+	for _, words := range gotest.LastWords(t.output[test]) {
+		t.failures = append(t.failures, test+": "+words)
 	}
 }
 

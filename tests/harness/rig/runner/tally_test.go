@@ -78,3 +78,21 @@ func TestFailureMessages(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestFailedTestEndsWithItsReason(t *testing.T) {
+	const verdict = "--- FAIL: TestA/step (1.00s)\n"
+	var out strings.Builder
+	suite := newTally(&out)
+	for _, text := range []string{
+		"    a_test.go:1: " + strings.Repeat("earlier ", 2000) + "\n",
+		"    a_test.go:2: wait for ", "the shop\n", "        n1: Degraded\n", "        --- /tmp/n1/jacod.log\n", "        level=INFO\n",
+		"    testing.go:5: --- /tmp/n2/jacod.log\n", "        level=INFO\n", verdict,
+	} {
+		suite.handleEvent(gotest.Event{Action: "output", Test: "TestA/step", Output: text})
+	}
+	suite.handleEvent(gotest.Event{Action: "fail", Test: "TestA/step"})
+	const want = "\n    a_test.go:2: wait for the shop\n        n1: Degraded\n"
+	if _, end, _ := strings.Cut(out.String(), verdict); !strings.HasSuffix(end, want) || len(end) > 6000 {
+		t.Errorf("the output after the verdict is %q, want a short text that ends with %q", end, want)
+	}
+}
