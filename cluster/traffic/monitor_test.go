@@ -191,3 +191,33 @@ func TestRecoveredReleaseIsNotBlamed(t *testing.T) {
 	s.serve(time.Minute, steady(40, 10))
 	s.wantEvents(t, risenSinceSecond)
 }
+
+// A quiet site would keep such a fault, because only further requests can end it.
+func TestNoFaultBeginsAfterTheRecovery(t *testing.T) {
+	for name, fail := range map[string]func(*shop){
+		"a burst that ages into both minutes": func(s *shop) {
+			s.serve(2*SampleInterval, steady(100, 100))
+		},
+		"a round that a much later request ends": func(s *shop) {
+			s.release(2)
+			s.serve(time.Minute, steady(1, 0))
+			s.serve(4*SampleInterval, steady(100, 25))
+			s.serve(time.Minute, steady(0, 0))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop()
+			s.serve(10*time.Minute, steady(1, 0))
+			fail(s)
+			s.serve(SampleInterval, steady(6, 0))
+			s.wantEvents(t)
+			s.serve(time.Minute, steady(0, 0))
+			s.wantEvents(t)
+			s.elect()
+			s.serve(time.Hour, steady(0, 0))
+			if fault := s.summary().Fault(); fault != "" {
+				t.Errorf("the next leader has the fault %q", fault)
+			}
+		})
+	}
+}

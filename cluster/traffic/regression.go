@@ -46,6 +46,7 @@ type releaseWatch struct {
 	ordinary    Counts      // suspect.Since without outages, which must not enter the baseline
 	round       Counts
 	roundStart  time.Time
+	lastErrorAt time.Time
 	worseRounds int
 	wasWorse    bool // the result of the last round
 
@@ -80,6 +81,9 @@ func (w *releaseWatch) add(revision signing.Hash, c Counts, now time.Time) {
 	}
 	w.suspect.Since.Add(c)
 	w.round.Add(c)
+	if c.Errors > 0 {
+		w.lastErrorAt = now
+	}
 	if !c.isOutage() {
 		w.ordinary.Add(c)
 	}
@@ -101,7 +105,8 @@ func (w *releaseWatch) add(revision signing.Hash, c Counts, now time.Time) {
 		w.forgetRelease()
 	case isWorse:
 		w.worseRounds++
-		isLasting := w.worseRounds >= minWorseRounds && w.suspect.Since.Errors >= minRegressionErrors
+		isOngoing := now.Sub(w.lastErrorAt) < regressionRound // on a quiet site, a round can end long after its errors
+		isLasting := isOngoing && w.worseRounds >= minWorseRounds && w.suspect.Since.Errors >= minRegressionErrors
 		w.confirmed = w.confirmed || isLasting && byErrors.isClearlyWorse(w.suspect.Since, w.baseline)
 	}
 	w.round, w.roundStart, w.wasWorse = Counts{}, now, isWorse

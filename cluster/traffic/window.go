@@ -18,6 +18,8 @@ const minAbandoned = 6
 type window struct {
 	buckets []bucket // oldest first
 	failing bool
+	// hasNewFailures is set if a request has failed since the last call of advance.
+	hasNewFailures bool
 	// judgedFrom is when the current release converged. Earlier samples are only displayed.
 	judgedFrom time.Time
 }
@@ -33,10 +35,12 @@ func (w *window) add(c Counts, now time.Time) {
 		w.buckets = append(w.buckets, bucket{at: now})
 	}
 	w.buckets[len(w.buckets)-1].Add(c)
+	w.hasNewFailures = w.hasNewFailures || c.Failures() > 0
 }
 
 // advance drops the expired buckets, updates w.failing, and returns the sum of the rest. A service starts to fail if
-// both minutes of the window are bad. It recovers once neither is, and more requests were served than have failed.
+// both minutes of the window are bad, and the failures continue. It recovers once neither minute is bad, and more
+// requests were served than have failed.
 func (w *window) advance(now time.Time) Counts {
 	w.buckets = slices.DeleteFunc(w.buckets, func(b bucket) bool { return now.Sub(b.at) >= Window })
 	var all, earlier, later Counts
@@ -49,8 +53,11 @@ func (w *window) advance(now time.Time) Counts {
 			earlier.Add(b.Counts)
 		}
 	}
+	// A burst of a few seconds also lies in both minutes, one minute after it has ended.
+	isOngoing := w.hasNewFailures || later.served() == 0
+	w.hasNewFailures = false
 	switch isServed := earlier.served()+later.served() > earlier.Errors+later.Errors; {
-	case earlier.isOutage() && later.isOutage():
+	case earlier.isOutage() && later.isOutage() && isOngoing:
 		w.failing = true
 	case !earlier.isOutage() && !later.isOutage() && isServed:
 		w.failing = false

@@ -13,7 +13,7 @@ import (
 func checkHealthyIsServed(m *month) {
 	m.t.Helper()
 	for _, s := range m.sites() {
-		s.waitForStatus("to be Synced and Healthy", stage.Whole)
+		s.waitUntilHealthy()
 		s.checkServed()
 	}
 	m.database.waitForStatus("to be Synced and Healthy", stage.Whole)

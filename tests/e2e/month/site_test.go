@@ -122,6 +122,18 @@ func (d *deployment) waitForStatus(desc string, cond func(*status.Deployment) bo
 	})
 }
 
+// waitUntilHealthy waits until every running node reports the site as Synced and Healthy. Only served requests end the
+// state failing-requests, and only the shop has a customer, so a site in that state gets visits. Each visit must succeed.
+func (s *site) waitUntilHealthy() {
+	s.m.t.Helper()
+	s.waitForStatus("to be Synced and Healthy", func(d *status.Deployment) bool {
+		if s != s.m.shop && d.Code == status.CodeFailingRequests && d.Outcome.State == status.OutcomeDeployed {
+			s.checkServed()
+		}
+		return stage.Whole(d)
+	})
+}
+
 // node returns the node that runs the site's replica.
 func (s *site) node() stage.Member {
 	s.m.t.Helper()
