@@ -27,11 +27,13 @@ const (
     image: ` + stage.PeerImage + `
     pull_policy: never
     ports: ["8081:8080"]
+    cpuset: "CORE"
     deploy: {mode: global, update_config: {monitor: 1s}}
   store:
     image: busybox:1.37
     pull_policy: never
     command: [sh, -c, "mkfifo /tmp/pipe; exec dd if=/dev/zero bs=200M count=1 1<>/tmp/pipe"]
+    cpuset: "CORE"
     deploy: {mode: global, update_config: {monitor: 1s}}
 `
 	productionRoutes = `routes:
@@ -48,10 +50,10 @@ const (
     ports: ["8090:8080"]
     stop_grace_period: 3s
     cpu_shares: 4096
-    cpus: 0.5
     mem_limit: 512m
     memswap_limit: 512m
     pids_limit: 64
+    cpuset: "CORE"
     deploy: {mode: global, update_config: {monitor: 1s}}
 `
 	previewRoutes = `routes: [{domain: pr1.test, service: web, port: 8080, tls: "off"}]`
@@ -92,9 +94,9 @@ func newPreviewCluster(t *testing.T) *stage.Cluster {
 	c.InitOn(c.Member(0), "office", "--environment", "prod", "--environment", "pr1")
 	c.Join(c.Member(1))
 	c.Deploy(map[string]string{
-		stage.Path("shop"):             productionCompose,
+		stage.Path("shop"):             onOneCore(t, productionCompose),
 		productionFile:                 productionRoutes,
-		previewFolder + "compose.yaml": previewCompose,
+		previewFolder + "compose.yaml": onOneCore(t, previewCompose),
 		previewFolder + "jaco.yaml":    "preview: {reach: []}\n" + previewRoutes,
 		previewFolder + "images.env":   "JACO_PREVIEW=1-1\n",
 	})
@@ -106,9 +108,14 @@ func newPreviewCluster(t *testing.T) *stage.Cluster {
 
 func previewOn(t *testing.T, node *rig.Node) string {
 	t.Helper()
-	containers := rig.Must[[]rig.Container](t)(node.Engine.Containers(t.Context(), "sh.jaco.deployment="+previewName))
+	return containerOn(t, node, "sh.jaco.deployment="+previewName)
+}
+
+func containerOn(t *testing.T, node *rig.Node, label string) string {
+	t.Helper()
+	containers := rig.Must[[]rig.Container](t)(node.Engine.Containers(t.Context(), label))
 	if len(containers) != 1 {
-		t.Fatalf("the preview has %d containers on %s", len(containers), node.Name)
+		t.Fatalf("%d containers on %s have the label %s", len(containers), node.Name, label)
 	}
 	return containers[0].ID
 }
@@ -153,10 +160,6 @@ func exhaust(t *testing.T, node *rig.Node) {
 			t.Errorf("on %s, %q returned %q and %v, want %q", node.Name, script, out, err, want)
 		}
 	}
-	var details struct{ HostConfig struct{ CPUShares int } }
-	if err := node.Engine.Do(t.Context(), http.MethodGet, "/containers/"+container+"/json", nil, &details); err != nil || details.HostConfig.CPUShares != 64 {
-		t.Errorf("the preview has %d CPU shares: %v", details.HostConfig.CPUShares, err)
-	}
 
 	// The node runs out of memory while the preview is still smaller than the service store.
 	lift := rig.Must[func() error](t)(node.LimitFreeMemory(100 << 20))
@@ -164,7 +167,7 @@ func exhaust(t *testing.T, node *rig.Node) {
 	if err := lift(); err != nil {
 		t.Fatal(err)
 	}
-	run("for i in 1 2 3 4 5 6 7 8; do timeout 3 sh -c 'while :; do :; done' & done; wait $!; echo $?", "143")
+	checkPreviewYieldsCPU(t, node)
 	run("i=0; while [ $((i+=1)) -le 100 ]; do sleep 600 >/dev/null 2>&1 & done", "can't fork")
 }
 
@@ -183,7 +186,7 @@ func takePreviewsEndpoints(t *testing.T, c *stage.Cluster) {
 	}
 
 	c.Deploy(map[string]string{
-		previewFolder + "compose.yaml": strings.Replace(previewCompose, "8090", "8091", 1),
+		previewFolder + "compose.yaml": strings.Replace(onOneCore(t, previewCompose), "8090", "8091", 1),
 		previewFolder + "jaco.yaml":    "preview: {reach: []}\n" + strings.Replace(previewRoutes, "pr1.test", "other.test", 1),
 	})
 	awaitAnswer(t, c, "other.test", 80, true)
