@@ -50,8 +50,11 @@ func (d Draft) settingsFiles() map[string]string {
 	own := desired.EnvironmentPath(d.Environment, "")
 	_ = fs.WalkDir(d.files, ".", func(name string, _ fs.DirEntry, err error) error { // the compiler reports errors
 		_, isEncrypted := sops.FormatOf(name)
-		isOwn := d.Environment != "" && path.Dir(name) == own && slices.Contains([]string{".env", ".yaml", ".yml"}, path.Ext(name))
-		if isSettings := name == ".env" || isEncrypted || isOwn; isSettings && !notSettings.MatchString(name) {
+		isInEnvironment := d.Environment != "" && path.Dir(name) == own
+		isEnvOrYAML := slices.Contains([]string{".env", ".yaml", ".yml"}, path.Ext(name))
+		isOwnSettings := isInEnvironment && isEnvOrYAML
+		isSettings := name == ".env" || isEncrypted || isOwnSettings
+		if isSettings && !notSettings.MatchString(name) {
 			if data, _ := fs.ReadFile(d.files, name); len(data) > 0 {
 				found[path.Join(d.Path(), name)] = string(data)
 			}

@@ -111,9 +111,12 @@ func (t *tracker) selectNew(facts []fact, of scope, now time.Time) (send []fact,
 		f = t.keepOnPendingCommit(f)
 		present[f.subject] = true
 		known, ever := t.sent[f.subject]
+		reportsFirstSuccess := t.started && !f.recoveryOnly
+		isHealthyBaseline := f.healthy && !ever && !reportsFirstSuccess
+		countsAsSent := f.unsubscribed || f.isCovered || isHealthyBaseline
 		switch due := t.dueTime(f, known, now); {
 		case f.keepLast || known.value == f.value:
-		case f.unsubscribed, f.isCovered, f.healthy && !ever && (f.recoveryOnly || !t.started):
+		case countsAsSent:
 			t.set(f.subject, delivery{f.value, known.index, known.queued})
 		case now.Before(due):
 			continue
@@ -192,7 +195,8 @@ func (t *tracker) keepOnPendingCommit(f fact) fact {
 // dueTime returns the earliest time at which f may be sent. It starts the delay if f's value is
 // new.
 func (t *tracker) dueTime(f fact, known delivery, now time.Time) time.Time {
-	if f.delay == 0 || f.keepLast || f.unsubscribed || known.value == f.value {
+	needsNoMessage := f.keepLast || f.unsubscribed || known.value == f.value
+	if f.delay == 0 || needsNoMessage {
 		return now
 	}
 	if t.delayed[f.subject].value != f.value {
