@@ -73,6 +73,11 @@ func forgeFacts(in input) []fact {
 			f.awaitsApproval = true
 		}
 	}
+	for _, p := range in.undecided { // an earlier status must not count as superseded
+		if f := add(p.Deployment, p.Revision, statePending, approvalDetail+in.pendingID(p), ""); f != nil {
+			f.awaitsApproval, f.keepLast = true, true
+		}
+	}
 	if invalid := in.status.Sync.Invalid; invalid != nil {
 		add(signing.ClusterUnit, invalid.Revision, stateFailure, "invalid", invalid.Reason)
 	}

@@ -79,6 +79,8 @@ type input struct {
 	drift  []cluster.RecordedEvent // drift corrections that are new to the receiver
 	// waiting groups the waiting changes. Unlike status, it includes previews, so that its commands approve them too.
 	waiting []status.PendingGroup
+	// undecided lists the waiting changes of new environments that may be previews. The status omits them.
+	undecided []status.Pending
 	// content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	content func(unit string) string
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // evaluateInterval is the minimum interval between two evaluations of the cluster state.
@@ -47,8 +46,8 @@ type Config struct {
 	Statuses Statuses
 	// Content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	Content func(unit string) string
-	// Source returns the repository's objects, with the unapproved files if this node has them.
-	Source func(ctx context.Context) signing.Source
+	// DeclaresPreview reports whether an invalid or waiting revision marks a deployment as a preview.
+	DeclaresPreview func(ctx context.Context, deployment, revision string) (bool, error)
 	// Record appends events to the raft log and returns the index of their entry.
 	Record  func(ctx context.Context, events []cluster.Event) (index uint64, err error)
 	Secrets Secrets
@@ -66,6 +65,7 @@ type Notifier struct {
 	// Only Run's goroutine uses the fields below.
 	receivers map[string]*activeReceiver
 	scoper    scoper
+	previews  previewFilter
 	// provisional lists the deployments that the next evaluation must cover, and recheck delays that evaluation.
 	provisional []string
 	recheck     wait.Backoff
@@ -87,6 +87,7 @@ func New(config Config) *Notifier {
 		config:    config,
 		client:    newClient(config.Transport, config.Secrets),
 		receivers: map[string]*activeReceiver{},
+		previews:  previewFilter{declaresPreview: config.DeclaresPreview, logger: config.Logger, declarations: map[string]declaration{}},
 		recheck:   wait.Backoff{Min: evaluateInterval, Max: fullInterval},
 	}
 }
@@ -197,8 +198,8 @@ func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *act
 	n.scoper = scoper{} // the new receiver needs all facts
 }
 
-// sourceTimeout limits how long an evaluation waits for the git host.
-const sourceTimeout = 5 * time.Second
+// declarationTimeout limits how long an evaluation waits for Config.DeclaresPreview.
+const declarationTimeout = 5 * time.Second
 
 // evaluate computes the facts that may have changed, and queues for each receiver the facts that are
 // new to it. It returns the time at which the next evaluation is due even without a change, or the zero
@@ -216,10 +217,10 @@ func (n *Notifier) evaluate(ctx context.Context) (next time.Time) {
 	in.scope = n.scoper.next(snapshot, in.view, append(due, n.provisional...), now)
 	in.status = n.scoper.status(n.config.Statuses, in.scope, now)
 	in.waiting = in.status.Cluster.GroupPending(in.status.Sync.Pending)
-	reading, cancel := context.WithTimeout(ctx, sourceTimeout)
+	reading, cancel := context.WithTimeout(ctx, declarationTimeout)
 	defer cancel()
-	in.status, drift = previewFilter{view: in.view, status: in.status, source: n.config.Source(reading)}.apply(drift)
-	next = n.scheduleRecheck(in.status, now)
+	drift = n.previews.apply(reading, &in, drift)
+	next = n.scheduleRecheck(&in, now)
 	for _, r := range n.receivers {
 		first := slices.IndexFunc(drift, func(e cluster.RecordedEvent) bool { return e.Number > r.scanned })
 		if in.drift = nil; first >= 0 {
@@ -238,8 +239,11 @@ func (n *Notifier) evaluate(ctx context.Context) (next time.Time) {
 
 // scheduleRecheck remembers the deployments whose facts can change without an entry in the log. It returns when they or
 // the whole cluster are due for an evaluation, or the zero time.
-func (n *Notifier) scheduleRecheck(st *status.Status, now time.Time) time.Time {
-	names, full := st.ProvisionalDeployments(), n.scoper.fullAt
+func (n *Notifier) scheduleRecheck(in *input, now time.Time) time.Time {
+	names, full := in.status.ProvisionalDeployments(), n.scoper.fullAt
+	for _, p := range in.undecided {
+		names = append(names, p.Deployment)
+	}
 	if !slices.Equal(names, n.provisional) {
 		n.recheck.Reset()
 	}

@@ -1,74 +1,92 @@
 package notify
 
 import (
-	"io/fs"
+	"context"
+	"log/slog"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // previewFilter removes previews from the input of all receivers. Only its pipeline reports on a preview.
 type previewFilter struct {
-	view   *verified.View
-	status *status.Status
-	source signing.Source
+	declaresPreview func(ctx context.Context, deployment, revision string) (bool, error)
+	logger          *slog.Logger
+	declarations    map[string]declaration // by deployment
 }
 
-// apply returns copies of the status and of the drift corrections, without previews.
-func (f previewFilter) apply(drift []cluster.RecordedEvent) (*status.Status, []cluster.RecordedEvent) {
-	st := *f.status
-	st.Deployments = without(st.Deployments, func(d status.Deployment) bool { return f.isPreview(d.Name) })
-	st.Sync.Pending = without(st.Sync.Pending, func(p status.Pending) bool { return f.isPreview(p.Deployment) })
-	st.Jobs = without(st.Jobs, func(j status.Job) bool { return f.isPreview(j.Deployment) })
-	st.Backups = without(st.Backups, func(b status.Backup) bool { return f.isPreview(b.Deployment) })
-	st.Volumes = without(st.Volumes, func(v status.Volume) bool { return f.isPreview(v.Deployment) })
+// declaration is a result of Config.DeclaresPreview.
+type declaration struct {
+	revision  string
+	isPreview bool
+	err       error
+}
+
+// apply replaces in.status with a copy without previews, and sets in.undecided. It returns the drift corrections without previews.
+func (f previewFilter) apply(ctx context.Context, in *input, drift []cluster.RecordedEvent) []cluster.RecordedEvent {
+	declared := f.findDeclared(ctx, in)
+	isPreview := func(name string) bool { return in.view.IsPreview(name) || declared[name] }
+	st := *in.status
+	st.Deployments = without(st.Deployments, func(d status.Deployment) bool { return isPreview(d.Name) })
+	st.Sync.Pending = without(st.Sync.Pending, func(p status.Pending) bool { return isPreview(p.Deployment) })
+	st.Jobs = without(st.Jobs, func(j status.Job) bool { return isPreview(j.Deployment) })
+	st.Backups = without(st.Backups, func(b status.Backup) bool { return isPreview(b.Deployment) })
+	st.Volumes = without(st.Volumes, func(v status.Volume) bool { return isPreview(v.Deployment) })
 	onlyPreviews := map[string]bool{} // by domain
 	for _, r := range st.Routes {
 		if soFar, found := onlyPreviews[r.Domain]; soFar || !found {
-			onlyPreviews[r.Domain] = f.isPreview(r.Deployment)
+			onlyPreviews[r.Domain] = isPreview(r.Deployment)
 		}
 	}
 	st.Certificates = without(st.Certificates, func(c status.Certificate) bool { return onlyPreviews[c.Domain] })
-	return &st, without(drift, func(e cluster.RecordedEvent) bool { return f.isPreview(e.Deployment) })
+	in.status = &st
+	return without(drift, func(e cluster.RecordedEvent) bool { return isPreview(e.Deployment) })
 }
 
 func without[T any](items []T, drop func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(items), drop)
 }
 
-// isPreview reports whether a deployment is a preview. A waiting or invalid commit decides that only for a further environment
-// without a valid revision, so that such a commit cannot silence anything that runs.
-func (f previewFilter) isPreview(name string) bool {
-	folder, environment := f.view.Locate(name)
-	if folder == name {
-		return false
+// findDeclared returns the previews among the deployments that have no valid revision. A waiting commit counts only if
+// no revision was approved, so that it cannot silence an existing deployment. The result includes in.undecided.
+func (f previewFilter) findDeclared(ctx context.Context, in *input) map[string]bool {
+	if in.view == nil {
+		return nil
 	}
-	if a := f.view.Deployments[name]; a != nil && a.Desired != nil {
-		return a.Desired.IsPreview()
+	declared := map[string]bool{}
+	for name, a := range in.view.Deployments {
+		if a.Desired == nil && a.Invalid != nil {
+			declared[name] = f.readDeclaration(ctx, in.view, name, a.Invalid.Revision.String()).isPreview
+		}
 	}
-	var revision signing.Hash
-	if p := f.status.Sync.PendingOf(name); p != nil {
-		revision, _ = signing.ParseHash(p.Revision) // the status has only valid hashes
-	} else if invalid := invalidOf(f.view, name); invalid != nil {
-		revision = invalid.Revision
+	for _, p := range in.status.Sync.Pending {
+		if in.view.Deployments[p.Deployment] != nil {
+			continue
+		}
+		d := f.readDeclaration(ctx, in.view, p.Deployment, p.Revision)
+		declared[p.Deployment] = d.isPreview || d.err != nil
+		if d.err != nil {
+			in.undecided = append(in.undecided, p)
+		}
 	}
-	return !revision.IsZero() && declaresPreview(f.source, revision, "deployments/"+folder, environment)
+	return declared
 }
 
-// declaresPreview reports whether a commit marks an environment as a preview. It returns false for unreadable files.
-func declaresPreview(source signing.Source, revision signing.Hash, prefix, environment string) bool {
-	commit, err := signing.ReadCommit(source, revision)
-	if err != nil {
-		return false
+// readDeclaration caches Config.DeclaresPreview, and retries after an error. The cluster's first environment declares nothing.
+func (f previewFilter) readDeclaration(ctx context.Context, view *verified.View, name, revision string) declaration {
+	if folder, _ := view.Locate(name); folder == name {
+		return declaration{}
 	}
-	files, err := fs.Sub(signing.NewTreeFS(source, commit.Tree), prefix)
-	if err != nil {
-		return false
+	last := f.declarations[name]
+	if last.revision == revision && last.err == nil {
+		return last
 	}
-	isPreview, _ := desired.IsPreviewEnvironment(files, prefix, environment) // an invalid preview is a preview too
-	return isPreview
+	isPreview, err := f.declaresPreview(ctx, name, revision)
+	if err != nil && last.revision != revision {
+		f.logger.Info("cannot check yet whether a new environment is a preview, so its notifications are delayed", "deployment", name, "error", err)
+	}
+	f.declarations[name] = declaration{revision: revision, isPreview: isPreview, err: err}
+	return f.declarations[name]
 }

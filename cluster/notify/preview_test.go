@@ -1,9 +1,10 @@
 package notify
 
 import (
-	"fmt"
-	"slices"
+	"context"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,23 +31,6 @@ func waitingIn(revision string, deployments ...string) func(*status.Status, *ver
 			st.Sync.Pending = append(st.Sync.Pending, status.Pending{Deployment: name, Revision: revision, Need: 1, Review: "review " + name})
 		}
 	}
-}
-
-// commitOverlay sets r.source to a repository whose only file is an environment's jaco.yaml, and returns the commit.
-func (r *rig) commitOverlay(environment, text string) signing.Hash {
-	objects := signing.Objects{}
-	r.source = objects.Over(nil)
-	add := func(kind signing.ObjectType, data string) signing.Hash {
-		object := signing.Object{Type: kind, Data: []byte(data)}
-		id, _ := signing.HashObject(object)
-		objects[id] = object
-		return id
-	}
-	id := add(signing.BlobObject, text)
-	for _, entry := range slices.Backward([]string{"40000 deployments", "40000 shop", "40000 env", "40000 " + environment, "100644 jaco.yaml"}) {
-		id = add(signing.TreeObject, entry+"\x00"+string(id[:]))
-	}
-	return add(signing.CommitObject, fmt.Sprintf("tree %s\nauthor a <a@b> 1 +0000\ncommitter a <a@b> 1 +0000\n\nAdd\n", id))
 }
 
 func TestPreviewsSendNothing(t *testing.T) {
@@ -77,23 +61,63 @@ func TestPreviewsSendNothing(t *testing.T) {
 	}
 }
 
-func TestUnapprovedPreviewSendsNothing(t *testing.T) {
-	for _, test := range []struct {
-		environment, overlay string
-		want                 []string
-	}{
-		{"new", "preview: true\n", nil},
-		{"new", "routes: []\n", []string{"*awaiting-approval*"}},
-		{"staging", "preview: true\n", []string{"*awaiting-approval*"}},
+func TestWaitingCommitSilencesOnlyNewEnvironments(t *testing.T) {
+	for name, want := range map[string][]string{
+		"shop--new":        nil,
+		"blog":             {"*awaiting-approval*"},
+		"shop--staging":    {"*awaiting-approval*"},
+		"invalid--staging": {"*awaiting-approval*"},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			r := newRig(t, channels(slack("ops")))
+			r.declaresPreview = func(_ context.Context, _, revision string) (bool, error) { return revision == revisionB, nil }
 			r.set(addEnvironments)
-			r.set(waitingIn(r.commitOverlay(test.environment, test.overlay).String(), "shop--"+test.environment))
+			r.set(func(_ *status.Status, view *verified.View) {
+				view.Deployments["invalid--staging"] = &verified.Accepted{Invalid: &verified.Invalid{Revision: signing.Hash{1}}}
+			})
+			r.set(waitingIn(revisionB, name))
 			defer r.lead()()
-			r.want(test.environment+" with "+test.overlay, test.want...)
+			r.want(name, want...)
 		})
 	}
+}
+
+func TestNewEnvironmentWaitsForThePollingNode(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		settings := forge(desired.GitHub, "https://api.github.com")
+		settings.Channels = []desired.Channel{slack("ops")}
+		r := newRig(t, settings)
+		var isUp atomic.Bool
+		var answers atomic.Int32
+		r.declaresPreview = func(_ context.Context, name, _ string) (bool, error) {
+			if !isUp.Load() {
+				return false, errors.New("connection refused")
+			}
+			answers.Add(1)
+			return name == "blog--pr1", nil
+		}
+		wantMessageAndStatus := func(name string) {
+			t.Helper()
+			after(5 * fullInterval)
+			if got := r.took(); len(got) != 2 || !strings.Contains(got[0].body, name) || !strings.Contains(got[1].body, name) {
+				t.Errorf("sent %v, want two requests about %s", got, name)
+			}
+		}
+		r.set(addEnvironments)
+		stop := r.lead()
+		r.set(waitingIn(revisionA, "blog--new", "blog--pr1", "shop--staging"))
+		wantMessageAndStatus("shop@staging")
+		isUp.Store(true)
+		wantMessageAndStatus("blog@new")
+		if answers.Load() != 2 {
+			t.Errorf("the polling node answered %d requests, want one for each new environment", answers.Load())
+		}
+		stop()
+
+		isUp.Store(false)
+		defer r.lead()()
+		r.want("the next leader cannot reach the polling node")
+	})
 }
 
 func TestOneMessageForAChangeInAllEnvironments(t *testing.T) {

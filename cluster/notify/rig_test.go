@@ -35,7 +35,8 @@ var (
 // rig provides a Notifier's dependencies. It has a real cluster.State and records outgoing
 // requests.
 type rig struct {
-	source  signing.Source
+	declaresPreview func(ctx context.Context, deployment, revision string) (bool, error)
+
 	t       *testing.T
 	state   *cluster.State
 	logged  *bytes.Buffer
@@ -252,9 +253,9 @@ func (r *rig) lead() (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	n := New(Config{
 		State: r.state, Views: r, Secrets: r, Transport: r, Now: time.Now,
-		Logger:   slog.New(slog.NewTextHandler(r.logged, nil)),
-		Statuses: r,
-		Source:   func(context.Context) signing.Source { return r.source },
+		Logger:          slog.New(slog.NewTextHandler(r.logged, nil)),
+		Statuses:        r,
+		DeclaresPreview: r.declaresPreview,
 		Content: func(string) string {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -36,6 +36,8 @@ type Review struct {
 	// Invalid explains why the new files would be refused, or is "". Changes is then empty.
 	Invalid string `json:"invalid"`
 	Files   []File `json:"files"`
+	// Preview is set if the new files declare a preview environment. Only the node that polls the repository sets it.
+	Preview bool `json:"preview,omitempty"`
 }
 
 // Commit is a commit with its verified signer.

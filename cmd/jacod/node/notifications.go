@@ -12,7 +12,7 @@ func (t *term) sendNotifications(ctx context.Context) error {
 	m := t.member
 	return notify.New(notify.Config{
 		State: m.state, Views: m.verifier, Statuses: controlService{m}, Record: m.raftLog.RecordAsLeader, Content: m.contentAtTip,
-		Source: m.repo.Source, Secrets: m.secrets, Transport: notify.NewTransport(), Now: m.clock,
+		DeclaresPreview: m.repo.DeclaresPreview, Secrets: m.secrets, Transport: notify.NewTransport(), Now: m.clock,
 		Logger: m.logger.With("component", "notify"),
 	}).Run(ctx)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -24,12 +25,25 @@ func (s *Service) Review(ctx context.Context, unit string) (*review.Review, erro
 	}
 }
 
-// Source returns the repository's objects. It has unapproved files only on the node that polls the repository.
-func (s *Service) Source(ctx context.Context) signing.Source {
-	if syncer := s.syncer.Load(); syncer != nil {
-		return syncer.Source(ctx)
+// DeclaresPreview reports whether a deployment's approved files mark it as a preview. If it has none, the given waiting
+// revision decides. Every node gets the same result, or an error.
+func (s *Service) DeclaresPreview(ctx context.Context, deployment, revision string) (bool, error) {
+	if unit := s.Verifier.Record().Position.Units[deployment]; !unit.Tree.IsZero() {
+		return isPreview(s.Objects, unit.Tree, unit.Folder, unit.Environment), nil
 	}
-	return s.Objects
+	r, err := s.Review(ctx, deployment)
+	if err != nil {
+		return false, err
+	}
+	if r.Head.String() != revision {
+		return false, fmt.Errorf("the node that polls the repository has %s at %s, not at %s", deployment, r.Head, revision)
+	}
+	return r.Preview, nil
+}
+
+func isPreview(src signing.Source, tree signing.Hash, folder, environment string) bool {
+	declared, _ := desired.IsPreviewEnvironment(signing.NewTreeFS(src, tree), folder, environment) // an invalid preview counts too
+	return declared
 }
 
 // reviewCache holds the last review of each unit with a waiting change. Its lock also limits the node to
@@ -83,6 +97,9 @@ func (s *Service) reviewOf(src signing.Source, request signing.CompareRequest) (
 	r, err := review.Of(comparison, trust, s.Clock())
 	if err != nil {
 		return nil, err
+	}
+	if to := comparison.To; comparison.Folder != "" && to.Environment != "" {
+		r.Preview = isPreview(comparison.Source, to.Tree, comparison.Folder, to.Environment)
 	}
 	return r.Public(), nil
 }
