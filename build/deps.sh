@@ -6,8 +6,8 @@
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, debootstrap,
 #                           systemd-nspawn and QEMU, and with micromamba also oauth2-proxy, Docker
 #                           Compose, Traefik, sops, Gitea and act
-#   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic and the programs
-#                           of conda-forge to "test"
+#   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic, Nomad and the other
+#                           programs of conda-forge to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
 # engines. No package is removed, so an existing Docker installation stays as it is.
@@ -123,10 +123,10 @@ need_etcd() {
 }
 
 # Installs programs that Debian lacks from conda-forge. Without micromamba, their
-# tests are skipped.
+# tests are skipped. Each argument is an additional package, as PROGRAM=VERSION.
 install_tools() {
   local prefix=/usr/local/lib/jaco-tools program complete=yes
-  for program in oauth2-proxy docker-compose traefik sops gitea act; do
+  for program in oauth2-proxy docker-compose traefik sops gitea act "${@%%=*}"; do
     [ -x "$prefix/bin/$program" ] || complete=
   done
   [ -z "$complete" ] || return 0
@@ -134,7 +134,7 @@ install_tools() {
     say "not installing programs from conda-forge, which needs micromamba and root"
     return
   fi
-  local packages=(oauth2-proxy docker-compose traefik go-sops gitea act)
+  local packages=(oauth2-proxy docker-compose traefik go-sops gitea act "$@")
   say "installing from conda-forge: ${packages[*]}"
   if micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "${packages[@]}"; then
     ln -sf "$prefix/bin/oauth2-proxy" /usr/local/bin/oauth2-proxy
@@ -249,7 +249,7 @@ case ${1:-} in
     need_test
     need_cli
     need restic restic
-    install_tools
+    install_tools nomad=1.11.3
     ;;
   *)
     echo "usage: $0 demo|test|test-all|bench" >&2

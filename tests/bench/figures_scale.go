@@ -22,6 +22,9 @@ var scaleFigures = []figure{
 		suite: true, times: 1, once: true},
 	{name: "density-update", directory: "tests/bench/density", ours: "Cost", unit: "jacod-ms/update-250", against: "jacod-ms/update-10", scale: 1, want: 1.5,
 		suite: true, times: 1, once: true, parts: []string{"edge-ms/update-250", "edge-ms/update-10"}},
+	// One request of x-jaco-healthcheck, with 250 and 25 containers.
+	{name: "density-check", directory: "tests/bench/density", ours: "Checks", unit: "jacod-ms/check-many", against: "jacod-ms/check-few", scale: 1, want: 1.5,
+		suite: true, times: 1, once: true, parts: []string{"node-ms/check-many", "node-ms/check-few", "checks/s-many", "checks/s-few"}},
 	// One run of each benchmark yields both figures.
 	{name: "density-reboot", directory: "tests/bench/density", ours: "Return", reference: "DockerReturn", unit: "s/reboot", scale: 1, want: 1.5, suite: true, times: 1, once: true},
 	{name: "density-restart", directory: "tests/bench/density", ours: "Return", reference: "DockerReturn", unit: "s/restart", scale: 1, want: 1, suite: true, times: 1, once: true},

@@ -4,6 +4,8 @@
 //
 // Both sides of a ratio are measured in the same run, because absolute timings on a shared machine
 // vary too much.
+//
+// Arguments after "--" are passed to go test. For example, "-- -short" tries some benchmarks at a small size.
 package main
 
 import (
@@ -43,6 +45,9 @@ type figure struct {
 	parts          []string // additional metrics of ours to print
 	referenceParts []string // additional metrics of the reference to print
 	once           bool     // run only once, because a run takes minutes
+	aim            bool     // a ratio above want is printed, but is not a failure
+
+	missing func() error // if set, returns the reason to skip the figure on this machine
 }
 
 var figures = []figure{
@@ -80,6 +85,9 @@ var figures = []figure{
 	{name: "push-vs-floor-3", directory: "tests/bench/versus", ours: "PushEngines", reference: "Engines", unit: "ms/op", scale: 1, want: 1.15, suite: true, times: 1},
 	{name: "push-vs-swarm", directory: "tests/bench/versus", ours: "Push", reference: "SwarmDeploy", unit: "ms/op", scale: 1, want: 0.75, suite: true, times: 1},
 	{name: "update-vs-swarm", directory: "tests/bench/versus", ours: "Update", reference: "SwarmUpdate", unit: "ms/op", scale: 1, want: 0.4, suite: true, times: 1},
+	// In the next two figures, JACO uses x-jaco-healthcheck. Swarm has only Docker's checks.
+	{name: "push-node-checks-vs-swarm", directory: "tests/bench/versus", ours: "PushNodeChecks", reference: "SwarmDeploy", unit: "ms/op", scale: 1, want: 0.75, suite: true, times: 1},
+	{name: "update-node-checks-vs-swarm", directory: "tests/bench/versus", ours: "UpdateNodeChecks", reference: "SwarmUpdate", unit: "ms/op", scale: 1, want: 0.4, suite: true, times: 1},
 	{name: "update-vs-floor", directory: "tests/bench/versus", ours: "UpdateConverged", reference: "EnginesUpdate", unit: "ms/op", scale: 1, want: 1.3, suite: true, times: 1},
 	{name: "node-loss-vs-swarm", directory: "tests/bench/versus", ours: "NodeLoss", reference: "SwarmNodeLoss", unit: "ms/op", scale: 1, want: 0.8, suite: true, times: 1,
 		parts: []string{"s-until-served"}, referenceParts: []string{"s-until-served"}},
@@ -109,7 +117,7 @@ func main() {
 	pattern := flag.String("run", ".", "only the figures whose name matches this regular expression")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *pattern, os.Stdout)
+	err := run(ctx, *pattern, flag.Args(), os.Stdout)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -117,7 +125,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, pattern string, out io.Writer) error {
+func run(ctx context.Context, pattern string, testFlags []string, out io.Writer) error {
 	selected, err := regexp.Compile(pattern)
 	if err != nil {
 		return fmt.Errorf("-run: %w", err)
@@ -125,12 +133,18 @@ func run(ctx context.Context, pattern string, out io.Writer) error {
 	var errs []error
 	count := 0
 	finished := map[string]string{}
-	for _, f := range slices.Concat(figures, scaleFigures) {
+	for _, f := range slices.Concat(figures, nomadFigures, scaleFigures) {
 		if !selected.MatchString(f.name) {
 			continue
 		}
 		count++
-		if err := f.measure(ctx, out, finished); err != nil {
+		if f.missing != nil {
+			if reason := f.missing(); reason != nil {
+				fmt.Fprintf(out, "figure %s skipped: %v\n", f.name, reason)
+				continue
+			}
+		}
+		if err := f.measure(ctx, testFlags, out, finished); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", f.name, err))
 		}
 	}
@@ -142,7 +156,7 @@ func run(ctx context.Context, pattern string, out io.Writer) error {
 
 // measure runs both sides and prints the figure. Figures that run only once share the output of the
 // same benchmarks through the map finished.
-func (f figure) measure(ctx context.Context, out io.Writer, finished map[string]string) error {
+func (f figure) measure(ctx context.Context, testFlags []string, out io.Writer, finished map[string]string) error {
 	key := f.directory + " " + f.ours + " " + f.reference
 	var environment []string
 	if f.suite && (!f.once || finished[key] == "") {
@@ -161,8 +175,9 @@ func (f figure) measure(ctx context.Context, out io.Writer, finished map[string]
 	var outputs []string
 	for range count {
 		if !f.once || finished[key] == "" {
-			output, err := f.run(ctx, environment)
+			output, err := f.run(ctx, testFlags, environment)
 			if err != nil {
+				finished[key] = "the benchmark failed for an earlier figure"
 				return err
 			}
 			finished[key] = output
@@ -189,9 +204,13 @@ func (f figure) measure(ctx context.Context, out io.Writer, finished map[string]
 	}
 	// Compare within each run, because a shared machine can be twice as slow a minute later.
 	ratio := median(ratios)
-	fmt.Fprintf(out, "figure %s ours=%.4g reference=%.4g ratio=%.3f unit=%s want=<=%g", f.name, median(ours), median(references), ratio, f.printedUnit(), f.want)
+	limit := "want"
+	if f.aim {
+		limit = "aim"
+	}
+	fmt.Fprintf(out, "figure %s ours=%.4g reference=%.4g ratio=%.3f unit=%s %s=<=%g", f.name, median(ours), median(references), ratio, f.printedUnit(), limit, f.want)
 	fmt.Fprintln(out, parts)
-	if ratio > f.want {
+	if ratio > f.want && !f.aim {
 		return fmt.Errorf("missed: the ratio is %.3f, wanted at most %g", ratio, f.want)
 	}
 	return nil
@@ -219,7 +238,7 @@ func (f figure) describeParts(outputs []string) (string, error) {
 }
 
 // run runs the benchmarks of both sides once, back to back, and returns the output of go test.
-func (f figure) run(ctx context.Context, environment []string) (string, error) {
+func (f figure) run(ctx context.Context, testFlags, environment []string) (string, error) {
 	names := f.ours
 	if f.reference != "" {
 		names += "|" + f.reference
@@ -228,7 +247,8 @@ func (f figure) run(ctx context.Context, environment []string) (string, error) {
 	if f.times > 0 {
 		arguments = append(arguments, "-benchtime", fmt.Sprintf("%dx", f.times))
 	}
-	command := exec.CommandContext(ctx, "go", append(arguments, "./"+f.directory)...)
+	arguments = append(arguments, "./"+f.directory)
+	command := exec.CommandContext(ctx, "go", append(arguments, testFlags...)...)
 	command.Env = environment
 	var output bytes.Buffer
 	command.Stdout, command.Stderr = &output, os.Stderr

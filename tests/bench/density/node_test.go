@@ -26,6 +26,7 @@ type node struct {
 	*stage.Stage
 	deployments, release int
 	events               *eventCounts
+	extra                string // additional YAML lines for each service
 }
 
 func newNode(b *testing.B) *node {
@@ -36,15 +37,16 @@ func newNode(b *testing.B) *node {
 
 func deploymentName(number int) string { return fmt.Sprintf("app%03d", number) }
 
-// deployment returns the files of a deployment whose containers have no healthchecks, routes or
+// deployment returns the files of a deployment whose containers have no Docker healthchecks, routes or
 // volumes. The release is a variable of the first service. There is no monitor period, so that a
 // rollout is complete when its containers run.
-func deployment(number, release int) map[string]string {
+func (n *node) deployment(number, release int) map[string]string {
 	var compose strings.Builder
 	compose.WriteString("services:\n")
 	for i := range services {
 		fmt.Fprintf(&compose, "  s%d:\n    image: %s:1\n    pull_policy: never\n    environment: {RELEASE: \"%d\"}\n"+
 			"    deploy: {update_config: {monitor: 0s}}\n", i, stage.Image, release)
+		compose.WriteString(n.extra)
 		release = 0
 	}
 	return map[string]string{stage.Path(deploymentName(number)): compose.String()}
@@ -54,7 +56,7 @@ func deployment(number, release int) map[string]string {
 func (n *node) grow(containers int) {
 	files, started := map[string]string{}, containers-n.deployments*services
 	for ; n.deployments*services < containers; n.deployments++ {
-		maps.Copy(files, deployment(n.deployments, 0))
+		maps.Copy(files, n.deployment(n.deployments, 0))
 	}
 	n.Commit(files)
 	n.push(started, 0)
@@ -74,7 +76,7 @@ func (n *node) shrink(containers int) {
 // update replaces the container of one service.
 func (n *node) update() {
 	n.release++
-	n.Commit(deployment(0, n.release))
+	n.Commit(n.deployment(0, n.release))
 	n.push(1, 1)
 }
 

@@ -34,10 +34,17 @@ const measureTimeout = 5 * time.Minute
 
 // files returns the files of a deployment. A non-empty value is set in the first service's
 // environment.
-func files(name, value string) map[string]string {
+func files(name, value string) map[string]string { return filesWith(name, value, "") }
+
+// filesFunc is the type of files and its variants.
+type filesFunc func(name, value string) map[string]string
+
+// filesWith is like files, but adds YAML lines to each service.
+func filesWith(name, value, extra string) map[string]string {
 	var services []stage.Service
 	for i := range swarm.Services {
 		s := stage.Service{Name: fmt.Sprint("service-", i), Tag: "1", Replicas: swarm.Replicas, Check: time.Second, CheckLimit: 5 * time.Second}
+		s.Extra = extra
 		if i == 0 && value != "" {
 			s.Env = map[string]string{"MESSAGE": value}
 		}
@@ -172,7 +179,7 @@ func BenchmarkPushEngines(b *testing.B) {
 
 // benchmarkPushes commits a new deployment in each iteration, calls measure to push it, and then
 // removes it.
-func benchmarkPushes(b *testing.B, files func(name, value string) map[string]string, measure func(*stage.Cluster) time.Duration) {
+func benchmarkPushes(b *testing.B, files filesFunc, measure func(*stage.Cluster) time.Duration) {
 	b.Helper()
 	c := newCluster(b)
 	var total time.Duration

@@ -32,12 +32,20 @@ func updated(message string) observer.Goal {
 }
 
 // routedFiles is like files, but adds a route to each service.
-func routedFiles(name, value string) map[string]string {
+func routedFiles(name, value string) map[string]string { return addRoutes(name, files(name, value)) }
+
+// nodeCheckedFiles is like routedFiles, but the node checks the replicas, with the timing of Docker's check.
+func nodeCheckedFiles(name, value string) map[string]string {
+	const key = "    x-jaco-healthcheck: {path: /healthz, interval: 1s, timeout: 5s, retries: 10}\n"
+	return addRoutes(name, filesWith(name, value, key))
+}
+
+// addRoutes adds a route for each service to the files of a deployment.
+func addRoutes(name string, all map[string]string) map[string]string {
 	routes := "routes:\n"
 	for _, service := range deployed().Services {
 		routes += fmt.Sprintf("  - {domain: %s, service: %s, port: 8080, tls: \"off\"}\n", observer.Domain(service), service)
 	}
-	all := files(name, value)
 	all["deployments/"+name+"/jaco.yaml"] = routes
 	return all
 }
@@ -80,10 +88,10 @@ func check(b *testing.B, err error) {
 }
 
 // runningJACO returns a JACO cluster that serves the workload.
-func runningJACO(b *testing.B) *stage.Cluster {
+func runningJACO(b *testing.B, files filesFunc) *stage.Cluster {
 	b.Helper()
 	c := newCluster(b)
-	c.Deploy(routedFiles(stack, ""))
+	c.Deploy(files(stack, ""))
 	awaitDeployed(b, ingressClient(c))
 	return c
 }
@@ -98,8 +106,14 @@ func runningSwarm(b *testing.B) *swarm.Swarm {
 }
 
 // BenchmarkPush measures the time from git push until all services respond.
-func BenchmarkPush(b *testing.B) {
-	benchmarkPushes(b, routedFiles, func(c *stage.Cluster) time.Duration {
+func BenchmarkPush(b *testing.B) { benchmarkRoutedPushes(b, routedFiles) }
+
+// BenchmarkPushNodeChecks is BenchmarkPush with x-jaco-healthcheck.
+func BenchmarkPushNodeChecks(b *testing.B) { benchmarkRoutedPushes(b, nodeCheckedFiles) }
+
+func benchmarkRoutedPushes(b *testing.B, files filesFunc) {
+	b.Helper()
+	benchmarkPushes(b, files, func(c *stage.Cluster) time.Duration {
 		return timeUntil(b, ingressClient(c), deployed(), func() { push(c) })
 	})
 }
@@ -117,12 +131,18 @@ func BenchmarkSwarmDeploy(b *testing.B) {
 
 // BenchmarkUpdate measures the time from git push until all responses of a service come from the
 // new version.
-func BenchmarkUpdate(b *testing.B) {
-	c := runningJACO(b)
+func BenchmarkUpdate(b *testing.B) { benchmarkUpdates(b, routedFiles) }
+
+// BenchmarkUpdateNodeChecks is BenchmarkUpdate with x-jaco-healthcheck.
+func BenchmarkUpdateNodeChecks(b *testing.B) { benchmarkUpdates(b, nodeCheckedFiles) }
+
+func benchmarkUpdates(b *testing.B, files filesFunc) {
+	b.Helper()
+	c := runningJACO(b, files)
 	var total time.Duration
 	for round := 0; b.Loop(); round++ {
 		message := fmt.Sprint("round ", round)
-		c.Commit(routedFiles(stack, message))
+		c.Commit(files(stack, message))
 		total += timeUntil(b, ingressClient(c), updated(message), func() { push(c) })
 	}
 	report(b, total)
@@ -143,7 +163,7 @@ func BenchmarkSwarmUpdate(b *testing.B) {
 // other nodes, with the default reschedule.after. It also reports when requests stopped failing.
 func BenchmarkNodeLoss(b *testing.B) {
 	benchmarkNodeLoss(b, "sh.jaco.deployment="+stack, func() ([]*rig.Node, *observer.Client) {
-		c := runningJACO(b)
+		c := runningJACO(b, routedFiles)
 		return c.Rig.Nodes, ingressClient(c)
 	})
 }
