@@ -21,8 +21,9 @@ const (
 	image = stage.Image + ":1"
 	// changeTimeout limits each wait for an orchestrator.
 	changeTimeout = 5 * time.Minute
-	// pollInterval is the pause between two rounds of requests while a change is timed.
-	pollInterval = 50 * time.Millisecond
+	// pollInterval is the pause between two rounds of requests while a change is timed. A shorter pause would
+	// take CPU from the starting containers.
+	pollInterval = 100 * time.Millisecond
 	// requestTimeout limits one request to a service.
 	requestTimeout = time.Second
 )

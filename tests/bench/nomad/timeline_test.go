@@ -35,6 +35,8 @@ func recordTimeline(b *testing.B, daemon *rig.Daemon, path string) *timeline {
 		check(b, <-done)
 		log := rig.Must[[]byte](b)(os.ReadFile(daemon.Proc().Log))
 		lines := slices.AppendSeq(t.lines, strings.Lines(string(log)))
+		// The ingress logs three lines for each request.
+		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "logger=http.handlers") })
 		slices.SortStableFunc(lines, func(x, y string) int { return strings.Compare(timestamp(x), timestamp(y)) })
 		check(b, os.WriteFile(path, []byte(strings.Join(lines, "")), 0o600))
 	})
