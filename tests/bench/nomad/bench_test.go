@@ -85,7 +85,7 @@ func measureDockerChecks(b *testing.B) {
 
 // measureDeploys reports the times of deploys on empty nodes. It returns the last workload, which keeps running.
 func (c comparison) measureDeploys() workload {
-	times := map[*system][]time.Duration{}
+	costs := map[*system][]cost{}
 	var w workload
 	for round := range c.rounds {
 		if round > 0 {
@@ -93,10 +93,10 @@ func (c comparison) measureDeploys() workload {
 		}
 		w = shop(round)
 		for _, s := range c.systems {
-			times[s] = append(times[s], s.timeChange(w, w.Services...))
+			costs[s] = append(costs[s], s.timeChange(w, w.Services...))
 		}
 	}
-	reportTimes("deploy", times)
+	reportCosts("deploy", costs)
 	return w
 }
 
@@ -112,21 +112,28 @@ func (c comparison) remove(w workload) {
 
 // measureUpdates reports the times of updates. Each round updates another service.
 func (c comparison) measureUpdates(w workload) {
-	times := map[*system][]time.Duration{}
+	costs := map[*system][]cost{}
 	for round := range c.rounds {
 		changed := &w.Services[round%len(w.Services)]
 		changed.Message = fmt.Sprint("round ", round)
 		for _, s := range c.systems {
-			times[s] = append(times[s], s.timeChange(w, *changed))
+			costs[s] = append(costs[s], s.timeChange(w, *changed))
 			s.awaitContainers(shopContainers)
 		}
 	}
-	reportTimes("update", times)
+	reportCosts("update", costs)
 }
 
-// reportTimes reports each system's median, and the difference between its slowest and fastest times.
-func reportTimes(operation string, bySystem map[*system][]time.Duration) {
-	for s, times := range bySystem {
+// reportCosts reports each system's medians, and the difference between its slowest and fastest times.
+func reportCosts(operation string, bySystem map[*system][]cost) {
+	for s, costs := range bySystem {
+		var times, cpuTimes []time.Duration
+		for _, c := range costs {
+			times = append(times, c.elapsed)
+			cpuTimes = append(cpuTimes, c.cpu)
+		}
+		slices.Sort(cpuTimes)
+		s.report(cpuTimes[len(cpuTimes)/2].Seconds(), "cpu-s/"+operation)
 		slices.Sort(times)
 		s.report(times[len(times)/2].Seconds(), "s/"+operation)
 		s.report((times[len(times)-1] - times[0]).Seconds(), "s-spread/"+operation)

@@ -66,15 +66,19 @@ type system struct {
 
 func (s *system) report(value float64, metric string) { s.b.ReportMetric(value, metric+"-"+s.name) }
 
-// timeChange submits the workload, and returns the time until all replicas of the changed services respond.
-func (s *system) timeChange(w workload, changed ...service) time.Duration {
+// cost is the duration of a change, and the whole node's CPU time during it.
+type cost struct{ elapsed, cpu time.Duration }
+
+// timeChange submits the workload, and returns the cost until all replicas of the changed services respond.
+func (s *system) timeChange(w workload, changed ...service) cost {
 	submit := s.prepare(w)
 	s.timeline.mark("push starts")
+	cpuBefore := usage.NodeCPUTime(s.b, s.rig)
 	start := time.Now()
 	submit()
 	s.timeline.mark("push returned")
 	s.awaitServing(pollInterval, changed...)
-	took := time.Since(start)
+	took := cost{elapsed: time.Since(start), cpu: usage.NodeCPUTime(s.b, s.rig) - cpuBefore}
 	s.awaitSuccess(w)
 	return took
 }
