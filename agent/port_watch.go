@@ -21,7 +21,7 @@ const (
 	portInterval = 10 * time.Second
 	// A port that is not open is checked again after a sixteenth of the time for which it has not been
 	// open, within the bounds portRetryMinDelay and portInterval.
-	portRetryMinDelay = 50 * time.Millisecond
+	portRetryMinDelay = 10 * time.Millisecond
 	portRetryDivisor  = 16
 	// portCloseDelay is how long a port must refuse connections to count as closed. Some servers
 	// close their socket briefly when they reload.

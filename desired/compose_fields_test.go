@@ -3,6 +3,7 @@ package desired
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -74,8 +75,9 @@ func TestNoFieldIsInvented(t *testing.T) {
 	seen := map[string]bool{}
 	for _, section := range fieldSections() {
 		for _, f := range section.fields {
-			if !known[f.path] && !strings.Contains(f.path, ".x-jaco-backup") && !strings.HasPrefix(f.path, "volumes.*.x-jaco-restore") &&
-				!strings.HasPrefix(f.path, "volumes.*.x-jaco-failover") && f.path != "volumes.*.x-jaco-ignore-backups" {
+			isBelow := func(key string) bool { return strings.Contains(f.path, "."+key) }
+			ownKeys := []string{"x-jaco-backup", "x-jaco-restore", "x-jaco-failover", "x-jaco-ignore-backups", NodeCheckField}
+			if !known[f.path] && !slices.ContainsFunc(ownKeys, isBelow) {
 				t.Errorf("%s: compose has no such field", f.path)
 			}
 			if seen[f.path] {
@@ -121,6 +123,9 @@ func TestRefusedFieldsAreRefused(t *testing.T) {
 var examples = func() map[string][2]string {
 	const head = "services:\n  some:\n    image: nginx\n    "
 	out := map[string][2]string{
+		"services.*.x-jaco-healthcheck.start_interval": {
+			head + "x-jaco-healthcheck: {port: 80, start_interval: 1s}\n", "services.some.x-jaco-healthcheck.start_interval",
+		},
 		"services.*.ports.[].name":            {head + "ports: [{target: 80, name: web}]\n", "services.some.ports[0].name"},
 		"services.*.ports.[].app_protocol":    {head + "ports: [{target: 80, app_protocol: http}]\n", "services.some.ports[0].app_protocol"},
 		"services.*.volumes.[].volume.labels": {head + "volumes: [{type: volume, target: /x, volume: {labels: {a: b}}}]\n", "services.some.volumes[0].volume.labels"},

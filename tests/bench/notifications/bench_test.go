@@ -56,8 +56,7 @@ func measure(b *testing.B, size int) {
 	defer running.Wait()
 	defer stop()
 	notifier := notify.New(notify.Config{
-		Source: func(context.Context) signing.Source { return nil }, // the fleet has no environments
-		State:  f, Views: f, Statuses: f, Content: func(string) string { return "" }, Transport: notify.NewTransport(), Now: time.Now,
+		State: f, Views: f, Statuses: f, Content: func(string) string { return "" }, Transport: notify.NewTransport(), Now: time.Now,
 		Record: func(context.Context, []cluster.Event) (uint64, error) { return 1, nil }, Logger: slog.New(slog.DiscardHandler),
 	})
 	running.Go(func() { _ = notifier.Run(ctx) }) // always returns nil

@@ -47,8 +47,9 @@ func addNode(m *month) {
 	m.customer.orderThrough(node.Node)
 }
 
-// moveBlog moves the blog to the second node, which must pull its image.
+// moveBlog moves the blog to the second node, which must pull its image. From then on, the node checks the blog's health.
 func moveBlog(m *month) {
+	m.openYAML(m.blog.file("compose.yaml")).set("services.web.x-jaco-healthcheck", "{path: /, interval: 3s}")
 	from, to := m.blog.node().Name(), m.Member(1).Name()
 	m.edit(m.blog.file("jaco.yaml"), `\b`+from+`\b`, to)
 	m.blog.pushApproved("Move the blog")

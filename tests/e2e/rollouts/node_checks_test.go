@@ -23,12 +23,12 @@ const nodeCheckedCompose = `services:
     healthcheck: {test: curl -f localhost, interval: 1s, retries: 1}
     x-jaco-healthcheck: {path: /healthz, interval: 1s, timeout: 15s, retries: 1, start_period: %[3]s}
     x-jaco-replace-unhealthy: 5s
+    depends_on: {offline: {condition: service_healthy}}
     deploy: {replicas: 2}
   offline:
     image: %[1]s
     pull_policy: never
     network_mode: none
-    depends_on: {web: {condition: service_healthy}}
     x-jaco-healthcheck: {port: 8080, interval: 1s, start_period: 5m}
 `
 
@@ -76,6 +76,15 @@ func TestNodeCheck(t *testing.T) {
 		c.Settle(settleTime)
 		if events := c.Any().Jaco("status", "events"); !strings.Contains(events, "GET /healthz: 503") {
 			t.Errorf("no event names the failed check:\n%s", events)
+		}
+	})
+	t.Run("export", func(t *testing.T) {
+		c.In(t)
+		out := c.NewShell(t, c.Any(), c.Alice, c.Repo).Run("jaco bootstrap export ~/stacks && cat ~/stacks/README.txt ~/stacks/shop/compose.yaml")
+		for _, want := range []string{"offline loses its x-jaco-healthcheck", "web gets its healthcheck", "curl -f localhost", "service_started"} {
+			if !strings.Contains(out, want) {
+				t.Errorf("the export lacks %q:\n%s", want, out)
+			}
 		}
 	})
 	t.Run("stall and restart of jacod", func(t *testing.T) {
