@@ -243,6 +243,9 @@ func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 		}
 		rec.Phase, rec.Reason, rec.ExitCode, rec.Drift, rec.ModifyIndex = rep.Phase, rep.Reason, rep.ExitCode, rec.Drift || rep.Drift, s.index+1
 		rec.ReasonCode = rep.ReasonCode
+		if rec.Phase == cluster.Healthy && rec.HealthyAt.IsZero() {
+			rec.HealthyAt = time.Now()
+		}
 		if rep.ContainerID != "" {
 			rec.ContainerID = rep.ContainerID
 		}

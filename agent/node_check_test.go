@@ -181,7 +181,7 @@ func TestDumpNeedsPassingNodeCheck(t *testing.T) {
 			if err == nil {
 				w.expectStored("3 orders:checked")
 			} else {
-				w.expectStored("")
+				w.expectStored()
 			}
 		})
 	}

@@ -130,6 +130,9 @@ func fieldPaths(typ reflect.Type, prefix string) (paths []string) {
 		if slices.Contains([]string{"SecretValues", "SecretFields", "SecretSources", "Secrets.Value"}, prefix+f.Name) {
 			continue // the agent resolves them, and SecretText is recursive
 		}
+		if f.Name == "NodeCheck" {
+			continue // the agent makes the check
+		}
 		if elem.Kind() == reflect.Struct && elem != reflect.TypeFor[netip.Addr]() {
 			paths = append(paths, fieldPaths(elem, prefix+f.Name+".")...)
 		} else {
