@@ -74,8 +74,8 @@ func TestNodeCheck(t *testing.T) {
 			return !slices.ContainsFunc(c.Containers(), func(p stage.Placed) bool { return p.ID == sick.ID }), stage.Summary(st)
 		})
 		c.Settle(settleTime)
-		if events := c.Any().Jaco("status", "events"); !strings.Contains(events, "GET /healthz: 503") {
-			t.Errorf("no event names the failed check:\n%s", events)
+		if out := c.Any().Jaco("status", "shop", "-o", "wide"); !strings.Contains(out, "GET /healthz: 503") {
+			t.Errorf("status does not name the failed check:\n%s", out)
 		}
 	})
 	t.Run("export", func(t *testing.T) {
