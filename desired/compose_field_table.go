@@ -163,12 +163,13 @@ func processFields() []field {
 		{path: s + ".healthcheck.start_interval", verdict: ignored, note: "JACO checks a replica as soon as it starts"},
 		{path: s + "." + NodeCheckField, verdict: honoured,
 			note: "an [HTTP or TCP check](rollout-rules.md#node-healthchecks) that the node makes in place of Docker's healthcheck"},
+		{path: s + "." + NodeCheckField + ".disable", verdict: honoured, note: "turns off a check from `extends` or an earlier file"},
 		{path: s + "." + NodeCheckField + ".path", verdict: honoured, note: "the path to request; without it, the node only connects"},
 		{path: s + "." + NodeCheckField + ".port", verdict: honoured, note: "default: the container port of the service's routes"},
-		{path: s + "." + NodeCheckField + ".interval", verdict: honoured, note: "default 30s; at least 1s"},
-		{path: s + "." + NodeCheckField + ".timeout", verdict: honoured, note: "default 30s"},
-		{path: s + "." + NodeCheckField + ".retries", verdict: honoured, note: "default 3"},
-		{path: s + "." + NodeCheckField + ".start_period", verdict: honoured, note: "default 0s"},
+		{path: s + "." + NodeCheckField + ".interval", verdict: honoured, note: "default: the value in `healthcheck`, or 30s; at least 1s"},
+		{path: s + "." + NodeCheckField + ".timeout", verdict: honoured, note: "default: the value in `healthcheck`, or 30s"},
+		{path: s + "." + NodeCheckField + ".retries", verdict: honoured, note: "default: the value in `healthcheck`, or 3"},
+		{path: s + "." + NodeCheckField + ".start_period", verdict: honoured, note: "default: the value in `healthcheck`, or 0s"},
 		{path: s + "." + NodeCheckField + ".start_interval", verdict: ignored, note: "JACO checks a starting replica at least once a second"},
 	}
 }

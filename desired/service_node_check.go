@@ -60,24 +60,31 @@ func addNodeChecks(b *builder, d *Deployment) {
 		}
 		place := []string{"services", s.Name, NodeCheckField}
 		fields, isMapping := value.(map[string]any)
+		reader := nodeCheckReader{b: b, place: place, fields: fields}
+		own := cmp.Or(s.Container.Healthcheck, &Healthcheck{})
 		switch {
 		case b.noNodeChecks:
 			b.failf(place, "%s", needsUpgrade)
 			continue
 		case !isMapping:
-			b.failf(place, "must be a mapping, such as {path: /healthz} for HTTP or {port: 6379} for TCP")
+			b.failf(place, "must be a mapping, such as {path: /healthz, interval: 5s}, {port: 6379} or {disable: true}")
 			continue
+		case reader.isDisabled():
+			continue
+		case own.Disable:
+			b.warnf(place, "applies although healthcheck is disabled; to turn it off too, write `%s: {disable: true}`, or else remove healthcheck", NodeCheckField)
 		case s.BehindTraefik():
 			b.warnf(place, "Traefik sees only Docker's healthchecks, so it sends requests to replicas that are not ready; use healthcheck instead")
 		}
-		check := nodeCheckReader{b: b, place: place, fields: fields}.read()
+		check := reader.read(own)
 		routes := slices.DeleteFunc(slices.Clone(d.Routes), func(r Route) bool { return r.Service != s.Name || r.RedirectTo() != "" })
+		httpRoutes := slices.DeleteFunc(slices.Clone(routes), func(r Route) bool { return r.Listen != 0 })
 		if _, hasPort := fields["port"]; !hasPort {
-			if check.Port = onlyPort(routes); check.Port == 0 {
+			if check.Port = cmp.Or(onlyPort(httpRoutes), onlyPort(routes)); check.Port == 0 {
 				b.failf(place, "needs a port, because the service has no route, or routes to several ports")
 			}
 		}
-		check.imitate(routes)
+		check.imitate(httpRoutes)
 		s.Container.NodeCheck = check
 	}
 }
@@ -90,10 +97,9 @@ func onlyPort(routes []Route) uint16 {
 	return routes[0].Port
 }
 
-// imitate makes an HTTP check look like a request through one of the service's routes. It takes the first HTTP route in the
+// imitate makes an HTTP check look like a request through one of the service's HTTP routes. It takes the first route in the
 // file, so that a further route changes nothing, but prefers a route to the checked port.
 func (c *NodeCheck) imitate(routes []Route) {
-	routes = slices.DeleteFunc(routes, func(r Route) bool { return r.Listen != 0 })
 	if c.Path == "" || len(routes) == 0 {
 		return
 	}
@@ -111,19 +117,29 @@ type nodeCheckReader struct {
 	fields map[string]any // as compose-go returns an extension
 }
 
-func (r nodeCheckReader) read() *NodeCheck {
+// read takes each missing timing field from the service's healthcheck, so that a slow program keeps its time to start.
+func (r nodeCheckReader) read(own *Healthcheck) *NodeCheck {
 	check := &NodeCheck{
 		Path:        r.path(),
 		Port:        r.number("port"),
-		Interval:    cmp.Or(r.duration("interval"), defaultInterval),
-		Timeout:     cmp.Or(r.duration("timeout"), defaultTimeout),
-		StartPeriod: r.duration("start_period"),
-		Retries:     int(cmp.Or(r.number("retries"), defaultRetries)),
+		Interval:    r.duration("interval", max(cmp.Or(own.Interval, defaultInterval), MinNodeCheckInterval)),
+		Timeout:     cmp.Or(r.duration("timeout", own.Timeout), defaultTimeout),
+		StartPeriod: r.duration("start_period", own.StartPeriod),
+		Retries:     cmp.Or(int(r.number("retries")), own.Retries, defaultRetries),
 	}
 	if check.Interval < MinNodeCheckInterval {
 		r.fail("interval", "must be at least "+MinNodeCheckInterval.String())
 	}
 	return check
+}
+
+func (r nodeCheckReader) isDisabled() bool {
+	value, isSet := r.fields["disable"]
+	isDisabled, err := strconv.ParseBool(fmt.Sprint(value))
+	if isSet && err != nil {
+		r.fail("disable", "must be true or false")
+	}
+	return isDisabled
 }
 
 func (r nodeCheckReader) fail(field, message string) {
@@ -158,8 +174,8 @@ func (r nodeCheckReader) number(field string) uint16 {
 	return uint16(n)
 }
 
-func (r nodeCheckReader) duration(field string) time.Duration {
-	var d types.Duration
+func (r nodeCheckReader) duration(field string, fallback time.Duration) time.Duration {
+	d := types.Duration(fallback)
 	if value, isSet := r.fields[field]; isSet && (checkDuration(value) != nil || d.DecodeMapstructure(value) != nil) {
 		r.fail(field, "must be a duration, such as 5s")
 	}

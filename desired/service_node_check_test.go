@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -29,6 +30,9 @@ func TestNodeCheck(t *testing.T) {
 		{"{path: /, port: 90}", admin, NodeCheck{Port: 90, Path: "/", Host: "admin.test"}},
 		{"{path: /}", "{domain: '*.shop.test', service: web, port: 80, tls: 'off'}", NodeCheck{Port: 80, Path: "/", Host: "healthcheck.shop.test"}},
 		{"{path: /}", "{listen: 8000/tcp, service: web, port: 80}", NodeCheck{Port: 80, Path: "/"}},
+		{"{path: /}", checkedRoute + "{listen: 90/tcp, service: web, port: 90}", NodeCheck{Port: 80, Path: "/", Host: "shop.test", BehindTLS: true}},
+		{"{port: 1, timeout: 2s}\n    healthcheck: {test: check, interval: 500ms, timeout: 9s, retries: 7, start_period: 1h}", "",
+			NodeCheck{Port: 1, Interval: time.Second, Timeout: 2 * time.Second, Retries: 7, StartPeriod: time.Hour}},
 		{"{port: 1, interval: 2s, timeout: 1s, retries: 5, start_period: 1m, start_interval: 1s}", "",
 			NodeCheck{Port: 1, Interval: 2 * time.Second, Timeout: time.Second, Retries: 5, StartPeriod: time.Minute}},
 	} {
@@ -69,4 +73,24 @@ func TestInvalidNodeCheck(t *testing.T) {
 	}
 	_, err := compileNodeCheck("{port: 80}", "", Options{NoNodeChecks: true})
 	wantProblem(t, err, needsUpgrade)
+}
+
+func TestDisableInheritedNodeCheck(t *testing.T) {
+	const file = `services:
+  web: {image: web, x-jaco-healthcheck: {port: 80}}
+  worker:
+    extends: {service: web}
+    healthcheck: {disable: true}
+`
+	d, err := compose(file)
+	if err != nil || len(d.Ignored) != 1 || !d.Ignored[0].Warning {
+		t.Fatalf("got %+v and %v, want one warning", d, err)
+	}
+	d, err = compose(file + "    " + strings.Split(d.Ignored[0].Message, "`")[1])
+	if err != nil || len(d.Ignored) > 0 {
+		t.Fatalf("the warning's line gives %+v and %v", d, err)
+	}
+	if d.Service("worker").Container.NodeCheck != nil || d.Service("web").Container.NodeCheck == nil {
+		t.Error("the warning's line must turn off only the worker's check")
+	}
 }

@@ -41,10 +41,18 @@ func (e *Engine) Probe(ctx context.Context, pid int, address netip.Addr, check *
 	switch {
 	case err != nil:
 		return probeError(ctx, check, err)
-	case code >= http.StatusBadRequest:
-		return errors.New(strings.TrimSpace(fmt.Sprintf("%s: %d %s", check.Request(), code, http.StatusText(code))))
+	case code < http.StatusBadRequest:
+		return nil
 	}
-	return nil
+	failure := strings.TrimSpace(fmt.Sprintf("%s: %d %s", check.Request(), code, http.StatusText(code)))
+	if code < http.StatusInternalServerError { // the application may not know the host name
+		failure += " for the host " + probeHost(check)
+	}
+	return errors.New(failure)
+}
+
+func probeHost(check *desired.NodeCheck) string {
+	return cmp.Or(check.Host, fmt.Sprintf("localhost:%d", check.Port))
 }
 
 // dialContainer connects to a container's address. Without an address, it connects to the container's loopback interface.
@@ -70,7 +78,7 @@ func requestStatus(conn net.Conn, check *desired.NodeCheck) (int, error) {
 		conn = tls.Client(conn, &tls.Config{ServerName: check.Host, InsecureSkipVerify: true}) //nolint:gosec // as for the route's requests
 	}
 	request := "GET " + check.Path + " HTTP/1.1\r\n" +
-		"Host: " + cmp.Or(check.Host, fmt.Sprintf("localhost:%d", check.Port)) + "\r\n" +
+		"Host: " + probeHost(check) + "\r\n" +
 		"User-Agent: jaco-healthcheck\r\nAccept: */*\r\nConnection: close\r\n"
 	if check.BehindTLS {
 		request += "X-Forwarded-Proto: https\r\n" // otherwise frameworks only redirect to HTTPS
@@ -107,7 +115,7 @@ func probeError(ctx context.Context, check *desired.NodeCheck, err error) error 
 	case ctx.Err() != nil, os.IsTimeout(err):
 		err = fmt.Errorf("no answer within %s", check.Timeout)
 	case errno == syscall.ECONNREFUSED:
-		err = fmt.Errorf("%w; the program must listen on 0.0.0.0:%d", errno, check.Port)
+		err = fmt.Errorf("%w (possible causes: the program needs a longer start_period, or does not listen on 0.0.0.0:%d)", errno, check.Port)
 	case isSystemError:
 		err = errno
 	default:

@@ -25,6 +25,8 @@ func serveProbes(w http.ResponseWriter, r *http.Request) {
 	case "/sick":
 		w.WriteHeader(http.StatusEarlyHints)
 		http.Error(w, "private", http.StatusServiceUnavailable)
+	case "/missing":
+		http.NotFound(w, r)
 	case "/redirect":
 		http.Redirect(w, r, "/sick", http.StatusFound)
 	case "/endless":
@@ -65,6 +67,7 @@ func TestProbe(t *testing.T) {
 			"/redirect":     "",
 			"/endless":      "",
 			"/sick?token=1": "GET /sick: 503 Service Unavailable",
+			"/missing":      "GET /missing: 404 Not Found for the host shop.test",
 			"/headers":      "GET /headers: no valid HTTP response",
 			"/garbage":      "GET /garbage: no valid HTTP response",
 			"/hang":         "GET /hang: no answer within 100ms",

@@ -39,7 +39,7 @@ func replaceableChecks(fleet openFleet) (risks []risk) {
 				risks = append(risks, risk{
 					problem: "Docker starts a process for each healthcheck of",
 					subject: cmp.Or(d.Folder, d.Name) + "/" + d.Services[i].Name,
-					fix:     "If the program listens on 0.0.0.0, this line costs far less CPU time: `" + line + "`",
+					fix:     "If the program listens on 0.0.0.0 and the path is no redirect, this line costs far less CPU time: `" + line + "`",
 				})
 			}
 		}
@@ -56,17 +56,15 @@ func equivalentNodeCheck(s *desired.Service) string {
 	}
 	command := strings.TrimSpace(strings.Join(check.Test[1:], " "))
 	match := fetchCommand.FindStringSubmatch(command)
-	if match == nil {
+	if match == nil || !checksStatus.MatchString(command) {
 		return ""
 	}
-	var fields []string
+	fields := []string{"path: " + cmp.Or(match[2], "/"), "port: " + cmp.Or(match[1], "80")}
 	add := func(isSet bool, name, value string) {
 		if isSet {
 			fields = append(fields, name+": "+value)
 		}
 	}
-	add(checksStatus.MatchString(command), "path", cmp.Or(match[2], "/"))
-	add(true, "port", cmp.Or(match[1], "80"))
 	add(check.Interval > 0, "interval", max(check.Interval, desired.MinNodeCheckInterval).String())
 	add(check.Timeout > 0, "timeout", check.Timeout.String())
 	add(check.Retries > 0, "retries", strconv.Itoa(check.Retries))

@@ -20,7 +20,7 @@ func TestPlanSuggestsNodeCheckOnce(t *testing.T) {
 		`test: "wget --no-verbose --tries=1 --spider localhost:3000/up || exit 1"`: "{path: /up, port: 3000}",
 		`test: "wget -qO- http://localhost:81 >/dev/null 2>&1", retries: 5`:        "{path: /, port: 81, retries: 5}",
 		`test: [CMD, curl, -fsS, "http://localhost/a.php"], start_period: 40s`:     "{path: /a.php, port: 80, start_period: 40s}",
-		`test: "curl -s http://localhost:9200"`:                                    "{port: 9200}",
+		`test: "curl -s http://localhost:9200"`:                                    "",
 		`test: "curl -f http://localhost/ | grep ok"`:                              "",
 		`test: "curl -f -H 'Token: 1' http://localhost/"`:                          "",
 		`test: "curl -f http://api/"`:                                              "",
