@@ -1,13 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
@@ -27,12 +24,7 @@ func TestYesAnswersEveryQuestion(t *testing.T) {
 // typedInput returns a terminal at which a person has typed text.
 func typedInput(t *testing.T, text string) *os.File {
 	t.Helper()
-	keyboard := rig.Must[*os.File](t)(os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0))
-	t.Cleanup(func() { keyboard.Close() })
-	check(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number := rig.Must[uint32](t)(unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN))
-	input := rig.Must[*os.File](t)(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0))
-	t.Cleanup(func() { input.Close() })
+	keyboard, input := openTerminal(t)
 	rig.Must[int](t)(io.WriteString(keyboard, text))
 	return input
 }

@@ -50,7 +50,7 @@ func (t tagOutcome) cannotCount() bool {
 
 // RenderOutcome prints one outcome, indented. All text passes through review.Printable.
 func RenderOutcome(out io.Writer, o review.Outcome, problemPrefix string) {
-	fmt.Fprintf(out, "  %s\n", review.Printable(o.Summary()))
+	fmt.Fprintln(out, wrapLine(out, "  ", o.Summary()))
 	lines := slices.Clone(o.Notes)
 	for _, tag := range o.Ignored {
 		lines = append(lines, strings.ToUpper(tag.Text[:1])+tag.Text[1:]+".")
@@ -62,7 +62,7 @@ func RenderOutcome(out io.Writer, o review.Outcome, problemPrefix string) {
 		lines = append(lines, "This is uncertain: "+o.Doubt+".")
 	}
 	for _, line := range lines {
-		fmt.Fprintf(out, "    %s\n", review.Printable(line))
+		fmt.Fprintln(out, wrapLine(out, "    ", line))
 	}
 }
 

@@ -61,8 +61,14 @@ func (p setPrinter) list(heading string, colour terminal.Colour, linesOf func(re
 			indent, environments = "    ", next
 			fmt.Fprintf(p.out, "  In %s:\n", environments)
 		}
-		fmt.Fprintln(p.out, indent+terminal.Paint(review.Printable(line.item), colour, p.colours))
+		fmt.Fprintln(p.out, terminal.Paint(wrapLine(p.out, indent, line.item), colour, p.colours))
 	}
+}
+
+// wrapLine makes a text printable, and fits it to the terminal. Further lines are indented deeply, so that the rest of a commit's
+// subject cannot pass for a line of the review.
+func wrapLine(out io.Writer, indent, text string) string {
+	return terminal.Wrap(indent+review.Printable(text), indent+"      ", terminal.Columns(out))
 }
 
 func problemLines(s reviewSection) []string {

@@ -102,7 +102,7 @@ func ListBackups(out io.Writer, st *status.Status, deployment, format string) er
 		return err
 	}
 	unprotected := slices.DeleteFunc(st.Unprotected, func(u status.Unprotected) bool { return u.Deployment != deployment })
-	if err := renderBackupSummary(out, c, volumes, unprotected); err != nil {
+	if err := renderBackupSummary(out, c, volumes, unprotected, format == "wide"); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(volumes, func(b status.Backup) bool { return len(b.Entries) > 0 }) {
@@ -115,6 +115,7 @@ func ListBackups(out io.Writer, st *status.Status, deployment, format string) er
 		columns = append(columns, "RESTORE")
 	}
 	t := terminal.NewTable(out, columns...)
+	t.MayOmit(format == "wide", "KEPT UNTIL", "CLUSTER", "SIZE")
 	for i := range volumes {
 		b := &volumes[i]
 		for _, e := range b.Entries {
@@ -161,7 +162,7 @@ func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 // RenderBackups prints one line per volume. Wide output also shows how to restore each backup.
 func RenderBackups(out io.Writer, st *status.Status, wide bool) error {
 	c := &st.Cluster
-	if err := renderBackupSummary(out, c, st.Backups, st.Unprotected); err != nil {
+	if err := renderBackupSummary(out, c, st.Backups, st.Unprotected, wide); err != nil {
 		return err
 	}
 	if !wide {
@@ -202,12 +203,13 @@ func backupStateText(state status.BackupState) string {
 }
 
 // renderBackupSummary prints one line per volume and host path, followed by the warnings.
-func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Backup, unprotected []status.Unprotected) error {
+func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Backup, unprotected []status.Unprotected, wide bool) error {
 	if len(volumes)+len(unprotected) == 0 {
 		_, err := fmt.Fprintln(out, "No backups are configured. Add `x-jaco-backup` to a volume, or `backup.cluster` to cluster.yaml (docs/data/backups.md).")
 		return err
 	}
 	t := terminal.NewTable(out, "VOLUME", "NODE", "TARGET", "STATE", "LAST", "DURATION", "SIZE", "ADDED", "VERIFIED", "NEXT", "REASON")
+	t.MayOmit(wide, "LAST", "SIZE", "NODE", "TARGET", "VERIFIED", "NEXT", terminal.ReasonColumn, "DURATION", "ADDED")
 	for i := range volumes {
 		b := &volumes[i]
 		took, size, added, verified := "", "", "", terminal.TimeText(b.ProvedAt)
@@ -267,13 +269,14 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 }
 
 // renderBackupRequests prints one line per request and volume.
-func renderBackupRequests(out io.Writer, st *status.Status, _ bool) error {
+func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 	c := &st.Cluster
 	if len(st.BackupRequests) == 0 {
 		_, err := fmt.Fprintln(out, "No backup requests. To request a backup, run: jaco audit review DEPLOYMENT --backup --sign")
 		return err
 	}
 	t := terminal.NewTable(out, "VOLUME", "REQUEST", "SIGNER", "NODE", "STATE", "SAVED", "KEPT UNTIL", "REASON")
+	t.MayOmit(wide, "SAVED", "SIGNER", "REQUEST", "KEPT UNTIL", "NODE", terminal.ReasonColumn)
 	for i := range st.BackupRequests {
 		b := &st.BackupRequests[i]
 		request := b.Tag

@@ -73,7 +73,7 @@ func TestIncompleteBackupListIsMarked(t *testing.T) {
 func TestBackedUpHostPathShowsItsPath(t *testing.T) {
 	var out strings.Builder
 	backups := []status.Backup{{Deployment: "shop", Volume: "host-srv-db", HostPath: "/srv/db", State: status.BackupOK}}
-	if err := renderBackupSummary(&out, &status.Cluster{}, backups, nil); err != nil || strings.Count(out.String(), "shop:/srv/db ") != 1 {
+	if err := renderBackupSummary(&out, &status.Cluster{}, backups, nil, false); err != nil || strings.Count(out.String(), "shop:/srv/db ") != 1 {
 		t.Errorf("want one row for the path, got %v and:\n%s", err, &out)
 	}
 }

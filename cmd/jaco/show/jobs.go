@@ -18,6 +18,7 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 		return err
 	}
 	t := terminal.NewTable(out, "JOB", "DUE", "PHASE", "EXIT", "NODE", "STARTED", "DURATION", "RUN", "REQUESTED BY", "REASON")
+	t.MayOmit(wide, "STARTED", "DUE", "DURATION", "NODE", "RUN", "REQUESTED BY")
 	for i := range st.Jobs {
 		j := &st.Jobs[i]
 		name := st.Cluster.DisplayName(j.Deployment) + "/" + j.Job

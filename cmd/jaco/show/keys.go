@@ -15,13 +15,14 @@ import (
 )
 
 // renderKeys prints the cluster's own keys, and the files that need re-encrypting.
-func renderKeys(out io.Writer, st *status.Status, _ bool) error {
+func renderKeys(out io.Writer, st *status.Status, wide bool) error {
 	keys := &st.Keys
 	if keys.CA.Generation == 0 {
 		_, err := fmt.Fprintln(out, "This node does not report the cluster's keys: your token is limited, or its jacod is too old, or has not loaded the cluster's state yet.")
 		return err
 	}
 	t := terminal.NewTable(out, "KEY", "GENERATION", "STATE", "REASON")
+	t.MayOmit(wide, terminal.ReasonColumn)
 	for _, key := range []struct {
 		name string
 		status.Key

@@ -25,6 +25,7 @@ func renderNodes(out io.Writer, st *status.Status, wide bool) error {
 		header = append(header, "ADDRESS", "LABELS", "HEARTBEAT", "CLOCK", "PRESSURE", "WIREGUARD", "FIREWALL", "CPU", "MEMORY", "DISK")
 	}
 	t := terminal.NewTable(out, header...)
+	t.MayOmit(wide, "VERSION", "REPLICAS", "LAG", "ACCEPTED")
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		row := []terminal.Cell{

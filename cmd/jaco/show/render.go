@@ -44,6 +44,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		return err
 	}
 	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
+	t.MayOmit(wide, "REVISION", "TARGET", "SIGNED BY")
 	folders := status.GroupEnvironments(st.Deployments)
 	for _, d := range slices.Concat(folders...) {
 		if d.IsFreePreview() && !wide {
@@ -295,6 +296,7 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 		header = append(header, "CONTAINER", "ADDRESS", "DIGEST", "REASON")
 	}
 	t := terminal.NewTable(out, header...)
+	t.MayOmit(wide, "REVISION", "IMAGE", "REPLICA")
 	var reasons []string
 	add := func(s *status.Service, r *status.Replica, slot, reason string) {
 		row := []terminal.Cell{

@@ -25,6 +25,7 @@ func renderRoutes(out io.Writer, st *status.Status, wide bool) error {
 	}
 	header = append(header, "REASON")
 	t := terminal.NewTable(out, header...)
+	t.MayOmit(wide, "DEPLOYMENT", "SERVICE", "ENDPOINTS", "PORT", terminal.ReasonColumn)
 	for i := range st.Routes {
 		r := &st.Routes[i]
 		service, port, endpoints := r.Service, fmt.Sprint(r.Port), fmt.Sprint(r.Endpoints)
@@ -93,12 +94,13 @@ func routeCell(ready bool) terminal.Cell {
 }
 
 // renderCertificates prints the certificates of the routes' domains.
-func renderCertificates(out io.Writer, st *status.Status, _ bool) error {
+func renderCertificates(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.Certificates) == 0 {
 		_, err := fmt.Fprintln(out, "No certificates. Routes with TLS get them automatically (docs/network/certificates.md).")
 		return err
 	}
 	t := terminal.NewTable(out, "DOMAIN", "STATE", "EXPIRES", "ISSUER", "REASON")
+	t.MayOmit(wide, "ISSUER", terminal.ReasonColumn)
 	for i := range st.Certificates {
 		c := &st.Certificates[i]
 		expires := "-"

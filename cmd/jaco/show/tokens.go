@@ -11,12 +11,13 @@ import (
 )
 
 // renderTokens prints the tokens, and a warning if an active token has no owner.
-func renderTokens(out io.Writer, st *status.Status, _ bool) error {
+func renderTokens(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.Tokens) == 0 {
 		_, err := fmt.Fprintln(out, "No tokens. To issue one, run `jaco bootstrap token`.")
 		return err
 	}
 	t := terminal.NewTable(out, "NAME", "ID", "KIND", "OWNER", "ISSUED VIA", "ISSUED", "EXPIRES", "READS", "STATE")
+	t.MayOmit(wide, "EXPIRES", "OWNER", "READS", "KIND", "ISSUED", "ISSUED VIA")
 	ownerless := false
 	for i := range st.Tokens {
 		k := &st.Tokens[i]

@@ -12,12 +12,13 @@ import (
 )
 
 // renderVolumes prints the volumes and host paths that the cluster has recorded.
-func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
-	if err := renderVolumeTable(out, st); err != nil || len(st.HostPaths) == 0 {
+func renderVolumes(out io.Writer, st *status.Status, wide bool) error {
+	if err := renderVolumeTable(out, st, wide); err != nil || len(st.HostPaths) == 0 {
 		return err
 	}
 	fmt.Fprintln(out)
 	t := terminal.NewTable(out, "HOST PATH", "NODE", "STATE", "WRITERS", "USED BY", "REASON")
+	t.MayOmit(wide, "USED BY", "WRITERS", terminal.ReasonColumn)
 	for _, h := range st.HostPaths {
 		state := terminal.Cell{Text: string(h.State), Colour: terminal.Green}
 		switch h.State {
@@ -39,12 +40,13 @@ func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
 	return t.Flush()
 }
 
-func renderVolumeTable(out io.Writer, st *status.Status) error {
+func renderVolumeTable(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.Volumes) == 0 {
 		_, err := fmt.Fprintln(out, "No volumes.")
 		return err
 	}
 	t := terminal.NewTable(out, "VOLUME", "NODE", "OWNER", "STATE", "SINCE", "SIZE", "USED BY", "LAST USED", "REASON")
+	t.MayOmit(wide, "SIZE", "USED BY", "OWNER", "LAST USED", "SINCE", terminal.ReasonColumn)
 	for i := range st.Volumes {
 		v := &st.Volumes[i]
 		used := terminal.TimeText(v.UsedAt)

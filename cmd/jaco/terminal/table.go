@@ -40,6 +40,9 @@ type Table struct {
 	Width int
 	Rows  [][]Cell
 	Notes []string // long reasons, printed below the rows
+
+	optional     []string // see MayOmit
+	shortReasons []string // the reasons in cells, as notes
 }
 
 // NewTable returns a table with the given header. It uses colours if out is a terminal and NO_COLOR
@@ -66,6 +69,9 @@ const maxReasonWidth = 60
 func (t *Table) Reason(subject, reason string) Cell {
 	lines := strings.Split(strings.TrimSpace(reason), "\n")
 	if len(lines) == 1 && utf8.RuneCountInString(lines[0]) <= maxReasonWidth {
+		if lines[0] != "" {
+			t.shortReasons = append(t.shortReasons, Sanitize(subject+": "+lines[0])+"\n")
+		}
 		return TextCell(lines[0])
 	}
 	for i := range lines {
@@ -75,15 +81,16 @@ func (t *Table) Reason(subject, reason string) Cell {
 	return TextCell("see below")
 }
 
-// Flush prints the table and its notes. The last column is not padded. If the table is wider than Width, its remaining
-// columns follow as further tables, which repeat the first column.
+// Flush prints the table and its notes. The last column is not padded. A table that is wider than Width loses its empty
+// and optional columns. If it is still too wide, the remaining columns follow as further tables, which repeat the first column.
 func (t *Table) Flush() error {
 	var widths []int
 	for _, row := range t.Rows {
 		widths = Widen(widths, row)
 	}
 	var b strings.Builder
-	for i, columns := range t.splitColumns(widths) {
+	shown, omitted := t.chooseColumns(widths)
+	for i, columns := range t.splitColumns(shown, widths) {
 		if i > 0 {
 			b.WriteByte('\n')
 		}
@@ -91,7 +98,14 @@ func (t *Table) Flush() error {
 			b.WriteString(t.Line(selectColumns(row, columns), selectColumns(widths, columns)))
 		}
 	}
-	for _, note := range t.Notes {
+	if slices.ContainsFunc(omitted, func(header string) bool { return header != ReasonColumn }) {
+		b.WriteString(Paint("(-o wide shows more columns)", Grey, t.Colours) + "\n")
+	}
+	notes := t.Notes
+	if slices.Contains(omitted, ReasonColumn) && len(t.shortReasons) > 0 {
+		notes = append([]string{strings.Join(t.shortReasons, "")}, notes...)
+	}
+	for _, note := range notes {
 		b.WriteByte('\n')
 		for line := range strings.Lines(note) {
 			b.WriteString(Wrap(strings.TrimSuffix(line, "\n"), "    ", t.Width) + "\n")
@@ -99,28 +113,6 @@ func (t *Table) Flush() error {
 	}
 	_, err := io.WriteString(t.out, b.String())
 	return err
-}
-
-// splitColumns returns the indexes of the columns of each part of the table. A table that is too wide first loses its empty columns.
-func (t *Table) splitColumns(widths []int) [][]int {
-	const gap = 2
-	total := -gap
-	for _, width := range widths {
-		total += width + gap
-	}
-	isTooWide := t.Width > 0 && total > t.Width
-	parts, used := [][]int{{0}}, widths[0]
-	for i := 1; i < len(widths); i++ {
-		hasValue := func(row []Cell) bool { return i < len(row) && row[i] != TextCell("") }
-		if isTooWide && !slices.ContainsFunc(t.Rows[1:], hasValue) {
-			continue
-		}
-		if used += gap + widths[i]; isTooWide && used > t.Width && len(parts[len(parts)-1]) > 1 {
-			parts, used = append(parts, []int{0}), widths[0]+gap+widths[i]
-		}
-		parts[len(parts)-1] = append(parts[len(parts)-1], i)
-	}
-	return parts
 }
 
 func selectColumns[T any](row []T, columns []int) (selected []T) {
@@ -149,7 +141,7 @@ func (t *Table) Line(row []Cell, widths []int) string {
 	for i, c := range row {
 		b.WriteString(Paint(c.Text, c.Colour, t.Colours))
 		if i < len(row)-1 {
-			b.WriteString(strings.Repeat(" ", widths[i]-utf8.RuneCountInString(c.Text)+2))
+			b.WriteString(strings.Repeat(" ", widths[i]-utf8.RuneCountInString(c.Text)+columnGap))
 		}
 	}
 	b.WriteByte('\n')

@@ -72,3 +72,26 @@ func TestWideTableIsSplit(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 }
+
+func TestOptionalColumns(t *testing.T) {
+	for _, test := range []struct {
+		width int
+		wide  bool
+		want  string
+	}{
+		{0, false, "NAME  NODE  SIZE  STATE   REASON\ndata  n1    1 GB  failed  disk full\n"},
+		{24, false, "NAME  NODE  SIZE  STATE\ndata  n1    1 GB  failed\n\ndata: disk full\n"},
+		{23, false, "NAME  SIZE  STATE\ndata  1 GB  failed\n(-o wide shows more columns)\n\ndata: disk full\n"},
+		{23, true, "NAME  NODE  SIZE\ndata  n1    1 GB\n\nNAME  STATE   REASON\ndata  failed  disk full\n"},
+	} {
+		var out bytes.Buffer
+		table := NewTable(&out, "NAME", "NODE", "SIZE", "STATE", ReasonColumn)
+		table.Width = test.width
+		table.MayOmit(test.wide, "SIZE", "NODE", ReasonColumn)
+		table.Add(TextCell("data"), TextCell("n1"), TextCell("1 GB"), TextCell("failed"), table.Reason("data", "disk full"))
+		check(t, table.Flush())
+		if out.String() != test.want {
+			t.Errorf("width %d, wide %t: got\n%s\nwant\n%s", test.width, test.wide, &out, test.want)
+		}
+	}
+}

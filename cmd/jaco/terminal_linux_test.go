@@ -1,0 +1,58 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/approve"
+	"github.com/jaco-sh/jaco/cmd/jaco/show"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+// openTerminal returns both ends of a pseudo-terminal.
+func openTerminal(t *testing.T) (person, program *os.File) {
+	t.Helper()
+	person = rig.Must[*os.File](t)(os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0))
+	t.Cleanup(func() { person.Close() })
+	check(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))
+	number := rig.Must[uint32](t)(unix.IoctlGetUint32(int(person.Fd()), unix.TIOCGPTN))
+	program = rig.Must[*os.File](t)(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0))
+	t.Cleanup(func() { program.Close() })
+	return person, program
+}
+
+func TestOutputFitsTerminal(t *testing.T) {
+	const columns = 80
+	t.Setenv("NO_COLOR", "1")
+	screen, out := openTerminal(t)
+	check(t, unix.IoctlSetWinsize(int(out.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
+	at := new(time.Date(2026, 3, 1, 4, 0, 0, 0, time.UTC))
+	check(t, show.RenderBackups(out, &status.Status{Backups: []status.Backup{{
+		Deployment: "wordpress", Volume: "database", Node: "server-1", Target: "offsite", Size: 1 << 30, Added: 1 << 20,
+		State: status.BackupFailed, Reason: "the target is full",
+		SavedAt: at, BeganAt: at, EndedAt: at, ProvedAt: at, Next: at,
+	}}}, false))
+	approve.RenderOutcome(out, review.Outcome{Notes: []string{strings.Repeat("A long note. ", 20)}}, "")
+	check(t, out.Close())
+
+	data, _ := io.ReadAll(screen) // a closed terminal ends with EIO
+	text := string(data)
+	t.Log("\n" + text)
+	wantParts(t, text, "failed", "the target is full", "-o wide", "!ADDED")
+	if strings.Count(text, "VOLUME") != 1 || strings.Count(text, "note.") != 20 {
+		t.Error("want one table, and the whole note")
+	}
+	for line := range strings.SplitSeq(text, "\r\n") {
+		if len(line) > columns {
+			t.Errorf("the line %q has %d columns", line, len(line))
+		}
+	}
+}
