@@ -351,6 +351,9 @@ func TestExportKeepsEveryField(t *testing.T) {
 		t.Errorf("container (-want +got):\n%s", diff)
 	}
 	for field, value := range reflect.ValueOf(want).Fields() {
+		if field.Name == "NodeCheck" {
+			continue // Compose has no such check, and the export says so
+		}
 		if value.IsZero() && !strings.HasPrefix(field.Name, "Secret") {
 			t.Errorf("export the field %s, and set it in everyContainerField", field.Name)
 		}
