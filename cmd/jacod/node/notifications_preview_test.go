@@ -1,3 +1,7 @@
+//go:build !race
+
+// This test runs kopia; see bootstrap_restore_test.go.
+
 package node
 
 import (
