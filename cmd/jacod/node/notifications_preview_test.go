@@ -1,6 +1,6 @@
 //go:build !race
 
-// This test runs kopia; see bootstrap_restore_test.go.
+// This test uses testNode.admit, which is not built with the race detector.
 
 package node
 
