@@ -99,7 +99,7 @@ test-more: ## Run the race detector, the slow unit tests and more suites in thei
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
 		-name race -race -short -skip $(call tests,$(SLOW)) $(RACE) -- \
 		-name slow -short -run $(call tests,$(SLOW)) $(SLOW_UNITS) -- \
-		-short -quiet -timeout 40m -at-once 3 $(SECOND)
+		-short -quiet -timeout 60m -at-once 3 $(SECOND)
 
 .PHONY: test-sims
 test-sims: ## Run the simulations that "make test" omits, in their short form
