@@ -73,7 +73,12 @@ func mergePorts(r cluster.Replica, ports cluster.PortSet, checked cluster.PortSt
 	if len(open)+len(closed) == 0 && !r.Ports.Reported {
 		return cluster.PortState{}
 	}
-	state := cluster.PortState{Reported: true, Open: cluster.NewPortSet(open...), Closed: cluster.NewPortSet(closed...), Dropped: cluster.NewPortSet(dropped...)}
+	state := cluster.PortState{
+		Reported: true,
+		Open:     cluster.NewPortSet(open...),
+		Closed:   cluster.NewPortSet(closed...),
+		Dropped:  cluster.NewPortSet(dropped...),
+	}
 	switch {
 	case state.Closed == "":
 	case checked.Closed == "":
