@@ -256,7 +256,7 @@ func TestStatusWarnings(t *testing.T) {
 	}{
 		{"whole", "n1 n2 n3", Soft{Quorum: true, Voters: set("n1", "n2", "n3")}, nil},
 		{"voters not known", "n1", Soft{Quorum: true}, nil},
-		{"one of one", "n1", Soft{Quorum: true, Voters: set("n1")}, []string{"the cluster has only 1 voter: losing n1 would stop all changes to the cluster\nAdd two nodes to tolerate a failure."}},
+		{"one of one", "n1", Soft{Quorum: true, Voters: set("n1")}, nil},
 		{"one of two nodes", "n1 n2", Soft{Quorum: true, Voters: set("n1")}, []string{"the cluster has only 1 voter: losing n1 would stop all changes to the cluster\nAdd one node to tolerate a failure."}},
 		{"two of two nodes", "n1 n2", Soft{Quorum: true, Voters: set("n1", "n2")}, []string{"the cluster has only 2 voters: losing n1 or n2 would stop all changes to the cluster\nAdd one node to tolerate a failure."}},
 		{"one of three nodes", "n1 n2 n3", Soft{Quorum: true, Voters: set("n1")},

@@ -198,7 +198,8 @@ func noLeaderWarning(in Input) string {
 	return text
 }
 
-// faultToleranceWarning returns a warning if losing one more voter would lose the quorum, or "".
+// faultToleranceWarning returns a warning if losing one more voter would lose the quorum, or "". A single server gets
+// none, because its owner expects no failover.
 func faultToleranceWarning(in Input) string {
 	down := map[string]bool{}
 	nodes := in.Snapshot.Nodes()
@@ -209,7 +210,7 @@ func faultToleranceWarning(in Input) string {
 	gone := voters(in, func(name string) bool { return down[name] })
 	count := len(up) + len(gone)
 	needed := count/2 + 1
-	if count == 0 || len(up) > needed {
+	if count == 0 || len(nodes) == 1 || len(up) > needed {
 		return ""
 	}
 	losing := "losing " + strings.Join(up, " or ") + " would stop all changes to the cluster"
@@ -224,12 +225,9 @@ func faultToleranceWarning(in Input) string {
 		}
 		return fmt.Sprintf("only %d of %d voters %s reachable: %s\n%s", len(up), count, cluster.OneOrMany(len(up), "is", "are"), losing, remedy)
 	}
-	add := "Add two nodes to tolerate a failure."
-	switch missing := 3 - len(nodes); {
-	case missing <= 0:
+	add := "Add one node to tolerate a failure."
+	if len(nodes) >= 3 {
 		add = "The other nodes become voters once they have caught up."
-	case missing == 1:
-		add = "Add one node to tolerate a failure."
 	}
 	return fmt.Sprintf("the cluster has only %d %s: %s\n%s", count, cluster.OneOrMany(count, "voter", "voters"), losing, add)
 }
