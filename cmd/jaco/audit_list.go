@@ -126,7 +126,7 @@ func (l *auditList) flush() error {
 		l.oldest = page[0].Number
 	}
 	if l.output != "json" {
-		return printRecords(l.out, page, l.output, first)
+		return printRecords(l.out, page, l.output, first || terminal.IsTerminal(l.out))
 	}
 	data, err := json.MarshalIndent(page, "", "  ")
 	if err != nil {
@@ -157,8 +157,10 @@ func printRecords(out io.Writer, records []cluster.AuditRecord, output string, h
 		return err
 	}
 	t := terminal.NewTable(out, "NUMBER", "TIME", "TYPE", "ACTOR", "DEPLOYMENT", "REVISION", "MESSAGE")
-	if !header {
-		t.Rows = nil
+	t.MayOmit(output == "wide", "DEPLOYMENT", "ACTOR", "TYPE", "REVISION")
+	t.WrapLast()
+	if !header { // rows without a header need the same columns each time
+		t.Rows, t.Width = nil, 0
 	}
 	for _, r := range records {
 		message := r.Message

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/approve"
@@ -41,14 +42,18 @@ func TestOutputFitsTerminal(t *testing.T) {
 		SavedAt: at, BeganAt: at, EndedAt: at, ProvedAt: at, Next: at,
 	}}}, false))
 	approve.RenderOutcome(out, review.Outcome{Notes: []string{strings.Repeat("A long note. ", 20)}}, "")
+	check(t, printRecords(out, []cluster.AuditRecord{{
+		Number: 1, Time: *at, Type: "rolled-back", Actor: "node:server-1", Deployment: "wordpress", Revision: "71ba8e6741ce",
+		Message: "revision 71ba8e6741ce was rolled back to ab8b64d60bfc",
+	}}, "table", true))
 	check(t, out.Close())
 
 	data, _ := io.ReadAll(screen) // a closed terminal ends with EIO
 	text := string(data)
 	t.Log("\n" + text)
-	wantParts(t, text, "failed", "the target is full", "-o wide", "!ADDED")
-	if strings.Count(text, "VOLUME") != 1 || strings.Count(text, "note.") != 20 {
-		t.Error("want one table, and the whole note")
+	wantParts(t, text, "failed", "the target is full", "-o wide", "!ADDED", "ab8b64d60bfc")
+	if strings.Count(text, "VOLUME") != 1 || strings.Count(text, "NUMBER") != 1 || strings.Count(text, "note.") != 20 {
+		t.Error("want each table in one part, and the whole note")
 	}
 	for line := range strings.SplitSeq(text, "\r\n") {
 		if len(line) > columns {

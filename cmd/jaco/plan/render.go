@@ -99,6 +99,7 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 		return nil
 	}
 	t := terminal.NewTable(out, "UNIT", "CHANGE", "NEEDS", "SIGNED", "FILES")
+	t.MayOmit(wide, "FILES")
 	for _, u := range p.Units {
 		name, change := planName(p, u.Unit, u.Environment), string(u.Change)
 		for _, n := range u.Needs {
@@ -138,6 +139,7 @@ func renderChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	}
 	fmt.Fprintln(out)
 	t := terminal.NewTable(out, "DEPLOYMENT", "SERVICE", "CHANGE", "FIELDS")
+	t.WrapLast()
 	for _, d := range p.Deployments {
 		name := planName(p, d.Name, d.Environment)
 		if len(d.Services) == 0 {
@@ -281,6 +283,7 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 	}
 	fmt.Fprintln(out)
 	t := terminal.NewTable(out, "VOLUME", "ACTION", "DATA ON", "NOTE")
+	t.WrapLast()
 	for _, v := range p.Volumes {
 		colour := terminal.NoColour
 		if v.Action == preview.VolumePrune || v.Action == preview.VolumeLeave {

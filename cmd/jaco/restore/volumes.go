@@ -183,6 +183,7 @@ func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) err
 // printLostVolumes returns an error if a volume is left out.
 func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileChange, result *worktree.Result) error {
 	t := terminal.NewTable(out, "VOLUME", "BACKUP (UTC)", "NOTE")
+	t.WrapLast()
 	left := 0
 	for i := range volumes {
 		v := &volumes[i]

@@ -15,6 +15,21 @@ func (t *Table) MayOmit(wide bool, headers ...string) {
 	}
 }
 
+// minTextWidth is the narrowest column in which a table wraps text.
+const minTextWidth = 30
+
+// WrapLast marks the last column as text, which wraps on a narrow terminal.
+func (t *Table) WrapLast() { t.wrapsLast = true }
+
+// wrapLastCell breaks the row's last cell into lines that start below each other.
+func (t *Table) wrapLastCell(row []Cell, widths []int) {
+	last, start := len(row)-1, 0
+	for _, width := range widths[:last] {
+		start += width + columnGap
+	}
+	row[last].Text = HangingIndent(Wrap(row[last].Text, "", max(t.Width-start, minTextWidth)), start)
+}
+
 // fits reports whether the columns with the given indexes fit side by side.
 func (t *Table) fits(columns, widths []int) bool {
 	total := -columnGap

@@ -42,6 +42,7 @@ type Table struct {
 	Notes []string // long reasons, printed below the rows
 
 	optional     []string // see MayOmit
+	wrapsLast    bool     // see WrapLast
 	shortReasons []string // the reasons in cells, as notes
 }
 
@@ -88,6 +89,10 @@ func (t *Table) Flush() error {
 	for _, row := range t.Rows {
 		widths = Widen(widths, row)
 	}
+	last, wraps := len(widths)-1, t.wrapsLast && t.Width > 0
+	if wraps {
+		widths[last] = min(widths[last], minTextWidth)
+	}
 	var b strings.Builder
 	shown, omitted := t.chooseColumns(widths)
 	for i, columns := range t.splitColumns(shown, widths) {
@@ -95,7 +100,11 @@ func (t *Table) Flush() error {
 			b.WriteByte('\n')
 		}
 		for _, row := range t.Rows {
-			b.WriteString(t.Line(selectColumns(row, columns), selectColumns(widths, columns)))
+			cells, cellWidths := selectColumns(row, columns), selectColumns(widths, columns)
+			if wraps && slices.Contains(columns, last) {
+				t.wrapLastCell(cells, cellWidths)
+			}
+			b.WriteString(t.Line(cells, cellWidths))
 		}
 	}
 	if slices.ContainsFunc(omitted, func(header string) bool { return header != ReasonColumn }) {

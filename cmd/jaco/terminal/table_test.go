@@ -95,3 +95,20 @@ func TestOptionalColumns(t *testing.T) {
 		}
 	}
 }
+
+func TestLastColumnWraps(t *testing.T) {
+	for width, want := range map[int]string{
+		0:  "NAME  NOTE\ndata  the volume is restored from its newest backup\n",
+		40: "NAME  NOTE\ndata  the volume is restored from its\n      newest backup\n",
+	} {
+		var out bytes.Buffer
+		table := NewTable(&out, "NAME", "NOTE")
+		table.Width = width
+		table.WrapLast()
+		table.Add(TextCell("data"), TextCell("the volume is restored from its newest backup"))
+		check(t, table.Flush())
+		if out.String() != want {
+			t.Errorf("width %d: got\n%s\nwant\n%s", width, &out, want)
+		}
+	}
+}
