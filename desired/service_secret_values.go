@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"strings"
 )
 
 // Encrypted variables may be used only in a service's environment, commands, healthcheck and labels, and as the source
@@ -21,7 +22,12 @@ func (x *expander) misplacedSecret(value string) string {
 func (c *compilation) refuseMisplacedSecrets(tree *value, rep *report) {
 	var walk func(v *value, name string)
 	walk = func(v *value, name string) {
-		if hasPlaceholder(v.text) {
+		isBackupCommand := strings.Contains(name, ".x-jaco-backup.dump.") || strings.Contains(name, ".x-jaco-backup.verify.")
+		switch {
+		case !hasPlaceholder(v.text):
+		case isBackupCommand:
+			rep.addf(v.line, name, "cannot contain an encrypted variable; in a command that is one string, write $$NAME to read the container's variable NAME")
+		default:
 			rep.addf(v.line, name, "%s", c.expander.misplacedSecret(v.text))
 		}
 		for _, e := range v.entries {

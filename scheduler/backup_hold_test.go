@@ -106,6 +106,25 @@ func TestBeforeUpdateIgnoresStatelessChanges(t *testing.T) {
 	m.expect("after a change of web", "v1-blog:1 v1-db:1 v2-web:1")
 }
 
+func TestBeforeUpdateIgnoresNewPassword(t *testing.T) {
+	for rules, want := range map[signing.Rules]string{signing.RulesRelease6: "v1-db", signing.RulesRelease7: "v2-db"} {
+		m := newHoldSim(t)
+		database := func(password string) desired.Container {
+			c := svc("db", "v1", 1, volume("data")).Container
+			c.Secrets = []desired.Secret{{Name: "password", File: desired.EncryptedFile{Data: password}}}
+			return c
+		}
+		m.view.Deployments["shop"].Desired.Service("db").Container = database("old")
+		m.commit("v2", "v1", "v1")
+		m.view.Deployments["shop"].Desired.Service("db").Container = database("new")
+		m.view.Deployments["shop"].Rules = rules
+		m.settled(t)
+		if !strings.Contains(m.runs(), want) {
+			t.Errorf("under rules %d, %s runs, want %s", rules, m.runs(), want)
+		}
+	}
+}
+
 // A backup for an earlier revision does not release a later one, and a crashed replica restarts
 // from the running revision, not from a held one in between.
 func TestBeforeUpdateWithSeveralCommits(t *testing.T) {

@@ -158,7 +158,7 @@ func hasBeforeUpdate(d *desired.Deployment) bool {
 // backupHold returns the hold on revision a, or nil. The map deployed is the result of
 // deployedSpecs, so a revision whose rollout has started is never held again.
 func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]string) *BackupHold {
-	changed := changedServices(a, deployed)
+	changed := slices.DeleteFunc(changedServices(a, deployed), func(spec *desired.Service) bool { return rotatesSecrets(a, spec.Name, deployed) })
 	if len(changed) == 0 {
 		return nil
 	}
@@ -195,6 +195,21 @@ func changedServices(a *Accepted, deployed map[cluster.ServiceKey]string) []*des
 		}
 	}
 	return changed
+}
+
+// rotatesSecrets reports whether revision a changes only the secret values of a deployed service. Such a change needs no
+// backup. After a change of the database's password, the running revision could not even make one.
+func rotatesSecrets(a *Accepted, service string, deployed map[cluster.ServiceKey]string) bool {
+	if a.Rules < signing.RulesRelease7 {
+		return false
+	}
+	hash := deployed[cluster.ServiceKey{Deployment: a.Name, Service: service}]
+	for earlier := a.Previous; earlier != nil && earlier.Desired != nil; earlier = earlier.Previous {
+		if spec := earlier.Desired.Service(service); spec != nil && spec.SpecHash == hash {
+			return desired.ChangesOnlySecrets(earlier.Desired, a.Desired, service)
+		}
+	}
+	return false
 }
 
 // mayWrite reports whether rolling out a service can change a volume's data. Every one-shot job

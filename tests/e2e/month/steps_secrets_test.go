@@ -3,6 +3,8 @@ package month
 import (
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // changeAPIKey adds an API key to the imported file that has the database's password, and then changes that key.
@@ -31,4 +33,27 @@ func changeAPIKey(m *month) {
 	if _, now := m.RunningContainer(m.shop.name, "db"); now != database {
 		m.t.Errorf("the database's container %s was replaced by %s", database, now)
 	}
+}
+
+// rotatePassword changes the password of a database that is backed up before each update. The rollout must not wait for
+// a dump, which would log in with the old password.
+func rotatePassword(m *month) {
+	const setting = "volumes.data.x-jaco-backup.before_update"
+	m.openYAML(m.shop.file("compose.yaml")).set(setting, "true")
+	m.shop.pushApproved("Back up before updates")
+	m.shop.waitForRollout()
+
+	before := m.shop.checkServed()
+	m.SQL(m.shop.name, "ALTER ROLE postgres PASSWORD 'rotated'")
+	m.alice.Run("echo rotated | jaco bootstrap secret " + m.shop.ownFile("secrets.sops.env") + " DB_PASSWORD")
+	m.shop.pushApproved("Rotate the database password")
+	m.shop.waitForRollout()
+	m.shop.waitForRestart(before)
+	if requests := m.alice.Run("jaco status backup-requests"); strings.Contains(requests, cluster.BeforeUpdate) {
+		m.t.Errorf("the new password has waited for a backup:\n%s", requests)
+	}
+
+	m.openYAML(m.shop.file("compose.yaml")).cut(setting)
+	m.shop.pushApproved("Back up only on request")
+	m.shop.waitForRollout()
 }
