@@ -15,36 +15,46 @@ import (
 func TestRequestsAreHeldThroughout(t *testing.T) {
 	for _, action := range []desired.FailureAction{desired.Rollback, desired.Pause} {
 		for _, release := range []fate{"", crashes, exitsAfterStart, turnsUnhealthy, rejected} {
-			t.Run(string(action)+"/"+cmp.Or(string(release), "works"), func(t *testing.T) {
-				m := newSim(t, "n1")
-				accept := func(version string) {
-					m.accept("shop", svc("web", version, 1, stopFirst, func(s *desired.Service) { s.Update.FailureAction = action }))
-					m.view.Deployments["shop"].Desired.Routes = []desired.Route{{Domain: "shop.example.com", Service: "web", Port: 80}}
-				}
-				route := func() edgestate.Route { return edgestate.Routes(m.state.Read(), m.view, "n1")[0] }
-				check := func() {
-					if r := route(); !r.Replacing && !slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Ready }) {
-						m.show("neither served nor held")
-						t.Fatal(m.log.String())
-					}
-				}
-				accept("v1")
-				m.settle(100)
-				m.fate["v2-web"] = release
-				accept("v2")
-				for range 60 {
-					m.plan()
-					check()
-					for _, id := range m.byAge() {
-						m.advance(m.replicas[id])
-						check()
-					}
-					m.now = m.now.Add(500 * time.Millisecond)
-				}
-				if route().Replacing {
-					t.Error("the route is still Replacing after the update")
-				}
-			})
+			name := string(action) + "/" + cmp.Or(string(release), "works")
+			t.Run(name, func(t *testing.T) { checkRequestsAreHeld(t, action, release, false) })
+			t.Run(name+" after a migration", func(t *testing.T) { checkRequestsAreHeld(t, action, release, true) })
 		}
+	}
+}
+
+func checkRequestsAreHeld(t *testing.T, action desired.FailureAction, release fate, migrates bool) {
+	m := newSim(t, "n1")
+	accept := func(version string) {
+		services := []desired.Service{svc("web", version, 1, stopFirst, func(s *desired.Service) { s.Update.FailureAction = action })}
+		if migrates {
+			m.fate[version+"-migrate"] = succeedsF
+			needs("migrate", desired.Completed)(&services[0])
+			services = slices.Insert(services, 0, svc("migrate", version, 1, job))
+		}
+		m.accept("shop", services...)
+		m.view.Deployments["shop"].Desired.Routes = []desired.Route{{Domain: "shop.example.com", Service: "web", Port: 80}}
+	}
+	route := func() edgestate.Route { return edgestate.Routes(m.state.Read(), m.view, "n1")[0] }
+	check := func() {
+		if r := route(); !r.Replacing && !slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Ready }) {
+			m.show("neither served nor held")
+			t.Fatal(m.log.String())
+		}
+	}
+	accept("v1")
+	m.settle(100)
+	m.fate["v2-web"] = release
+	accept("v2")
+	for range 60 {
+		m.plan()
+		check()
+		for _, id := range m.byAge() {
+			m.advance(m.replicas[id])
+			check()
+		}
+		m.now = m.now.Add(500 * time.Millisecond)
+	}
+	if route().Replacing {
+		t.Error("the route is still Replacing after the update")
 	}
 }

@@ -14,11 +14,13 @@ func (b *builder) replacingServices(name string, d *desired.Deployment, replicas
 	for i := range replicas {
 		byService[replicas[i].Service] = append(byService[replicas[i].Service], &replicas[i])
 	}
+	status, _ := b.snapshot.DeploymentStatus(name)
 	replacing := map[string]bool{}
 	for i := range d.Services {
 		spec := &d.Services[i]
 		record, _ := b.snapshot.Service(name, spec.Name)
-		if !(replacement{spec: spec, rollout: record.Rollout, traffic: b.traffic}).inProgress(byService[spec.Name]) {
+		p := replacement{spec: spec, rollout: record.Rollout, rolledBack: !status.RolledBack.IsZero(), traffic: b.traffic}
+		if !p.inProgress(byService[spec.Name]) {
 			continue
 		}
 		replacing[spec.Name] = true
@@ -31,9 +33,10 @@ func (b *builder) replacingServices(name string, d *desired.Deployment, replicas
 
 // replacement distinguishes the planned replacement of a service's replicas from an outage.
 type replacement struct {
-	spec    *desired.Service // in the revision in force
-	rollout cluster.Rollout
-	traffic map[string]trafficRule // by node
+	spec       *desired.Service // in the revision in force
+	rollout    cluster.Rollout
+	rolledBack bool                   // the revision in force is the target of a rollback
+	traffic    map[string]trafficRule // by node
 }
 
 // inProgress reports whether a replica of the service is a step of a planned replacement. Records of
@@ -54,7 +57,13 @@ func (p replacement) inProgress(replicas []*cluster.Replica) bool {
 // Suspect counts, because its next heartbeat may just be late.
 func (p replacement) isStep(r *cluster.Replica) bool {
 	nodeWorks := p.traffic[r.Node] == trafficAlways || p.traffic[r.Node] == trafficLastResort
-	return nodeWorks && (r.Stop || isFirstStart(r) || p.isOnTrial(r))
+	makesRoom := r.Stop || p.awaitsRollback(r)
+	return nodeWorks && (makesRoom || isFirstStart(r) || p.isOnTrial(r))
+}
+
+// awaitsRollback reports whether a rollback is about to replace a replica. It may first wait for a dependency, such as a migration.
+func (p replacement) awaitsRollback(r *cluster.Replica) bool {
+	return p.rolledBack && p.rollout.State == cluster.RolloutProgressing && r.SpecHash != p.spec.SpecHash
 }
 
 // isFirstStart reports whether a replica is still starting, and does not follow a crashed or lost replica.
