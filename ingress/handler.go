@@ -138,6 +138,8 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		x.uploading.Store(true)
 	}
 	if len(x.pool.backends) == 0 && !h.server.awaitReplica(r, x) {
+		h.server.unavailable.add(config.serviceKey())
+		h.server.requestSample()
 		serveUnavailable(w, found)
 		return nil
 	}

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +46,29 @@ func (c *responseCounter) take() traffic.Counts {
 	return counts
 }
 
+// unavailableCounter counts the requests for which a service had no ready replica.
+type unavailableCounter struct {
+	mu        sync.Mutex
+	byService map[cluster.ServiceKey]int64
+}
+
+func (c *unavailableCounter) add(service cluster.ServiceKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byService == nil {
+		c.byService = map[cluster.ServiceKey]int64{}
+	}
+	c.byService[service]++
+}
+
+// take returns the totals, and resets them.
+func (c *unavailableCounter) take() (totals map[cluster.ServiceKey]int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	totals, c.byService = c.byService, nil
+	return totals
+}
+
 // count records the result of an attempt on this backend.
 func (b *backend) count(x *exchange, status int) {
 	if b.responses.add(status); x.random {
@@ -85,6 +109,10 @@ func (s *Server) TakeResponses() (sample traffic.Sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	index := map[cluster.ServiceKey]int{}
+	for key, n := range s.unavailable.take() {
+		index[key] = len(sample)
+		sample = append(sample, traffic.ServiceSample{Deployment: key.Deployment, Service: key.Service, Counts: traffic.Counts{Unavailable: n}})
+	}
 	for _, b := range s.backends {
 		if b.service.Deployment == "" { // built-in routes have no deployment
 			continue

@@ -19,15 +19,16 @@ func shopPages(name string) http.Handler {
 
 func TestResponsesAreCounted(t *testing.T) {
 	w := start(t, nil)
-	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", shopPages("a"))), plain("b.example", "/", dead(t, "b"))}})
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", shopPages("a"))), plain("b.example", "/", dead(t, "b")), plain("c.example", "/")}})
 	for _, path := range []string{"/", "/", "/broken", "/missing"} {
 		w.get("a.example", path)
 	}
 	w.get("b.example", "/")
+	w.get("c.example", "/")
 	w.get("unknown.example", "/")
 	<-w.server.Responded()
 	want := traffic.Sample{{
-		Deployment: "shop", Service: "web", Counts: traffic.Counts{Requests: 5, Errors: 2, Successes: 2, NotFound: 1},
+		Deployment: "shop", Service: "web", Counts: traffic.Counts{Requests: 5, Errors: 2, Successes: 2, NotFound: 1, Unavailable: 1},
 		Replicas: map[string]traffic.Counts{"a": {Requests: 4, Errors: 1, Successes: 2, NotFound: 1}, "b": {Requests: 1, Errors: 1}},
 	}}
 	if got := w.server.TakeResponses(); !reflect.DeepEqual(got, want) {

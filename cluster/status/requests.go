@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// Requests summarizes the requests that the ingress has sent to a deployment's replicas in the last two minutes.
+// Requests summarizes the requests that the ingress has received for a deployment's services in the last two minutes.
 type Requests struct {
 	Total  int64 `json:"total"`
 	Errors int64 `json:"errors"` // 5xx responses, failed connections and timeouts
@@ -58,8 +58,8 @@ func (d *Deployment) addRequests(summaries []traffic.Summary) {
 			d.failRequests(CodeFailingRequests, d.requestsProblem(s), s.Service+": "+s.Fault(), s.Unserved)
 		}
 	}
-	if recent.Requests > 0 {
-		d.Requests = &Requests{Total: recent.Requests, Errors: recent.Errors, Unanswered: recent.Unanswered + recent.Abandoned}
+	if total := recent.Requests + recent.Unavailable; total > 0 {
+		d.Requests = &Requests{Total: total, Errors: recent.Errors + recent.Unavailable, Unanswered: recent.Unanswered + recent.Abandoned}
 	}
 }
 

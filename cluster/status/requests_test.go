@@ -59,3 +59,10 @@ func TestRegressionWithoutAWayBack(t *testing.T) {
 		t.Errorf("reason = %q", d.Reason)
 	}
 }
+
+func TestRequestsWithoutReplicaAreErrors(t *testing.T) {
+	d := shopWithTraffic(t, HealthHealthy, traffic.Summary{Recent: traffic.Counts{Requests: 75, Unavailable: 25}})
+	if got := d.Requests.String(); got != "100 in the last 2 minutes, 25 errors (25%)" {
+		t.Errorf("requests: %s", got)
+	}
+}

@@ -60,6 +60,9 @@ type Counts struct {
 	NotFound int64 `json:"not_found,omitempty"`
 	// Abandoned requests matter only while none is served, because a working service can be slower than its clients' patience.
 	Abandoned int64 `json:"abandoned,omitempty"`
+	// Unavailable is the number of further requests that got status 503, because no replica was ready. It is only displayed,
+	// because the replicas' health already reports that outage.
+	Unavailable int64 `json:"unavailable,omitempty"`
 }
 
 // Add adds other to c.
@@ -70,6 +73,7 @@ func (c *Counts) Add(other Counts) {
 	c.Unanswered += other.Unanswered
 	c.NotFound += other.NotFound
 	c.Abandoned += other.Abandoned
+	c.Unavailable += other.Unavailable
 }
 
 // minus returns the requests of c that are not in part.
@@ -140,6 +144,6 @@ const maxCount = 1 << 32
 // isPossible reports whether an ingress can have counted c.
 func (c Counts) isPossible() bool {
 	isOutOfRange := func(n int64) bool { return n < 0 || n > maxCount }
-	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Abandoned}
+	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Abandoned, c.Unavailable}
 	return !slices.ContainsFunc(all, isOutOfRange) && c.unserved()+c.Successes <= c.Requests
 }

@@ -105,6 +105,9 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		status, _ := state.DeploymentStatus(in.Deployment)
 		s.follow(&status, &record, now)
 		s.window.add(in.Counts, now)
+		if in.Requests == 0 && in.Unavailable > 0 {
+			continue
+		}
 		s.replicas.record(node, in, state, now)
 		if s.inherited != nil {
 			s.inherited.round.Add(in.Counts)
@@ -199,7 +202,7 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 		status, _ := state.DeploymentStatus(key.Deployment)
 		s.follow(&status, &record, now)
 		summary := s.summarize(key, state, now)
-		hasContent := summary.Recent.Requests > 0 || summary.Fault() != "" || summary.Canary != nil
+		hasContent := summary.Recent != Counts{} || summary.Fault() != "" || summary.Canary != nil
 		if hasContent || s.announced {
 			all = append(all, summary)
 		}

@@ -221,3 +221,14 @@ func TestNoFaultBeginsAfterTheRecovery(t *testing.T) {
 		})
 	}
 }
+
+func TestRequestsWithoutReplicaAreOnlyDisplayed(t *testing.T) {
+	s := newShop()
+	for range 2 * Window / SampleInterval {
+		s.now = s.now.Add(SampleInterval)
+		s.record(Counts{Unavailable: 10}, nil)
+	}
+	if got := s.summary(); got.Recent != (Counts{Unavailable: 240}) || got.Fault() != "" {
+		t.Errorf("the summary has %+v, and the fault %q", got.Recent, got.Fault())
+	}
+}
