@@ -168,6 +168,7 @@ type Agent struct {
 	exec     *executor // set by Run
 	foreign  foreignWriters
 	reporter atomic.Pointer[reporter] // nil until Run starts
+	missed   missedExits
 	commands commandHistory
 	// stoppedAtShutdown is the result of Deps.StoppedAtShutdown.
 	stoppedAtShutdown []string

@@ -66,6 +66,9 @@ func (l *loop) onListed(m engineListed) {
 			l.update(key, func(m *memory) { m.retryAt, m.lastError, m.uninspected = time.Time{}, "", "" })
 		}
 	}
+	if !l.observed {
+		l.missed.find(listed)
+	}
 	l.observed = true
 	l.info = m.info
 	if !l.wasLost {

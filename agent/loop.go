@@ -114,6 +114,7 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	}
 	l.exec.images.Observe(images.Observation{View: in.view, Statuses: in.deployments, Containers: in.containers, RunsSuccessfully: in.runsSuccessfully})
 	l.updatePrefetches(ctx, in)
+	l.missed.dropRecorded(in)
 	p := diff(in)
 	assigned := make(map[string]bool, len(in.assigned))
 	for _, r := range in.assigned {

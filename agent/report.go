@@ -104,12 +104,16 @@ const (
 	maxUnreported = 50
 )
 
-// Unreported returns the IDs of the replicas whose reports are overdue, sorted. The cluster's records of them are out of date.
+// Unreported returns the IDs of the replicas whose records in the cluster state are out of date, sorted. Their reports are
+// overdue, or they are among the missedExits.
 func (a *Agent) Unreported() []string {
+	ids := a.missed.replicas()
 	if r := a.reporter.Load(); r != nil {
-		return r.overdue(time.Now())
+		ids = append(ids, r.overdue(time.Now())...)
 	}
-	return nil
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	return ids[:min(len(ids), maxUnreported)]
 }
 
 func (r *reporter) overdue(now time.Time) (ids []string) {
@@ -124,8 +128,7 @@ func (r *reporter) overdue(now time.Time) (ids []string) {
 			ids = append(ids, id)
 		}
 	}
-	slices.Sort(ids)
-	return ids[:min(len(ids), maxUnreported)]
+	return ids
 }
 
 // nodeState sets the node status to report, and queues the related audit events.

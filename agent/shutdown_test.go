@@ -59,3 +59,28 @@ func TestStopAll(t *testing.T) {
 		}
 	})
 }
+
+// TestRebootedNodeNamesEndedReplicas covers the time in which a node is Ready again, but has not caught up with the log.
+func TestRebootedNodeNamesEndedReplicas(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		for i, id := range []string{"a", "b"} {
+			r := replica(id, cluster.Assigned)
+			r.Slot = i + 1
+			w.state.assign(r)
+		}
+		w.advance(2 * time.Second)
+		w.kill()
+		w.engine.set("a has ended", func() { w.engine.dieLocked(w.engine.containers["a-c"], 137) })
+		w.ready = make(chan struct{})
+		w.start()
+		w.advance(time.Second)
+		if got := w.agent.Unreported(); !slices.Equal(got, []string{"a"}) {
+			t.Errorf("before the report, the unreported replicas are %q, want a", got)
+		}
+		close(w.ready)
+		w.advance(2 * time.Second)
+		if got := w.agent.Unreported(); len(got) > 0 || w.state.get("a").Phase != cluster.Failed {
+			t.Errorf("after the report, the unreported replicas are %q, and the phases are %s", got, w.phases())
+		}
+	})
+}

@@ -78,7 +78,7 @@ type Heartbeat struct {
 	ForeignWriter string `json:"foreign_writer,omitempty"`
 	// ForeignWriterOf is the deployment of that replica.
 	ForeignWriterOf string `json:"foreign_writer_of,omitempty"`
-	// Unreported lists the replicas whose latest reports the node has been unable to write to the log for a while.
+	// Unreported lists the replicas whose records in the log are out of date, after a reboot or because their reports are overdue.
 	Unreported []string `json:"unreported,omitempty"`
 	// DiskFull is set while the disk of Docker or of the data directory is full. Reason has the details.
 	DiskFull bool `json:"disk_full,omitempty"`

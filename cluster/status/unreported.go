@@ -25,7 +25,7 @@ func (f routeFaults) addUnreported(in Input, nodes []Node) {
 		for _, id := range last.Unreported {
 			r, known := in.Snapshot.Replica(id)
 			if serves := known && r.Node == node && r.Phase.Live() && !r.Stop; serves {
-				reasons[r.Deployment] = fmt.Sprintf("%s: slot %d has changed, but node %s cannot report how; see `jaco status nodes`", r.Service, r.Slot, node)
+				reasons[r.Deployment] = fmt.Sprintf("%s: slot %d has changed, but node %s has not reported how; see `jaco status nodes`", r.Service, r.Slot, node)
 			}
 		}
 	}

@@ -68,8 +68,9 @@ func reboot(m *month, node stage.Member) {
 	m.Check(node.Node.PowerOn(m.t.Context()))
 	m.Start(node)
 	m.MeshReady(waitTimeout)
+	m.alice.Run("jaco status --wait")
 	for _, s := range m.sites() {
-		s.waitUntilServed()
+		s.checkServed()
 	}
 	checkOrders(m)
 }
