@@ -118,7 +118,7 @@ func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
 		return r.addClusterChanges(c)
 	}
 	r.addSecretsSummary(c, trust)
-	r.addDeploymentChanges(c)
+	r.addDeploymentChanges(withDeployedName(c, trust))
 	return nil
 }
 
@@ -161,6 +161,25 @@ func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now tim
 		r.Commits = append(r.Commits, entry)
 	}
 	return nil
+}
+
+// withDeployedName gives a comparison's unit the name that it has on its cluster. A pull request is compared in one
+// environment at a time, but the compiler treats a cluster's first environment differently from the others.
+func withDeployedName(c *signing.Comparison, trust *signing.Trust) *signing.Comparison {
+	if len(c.Environments) != 1 || c.To.Environment == "" {
+		return c
+	}
+	named := *c
+	for _, cluster := range trust.Clusters {
+		switch name := signing.UnitName(cluster.Environments, c.Folder, c.To.Environment); name {
+		case "":
+		case c.Unit:
+			return c
+		default:
+			named.Unit = name
+		}
+	}
+	return &named
 }
 
 func (r *Review) addDeploymentChanges(c *signing.Comparison) {

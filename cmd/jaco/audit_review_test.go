@@ -19,6 +19,7 @@ import (
 // pullRequest is a clone whose branch main is on origin, with one further unsigned commit.
 type pullRequest struct {
 	*rig.Repo
+	alice  *rig.Key
 	git    *rig.Git
 	anchor signing.Hash
 	socket string // nothing listens there unless a test starts a node
@@ -31,6 +32,7 @@ func newPullRequest(t *testing.T, files map[string]string) *pullRequest {
 	bare := t.TempDir()
 	check(t, git.InitBare(t.Context(), bare))
 	p := &pullRequest{Repo: rig.Must[*rig.Repo](t)(git.Clone(t.Context(), bare, "")), git: git, socket: filepath.Join(git.Dir, "jaco.sock")}
+	p.alice = alice
 	check(t, p.SignWith(t.Context(), alice))
 	policy := strings.Replace(trustText, "\nsigners:\n", "\nenvironments: [prod, staging]\nunsigned_commits: wait\nsigners:\n", 1)
 	p.anchor = p.commit(t, alice, map[string]string{"trust.yaml": policy, "keys/alice.pub": alice.Public})
