@@ -153,7 +153,11 @@ func (b *builder) noteImageVariables() {
 			_, set := variables[name]
 			if _, owned := owners[name]; set || owned {
 				used[name] = true
-				b.notef([]string{"services", image.service, "image"}, "does not take %s from %s, which sets only the tags of services with x-jaco-update; %s",
+				add := b.notef
+				if owned { // such as a migration that would stay behind its application
+					add = b.warnf
+				}
+				add([]string{"services", image.service, "image"}, "does not take %s from %s, which sets only the tags of services with x-jaco-update; %s",
 					name, ImagesFile, image.remedy(name))
 			}
 		}

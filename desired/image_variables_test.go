@@ -78,3 +78,14 @@ func TestUnusedImageVariablesAreBounded(t *testing.T) {
 		t.Errorf("%d notes, want %d", len(d.Ignored), maxUnusedVariables)
 	}
 }
+
+func TestMigrationThatStaysBehindIsAWarning(t *testing.T) {
+	const compose = "services:\n  migrate: {image: 'app:${TAG:-v1}'}\n  web: {image: 'app:${TAG:-v1}', x-jaco-update: {tag: set}}\n"
+	d, err := Compile(updateFolder(map[string]string{"compose.yaml": compose}), "shop", "deployments/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(d.Ignored) != 1 || !d.Ignored[0].Warning {
+		t.Errorf("the notes are %+v, want one warning", d.Ignored)
+	}
+}
