@@ -137,8 +137,8 @@ func printTokenInstructions(out io.Writer, issued *rpc.IssuedToken, scope desire
 		access = scope.String() + ","
 	}
 	fmt.Fprintf(out, "Read token %s gives access to %s until %s.\n"+
-		"Store it in a private file (chmod 600 FILE). To use it from another machine, run:\n\n"+
-		"  jaco --server %s --token-file FILE status\n\n"+
+		"To store it on another machine, pipe or paste it into this command there:\n\n"+
+		"  jaco bootstrap context create prod --server %s --token-file -\n\n"+
 		"CA hash, for --ca-hash: sha256:%x\n", issued.Token.ID, access, until, server, issued.Token.Authority)
 }
 

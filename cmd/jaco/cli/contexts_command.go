@@ -27,7 +27,9 @@ A command uses the first of these settings that is present:
   1. --server or --context
   2. --socket
   3. JACO_SERVER (with JACO_TOKEN) or JACO_CONTEXT
-  4. the context that "jaco bootstrap context use" selected`,
+  4. the context that "jaco bootstrap context use" selected
+
+The first context is selected when you create it, unless this machine is a node.`,
 		Args: UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -56,14 +58,23 @@ func newContextCreate(global *Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			isCurrent := false
 			err = updateContexts(func(f *contextFile) error {
 				if _, exists := f.Contexts[name]; exists && !force {
 					return WithHint(fmt.Errorf("context %s already exists", name), "Use --force to replace it.")
 				}
 				f.Contexts[name] = storedContext{Server: global.server, Token: token.Text()}
+				if len(f.Contexts) == 1 && !global.hasSocket() {
+					f.Current = name
+				}
+				isCurrent = f.Current == name
 				return nil
 			})
 			if err != nil {
+				return err
+			}
+			if isCurrent {
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "Stored context %s. It is the current context.\n", name)
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Stored context %s. To make it the current context, run `jaco bootstrap context use %s`.\n", name, name)

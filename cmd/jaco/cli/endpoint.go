@@ -2,7 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -119,6 +121,12 @@ func (g *Flags) SelectsCluster() bool {
 		return err == nil
 	}
 	return selected.context != "" || g.tokenFile != "" || os.Getenv(envToken) != ""
+}
+
+// hasSocket reports whether a daemon's socket may exist, even if the user cannot access it.
+func (g *Flags) hasSocket() bool {
+	_, err := os.Stat(g.Socket)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // ParseToken parses a token of the given kind. Errors start with origin, and never contain the token.
