@@ -78,6 +78,7 @@ func (r *Report) PrintPolicySteps(subject string) {
 			"   If that change waits, approve or revert it first:", "jaco audit review trust")
 	}
 	r.Step("Commit the trust policy on its own:", commit+" && "+worktree.Push("git"))
+	fmt.Fprintln(r.Out, "   If the git host refuses the push, see docs/approve/git-hosts.md#protected-branches.")
 	user := OwnerOf(p.InForce.Trust, p.UserKey)
 	var missing []string
 	for _, trust := range []*signing.Trust{p.InForce.Trust, p.After} {

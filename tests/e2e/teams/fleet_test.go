@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,11 +116,15 @@ type proposal struct {
 	path   string // in Gitea's API
 }
 
+func (f *fleet) newBranch() string {
+	f.branches++
+	return fmt.Sprint("change-", f.branches)
+}
+
 // propose opens a pull request for the author's commits.
 func (f *fleet) propose(author *person) proposal {
 	f.cluster.T.Helper()
-	f.branches++
-	branch := fmt.Sprint("change-", f.branches)
+	branch := f.newBranch()
 	author.Run("git push -q origin HEAD:refs/heads/" + branch)
 	return proposal{author: author, branch: branch, path: f.gitea.OpenPullRequest(branch)}
 }
@@ -141,15 +146,21 @@ func (f *fleet) push(author *person) {
 	f.merge(f.propose(author))
 }
 
-// pushTrust is like push for a root signer's change of the trust policy, and follows docs/approve/trust-changes.md.
+// pushTrust is like push for a root signer's change of the trust policy. On a protected branch, it follows the manual.
 func (f *fleet) pushTrust(root *person) {
 	f.cluster.T.Helper()
 	if f.merges == directPush || !f.protected {
 		root.Run("git push -q")
 		return
 	}
-	f.merge(f.propose(root))
-	root.run("jaco audit review trust --sign --yes")
+	commands := stage.SectionCommands(f.cluster.T, "docs/approve/git-hosts.md", "Protected branches")
+	commands = slices.DeleteFunc(commands, func(line string) bool { return strings.HasPrefix(line, "#") })
+	push, pull, review := commands[0], commands[1], commands[2]
+	branch := f.newBranch()
+	root.run(strings.Replace(push, "BRANCH", branch, 1))
+	f.gitea.Merge(f.gitea.OpenPullRequest(branch), string(f.merges))
+	root.run(pull)
+	root.run(review + " --yes")
 }
 
 // approvers returns as many of the people as a change needs.
