@@ -129,7 +129,7 @@ func (f *Forecast) Check(unit, name string, tag signing.PlannedTag) Outcome {
 			continue
 		}
 		if o.Need-len(o.Have) > 1 {
-			o.Notes = append(o.Notes, "One tag is enough, because the author's signature then counts too: "+with.Summary()+".")
+			o.Notes = append(o.Notes, "One tag is enough, for example by "+signer+", because the author's signature then counts too.")
 		}
 		break
 	}

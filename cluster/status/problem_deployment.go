@@ -218,7 +218,8 @@ func describeRunning(d *Deployment) string {
 				revisions = append(revisions, revision)
 			}
 		}
-		if s.Healthy < s.Desired {
+		hasCompleted := slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Phase == cluster.Complete })
+		if s.Healthy < s.Desired && !hasCompleted {
 			lacking = append(lacking, fmt.Sprintf("%s has %d of %d replicas healthy", s.Name, s.Healthy, s.Desired))
 		}
 	}

@@ -167,7 +167,7 @@ func printRecords(out io.Writer, records []cluster.AuditRecord, output string, h
 		if r.Outcome != "" {
 			message += " (refused: " + r.Outcome + ")"
 		}
-		last := terminal.ReasonCell(message, output == "wide")
+		last := terminal.ReasonCell(message, output == "wide" || t.Width > 0)
 		t.Add(
 			terminal.TextCell(strconv.FormatUint(r.Number, 10)),
 			terminal.TextCell(r.Time.Local().Format("2006-01-02 15:04:05")),

@@ -97,8 +97,8 @@ Without that flag, init asks in a terminal, and otherwise uses signed-commits.
   signed-merges   A person signs each merge, which approves all of its commits.
   merge-button    People sign their commits, and the forge merges them.
 
-Squash and rebase buttons create commits that no person signed, which the
-cluster refuses.`,
+Squash and rebase buttons create commits that no person signed. They run once
+people have approved them with "jaco audit review".`,
 		Example: "  jaco bootstrap init --repo git@git.example.com:ops/empty.git --ssh-key deploy_key --known-hosts known_hosts --domain hello.example.com\n" +
 			"  jaco bootstrap init --signer alice=/home/alice/.ssh/id_ed25519.pub\n" +
 			"  jaco bootstrap init --signer alice=alice.pub --signer bob=bob.pub --merges merge-button --forge-key web-flow.asc\n" +

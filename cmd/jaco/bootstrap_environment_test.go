@@ -39,6 +39,7 @@ secrets: {users: {file: users.sops.txt}}
 `,
 	"jaco.yaml": `environment: [app.sops.env]
 replaces: shop
+services: [{name: db, placement: hosts, hosts: [node-1]}]
 routes:
   # The shop itself
   - &site {domain: shop.example.com, service: web, port: 80, redirect_from: [www.shop.example.com]}
@@ -106,6 +107,7 @@ func TestEnvironmentAdd(t *testing.T) {
 		"web: SITE=https://staging.shop.example.com", "web: SMTP_HOST=mail.example.com",
 		"scheduled jobs run only on demand", "!same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
 		"secret deployments/shop/env/staging/app.sops.env DB\n", "For users.sops.txt, enter the output of: htpasswd")
+	wantParts(t, out, "it runs on production's nodes")
 	if strings.Contains(out, "CACHE_HOST") || strings.Contains(out, "DATABASE_URL") {
 		t.Errorf("an address inside the environment is listed:\n%s", out)
 	}

@@ -96,6 +96,7 @@ func TestExportWritesWhatRuns(t *testing.T) {
 	}
 	wantReportParts(t, report, "node-2 "+restored, "node-2 /srv/wal", "sh leave.sh pack", "db is exported from revision "+failed[:12],
 		"shop.test/ -> web.shop:80; tls: auto; login: forward; allow: [192.0.2.0/24]", "job report is no longer scheduled at [0 3 * * * UTC]")
+	wantReportParts(t, report, "Then start your proxy")
 }
 
 func TestExportUsesTheEnvironment(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -46,6 +47,21 @@ func predictTag(b *branchForecaster, tag reviewTag, key string) (t tagOutcome) {
 // cannotCount reports whether the tag certainly counts on no cluster.
 func (t tagOutcome) cannotCount() bool {
 	return !slices.ContainsFunc(t.outcomes, func(o review.Outcome) bool { return o.TagProblem == "" || o.Doubt != "" })
+}
+
+// RenderOutcomes prints each outcome. It does not repeat the explanation if the previous deployment waits for the same reason.
+func RenderOutcomes(out io.Writer, outcomes []review.Outcome, problemPrefix string) {
+	var explained review.Outcome
+	for _, o := range outcomes {
+		renamed := o
+		renamed.Name = explained.Name
+		if o.State == review.Waits && reflect.DeepEqual(renamed, explained) {
+			fmt.Fprintln(out, wrapLine(out, "  ", o.Name+" waits for the same reason"))
+			continue
+		}
+		RenderOutcome(out, o, problemPrefix)
+		explained = o
+	}
 }
 
 // RenderOutcome prints one outcome, indented. All text passes through review.Printable.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
@@ -50,5 +51,18 @@ func TestReviewWithNodeOfEarlierRelease(t *testing.T) {
 		if wantParts(t, predicted.outcomes[0].Summary(), want); predicted.cannotCount() {
 			t.Errorf("an estimate stops the tag of %s", name)
 		}
+	}
+}
+
+func TestSameReasonIsPrintedOnce(t *testing.T) {
+	var out strings.Builder
+	RenderOutcomes(&out, []review.Outcome{
+		{Name: "shop@prod", State: review.Waits, Reason: "1 of 2 approvals"},
+		{Name: "shop@staging", State: review.Waits, Reason: "1 of 2 approvals"},
+		{Name: "wiki", State: review.Waits, Reason: "0 of 2 approvals"},
+	}, "")
+	const want = "  shop@prod waits: 1 of 2 approvals\n  shop@staging waits for the same reason\n  wiki waits: 0 of 2 approvals\n"
+	if out.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 }

@@ -113,7 +113,7 @@ func backup(st *status.Status, d *status.Deployment) (preparedRequest, error) {
 	p := preparedRequest{title: "Backup of " + name, question: "Back up " + name + "?", tag: reviewTag{message: "Back up " + name}, timeout: backupTimeout}
 	for i := range st.Backups {
 		if b := &st.Backups[i]; b.Deployment == d.Name {
-			p.notes = append(p.notes, name+b.Label()+" is saved to "+b.Target+".")
+			p.notes = append(p.notes, name+b.Label()+" will be saved to "+b.Target+".")
 		}
 	}
 	if len(p.notes) == 0 {

@@ -90,6 +90,9 @@ func (p *plan) notes(a *addition) (notes []string) {
 			notes = append(notes, "trust.yaml already declares "+name+" for another cluster, so this cluster does not run it")
 		}
 	}
+	if slices.ContainsFunc(a.deployment.Services, func(s desired.Service) bool { return len(s.Placement.Hosts) > 0 }) {
+		notes = append(notes, "it runs on production's nodes; if other nodes can pull its images, you can remove `placement` and `hosts` from "+p.ownFiles(desired.OverlayFile))
+	}
 	prefix := p.production.Path()
 	updates, _ := desired.ImageVariables(p.folder.withPlaceholders(a.name).FS(), a.deployment.Name, prefix, a.name) // the files compile
 	isSetByCI := slices.ContainsFunc(updates, func(u desired.ImageUpdate) bool { return u.Chooser == desired.ChosenByCI })

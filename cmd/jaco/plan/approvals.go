@@ -70,9 +70,7 @@ func (p *Result) renderApprovals(out io.Writer) {
 		return
 	}
 	fmt.Fprintf(out, "\nApprovals of commit %s, after %s:\n", p.head.Short(), p.merge)
-	for _, o := range p.Approvals {
-		approve.RenderOutcome(out, o, "A new tag would not count: ")
-	}
+	approve.RenderOutcomes(out, p.Approvals, "A new tag would not count: ")
 	if slices.ContainsFunc(p.Approvals, func(o review.Outcome) bool {
 		return o.State == review.Waits && len(o.Eligible) > 0 && o.TagProblem == ""
 	}) {

@@ -45,7 +45,7 @@ type sftpFields struct {
 func printTargetFile(out, notes io.Writer, clusterFile string, key *rpc.BackupKey) error {
 	data, err := os.ReadFile(clusterFile)
 	if err != nil {
-		return fmt.Errorf("--target-from: %w", err)
+		return fmt.Errorf("--target-from: %w; run the command in an up-to-date clone", err)
 	}
 	settings, err := desired.ParseCluster(data)
 	if err != nil {
@@ -53,7 +53,7 @@ func printTargetFile(out, notes io.Writer, clusterFile string, key *rpc.BackupKe
 	}
 	t, err := settings.BackupTarget(key.Target)
 	if err != nil {
-		return err
+		return fmt.Errorf("%s lacks the backup target %s; run the command in an up-to-date clone", clusterFile, key.Target)
 	}
 	file := targetFile{Path: t.Path, Password: key.Password, PreviousPasswords: key.Previous}
 	if t.S3 != nil {

@@ -18,7 +18,10 @@ import (
 // renderStatus prints the overview of "jaco status".
 func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	c := st.Cluster
-	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready, leader %s", c.Name, c.ID, c.Ready, c.Nodes, cmp.Or(c.Leader, "none"))
+	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready", c.Name, c.ID, c.Ready, c.Nodes)
+	if c.Nodes != 1 || c.Leader == "" {
+		fmt.Fprint(out, ", leader ", cmp.Or(c.Leader, "none"))
+	}
 	if len(c.Environments) > 0 {
 		fmt.Fprint(out, ", ", cli.DescribeEnvironments(c.Environments))
 	}
@@ -84,14 +87,22 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		}
 	}
 	renderReviewAll(out, &st.Sync)
+	renderNoBackups(out, st)
 	renderSchedules(out, st)
-	renderActions(out, st.Deployments, "")
+	renderActions(out, st.Deployments, "", wide)
 	renderNotes(out, st.Deployments, "")
 	renderIgnored(out, st.Deployments, "", wide)
 	if wide {
 		renderOtherIgnoredTags(out, &st.Sync)
 	}
 	return nil
+}
+
+// renderNoBackups prints a note if the cluster has data, and no backups at all.
+func renderNoBackups(out io.Writer, st *status.Status) {
+	if len(st.Unprotected) > 0 && len(st.Backups) == 0 {
+		fmt.Fprintln(out, "\nNo data is backed up. To list the data, run: jaco status backups")
+	}
 }
 
 // renderPreviews prints the pull request and the address of each preview, and the number of free preview environments.
@@ -278,7 +289,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 		return err
 	}
 	renderNextCommands(out, d, service)
-	renderActions(out, []status.Deployment{*d}, service)
+	renderActions(out, []status.Deployment{*d}, service, true)
 	renderNotes(out, []status.Deployment{*d}, service)
 	renderIgnored(out, []status.Deployment{*d}, service, wide)
 	return nil
@@ -312,7 +323,7 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 			terminal.TextCell(status.ShortDigest(r.Digest)),
 			terminal.ReasonCell(reason, wide),
 		}
-		if t.Add(row[:len(header)]...); reason != "" && !wide {
+		if t.Add(row[:len(header)]...); reason != "" && !wide && r.Phase != cluster.Complete {
 			reasons = append(reasons, strings.TrimSuffix(s.Name+"."+slot, ".")+": "+terminal.ReasonCell(reason, true).Text)
 		}
 	}
@@ -452,13 +463,14 @@ func renderIgnored(out io.Writer, deployments []status.Deployment, service strin
 const maxFinishedActions = 5
 
 // renderActions prints the pending and the last finished exec, restart, retry and rollback tags. If service is
-// not empty, it omits the tags for other services.
-func renderActions(out io.Writer, deployments []status.Deployment, service string) {
+// not empty, it omits the tags for other services. Successful tags are printed only if withDone is set.
+func renderActions(out io.Writer, deployments []status.Deployment, service string, withDone bool) {
 	prefix := "\n"
 	for i := range deployments {
 		finished := 0
 		for _, a := range deployments[i].Actions {
-			if service != "" && a.Service != "" && a.Service != service {
+			isOtherService := service != "" && a.Service != "" && a.Service != service
+			if isOtherService || a.State == status.TagDone && !withDone {
 				continue
 			}
 			if a.State != status.TagPending {

@@ -101,7 +101,7 @@ func Export(in Input) *Result {
 			projects, result.Files = append(projects, p), append(result.Files, p.files...)
 		}
 	}
-	result.Report = formatReport(projects, skipped, failures, listUnusedData(in.Status, projects, result.LeftOut))
+	result.Report = formatReport(projects, skipped, failures, listUnusedData(in.Status, projects, result.LeftOut), in.Status.Nodes)
 	if len(projects) == 0 {
 		return result
 	}

@@ -7,19 +7,34 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 const reportWidth = 100
 
-const switchSteps = `
+const stopSteps = `
 To switch, copy this folder to every node, and run these commands in it as root
 (docs/operate/leave.md):
   systemctl stop jacod       # on every node, before you continue
   sh leave.sh stop NODE      # on every node, with its name; the services stop here
-  systemctl stop jacod-edge && jacod edge cleanup
-  sh leave.sh prepare        # on each machine that will run Compose
+`
+
+// singleNodeStopSteps takes the node's name.
+const singleNodeStopSteps = `
+To switch, copy this folder to %[1]s, and run these commands in it as root
+(docs/operate/leave.md):
+  systemctl stop jacod
+  sh leave.sh stop %[1]s    # the services stop here
+`
+
+const startSteps = `  systemctl stop jacod-edge && jacod edge cleanup
+  sh leave.sh prepare        # where Compose will run
   docker compose up -d       # in each deployment's folder
+`
+
+const proxyStep = `Then start your proxy. If the import replaced it, you can start it in its old
+folder, but it lacks the logins and allow lists that you added since.
 `
 
 const severalNodesAdvice = `
@@ -36,7 +51,7 @@ example from before a restore. Check it before you delete it or its node:`
 // report builds the text of Result.Report.
 type report struct{ strings.Builder }
 
-func formatReport(projects []*project, skipped []string, failures []leftOut, unusedData []string) string {
+func formatReport(projects []*project, skipped []string, failures []leftOut, unusedData []string, nodes []status.Node) string {
 	var r report
 	var routes, notes, problems []string
 	for _, f := range failures {
@@ -61,9 +76,21 @@ func formatReport(projects []*project, skipped []string, failures []leftOut, unu
 	r.writeList("These routes need a proxy, with the same protection:", routes)
 	r.writeList("Differences from JACO:", append(notes, describeNameConflicts(projects)...))
 	if isComplete {
-		r.WriteString(switchSteps)
+		r.writeSteps(nodes, len(routes) > 0)
 	}
 	return r.String()
+}
+
+func (r *report) writeSteps(nodes []status.Node, hasRoutes bool) {
+	if len(nodes) == 1 {
+		fmt.Fprintf(r, singleNodeStopSteps, status.ShellQuote(nodes[0].Name))
+	} else {
+		r.WriteString(stopSteps)
+	}
+	r.WriteString(startSteps)
+	if hasRoutes {
+		r.WriteString(proxyStep)
+	}
 }
 
 // startSection writes an empty line, except at the start of the report.

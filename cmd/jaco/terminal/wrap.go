@@ -3,6 +3,7 @@ package terminal
 import (
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -20,7 +21,7 @@ func Columns(out io.Writer) int {
 }
 
 // Wrap breaks a line at spaces so that it fits width, and indents the continuation lines. It never breaks inside
-// backticks, which enclose commands and YAML, or after "run:". A width of 0 disables wrapping.
+// backticks, which enclose commands and YAML, or after "run:" and "run in a clone:". A width of 0 disables wrapping.
 func Wrap(line, indent string, width int) string {
 	if width == 0 {
 		return line
@@ -44,8 +45,14 @@ func Wrap(line, indent string, width int) string {
 	return b.String()
 }
 
+// trailingCommand matches a line that ends with a command.
+var trailingCommand = regexp.MustCompile(`^(.*? runs?(?: this)?(?: first| in a clone)?:) (.*)$`)
+
 func unbreakableWords(line string) (words []string) {
-	prose, command, hasCommand := strings.Cut(line, " run: ")
+	prose, command := line, ""
+	if match := trailingCommand.FindStringSubmatch(line); match != nil {
+		prose, command = match[1], match[2]
+	}
 	quoted := false
 	for word := range strings.SplitSeq(prose, " ") {
 		if quoted {
@@ -55,8 +62,8 @@ func unbreakableWords(line string) (words []string) {
 		}
 		quoted = quoted != (strings.Count(word, "`")%2 == 1)
 	}
-	if hasCommand {
-		words = append(words, "run:", command)
+	if command != "" {
+		words = append(words, command)
 	}
 	return words
 }

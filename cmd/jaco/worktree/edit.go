@@ -114,7 +114,8 @@ func (r *Result) PrintRollbacks(out io.Writer, st *status.Status) {
 		unit := signing.UnitName(st.Cluster.Environments, edited.Folder, edited.Environment)
 		isRolledBack := func(d status.Deployment) bool { return d.Name == unit && d.Outcome.IsRolledBack() }
 		if slices.ContainsFunc(st.Deployments, isRolledBack) {
-			fmt.Fprintf(out, "Warning: %s is rolled back, and this edit can deploy the withdrawn change again. Check with `jaco status plan`.\n",
+			fmt.Fprintf(out, "Warning: %s is rolled back, and this edit can deploy the withdrawn change again.\n"+
+				"Undo that change with `git revert` in the same push, and check with `jaco status plan`.\n",
 				terminal.Sanitize(edited.Name))
 		}
 	}

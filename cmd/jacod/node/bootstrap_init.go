@@ -352,7 +352,7 @@ func mergeSteps(merges rpc.Merges) []string {
 	case rpc.MergeButton:
 		return []string{
 			"Push the repository to the forge, then point the cluster at it: jaco bootstrap repo --url URL --token-file FILE",
-			"Allow only merge commits on the forge. Squash and rebase merges drop the authors' signatures, so the cluster refuses them.",
+			"Squash and rebase merges drop the authors' signatures, so authors approve them with: jaco audit review --sign",
 		}
 	case rpc.SignedCommits:
 	}

@@ -154,6 +154,10 @@ func importHost(m *month) {
 	m.alice.Run("git pull -q && git rm -qr deployments/hello")
 	m.push("Remove the example")
 	m.alice.Run("jaco status --wait")
+	if overview := m.alice.Run("jaco status"); regexp.MustCompile(`voter|leader`).MatchString(overview) {
+		m.t.Errorf("the status of a single server mentions raft:\n%s", overview)
+	}
+	m.mustPrint(m.mustPrint("jaco status", `No data is backed up.* run: (.*)`)[1], `shop.* no backup`)
 }
 
 // undoBrokenCutover locks the blog's readers out, which no healthcheck notices. The shop works, and takes orders
