@@ -17,6 +17,7 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp/reverseproxy"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -138,7 +139,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		x.uploading.Store(true)
 	}
 	if len(x.pool.backends) == 0 && !h.server.awaitReplica(r, x) {
-		h.server.unavailable.add(config.serviceKey())
+		h.server.unavailable.add(cluster.ServiceKey{Deployment: config.Deployment, Service: config.Service})
 		h.server.requestSample()
 		serveUnavailable(w, found)
 		return nil

@@ -43,7 +43,7 @@ func (f *Forecast) newlyOutdated(p *signing.Prediction) (units []string) {
 	after, _ := p.Trust.Reapprovals(p.Source, p.Verdict.Position, f.Options)
 	for _, r := range after {
 		if !slices.ContainsFunc(before, func(old signing.Reapproval) bool { return old.Unit == r.Unit }) {
-			units = append(units, r.Unit)
+			units = append(units, signing.QualifiedName(p.Verdict.Position.Locate(r.Unit)))
 		}
 	}
 	return units

@@ -82,7 +82,7 @@ func edgePosition(hb *liveness.Heartbeat) edgestate.TrafficStatus {
 	switch {
 	case hb.Traffic == nil:
 		return edgestate.TrafficStatus{Claim: hb.Claim, Index: hb.Index}
-	case hb.NewestFormat() < cluster.FormatRelease7:
+	case hb.Traffic.Claim == 0: // an older node does not send it, and an older leader does not pass it on
 		return edgestate.TrafficStatus{Claim: hb.Claim, Index: hb.Traffic.Index}
 	}
 	return *hb.Traffic

@@ -187,3 +187,10 @@ func TestLeaderThatCannotCommitUsesItsProbes(t *testing.T) {
 		}
 	}
 }
+
+func TestEdgePositionThroughOlderLeader(t *testing.T) {
+	relayed := liveness.Heartbeat{Format: cluster.FormatNewest, Claim: 4, Index: 90, Traffic: &edgestate.TrafficStatus{Index: 80}}
+	if got := edgePosition(&relayed); got.Claim != 4 || got.Index != 80 {
+		t.Errorf("the edge has claim %d and index %d, want 4 and 80", got.Claim, got.Index)
+	}
+}
