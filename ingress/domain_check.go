@@ -97,11 +97,12 @@ func (s *Server) checkDomain(ctx context.Context, name string) DomainMismatch {
 	}
 	for i := range found {
 		found[i] = found[i].Unmap()
-		if slices.Contains(t.addresses, found[i]) {
-			return DomainMismatch{}
-		}
 	}
-	asked := slices.DeleteFunc(slices.Clone(found), func(a netip.Addr) bool { return !s.options.Ask(a) })
+	// A node's own address needs the probe too, because the previous proxy has its ports until a cutover.
+	asked := slices.DeleteFunc(slices.Clone(found), func(a netip.Addr) bool { return !slices.Contains(t.addresses, a) })
+	if len(asked) == 0 {
+		asked = slices.DeleteFunc(slices.Clone(found), func(a netip.Addr) bool { return !s.options.Ask(a) })
+	}
 	if len(asked) == 0 {
 		return DomainMismatch{}
 	}

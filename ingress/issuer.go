@@ -180,13 +180,16 @@ func (i *issuer) tryOrder(ctx context.Context, request *x509.CertificateRequest,
 	if i.DNS.Match(name) != nil {
 		return i.orderByDNS(ctx, request, order)
 	}
-	if !due || order.Next.IsZero() {
-		if mismatch := i.server.checkDomain(ctx, name); mismatch.Kind != "" {
-			order = order.hold(options.Now(), name, mismatch)
-			return order, nil, order.postponedError()
-		}
+	mismatch := i.server.checkDomain(ctx, name)
+	if mismatch.Kind != "" && (!due || order.Next.IsZero()) {
+		order = order.hold(options.Now(), name, mismatch)
+		return order, nil, order.postponedError()
 	}
-	return i.placeOrder(ctx, i.byHTTP, request, order)
+	order, certificate, err := i.placeOrder(ctx, i.byHTTP, request, order)
+	if mismatch.Kind != "" && isRejection(err) { // the backoff ends as soon as the domain points to this cluster
+		order.Held, order.Mismatch = true, mismatch
+	}
+	return order, certificate, err
 }
 
 // failEarly returns the Order after a failure that occurred before the CA validated anything. The CA

@@ -18,8 +18,8 @@ import (
 // under OrderKey until a certificate is issued. The backoff therefore survives restarts and applies
 // to all nodes, which respects the CA's rate limits.
 //
-// If the field Held is true, the domain is on hold: no certificate was ordered, because the domain
-// does not seem to point to this cluster.
+// If the field Held is true, the domain is on hold: it does not seem to point to this cluster, and
+// is ordered as soon as it does.
 type Order struct {
 	// CA is the ACME directory that the state applies to. Changing the CA resets the state.
 	CA string `json:"ca"`
@@ -102,7 +102,10 @@ func (o Order) hold(at time.Time, name string, mismatch DomainMismatch) Order {
 	if !o.Held {
 		o.Held, o.Since, o.Next = true, at, at.Add(maxHold)
 	}
-	o.Mismatch, o.Reason = mismatch, holdReason(name, mismatch)
+	o.Mismatch = mismatch
+	if o.Failures == 0 { // otherwise the CA has given a reason
+		o.Reason = holdReason(name, mismatch)
+	}
 	return o
 }
 

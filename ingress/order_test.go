@@ -63,11 +63,11 @@ func TestCheckDomain(t *testing.T) {
 		o.Ask = func(a netip.Addr) bool { return a != netip.MustParseAddr("127.0.1.90") }
 		o.Resolver = staticResolver{
 			"private.example": {netip.MustParseAddr("127.0.1.90")}, "away.example": {netip.MustParseAddr("127.0.1.89")}, "secure.example": {netip.MustParseAddr("127.0.1.89")},
-			"a.example": {netip.MustParseAddr("127.0.0.1")}, "known.example": {netip.MustParseAddr("192.0.2.1")},
+			"a.example": {netip.MustParseAddr("127.0.0.1")}, "known.example": {netip.MustParseAddr("127.0.1.87")},
 			"silent.example": {netip.MustParseAddr("127.0.1.88")}, "stranger.example": {netip.MustParseAddr("127.0.1.89")},
 		}
 	})
-	w.set(Config{Cluster: "c1", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Routes: []Route{plain("a.example", "/")}})
+	w.set(Config{Cluster: "c1", Addresses: []netip.Addr{netip.MustParseAddr("127.0.1.87")}, Routes: []Route{plain("a.example", "/")}})
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.1.89:%d", w.options.HTTPPort))
 	if err != nil {
 		t.Fatal(err)
@@ -98,9 +98,9 @@ func TestCheckDomain(t *testing.T) {
 	defer private.Close()
 	for name, want := range map[string]string{
 		"a.example": "", "known.example": "", "silent.example": "", "private.example": "", "secure.example": "",
-		"away.example":     "away.example leads to 127.0.1.89, where another server answers (status 302): its address must lead to the ingress nodes (192.0.2.1)",
-		"stranger.example": "stranger.example leads to 127.0.1.89, where another server answers (status 404): its address must lead to the ingress nodes (192.0.2.1)",
-		"nobody.example":   "nobody.example has no address: add one that leads to the ingress nodes (192.0.2.1)",
+		"away.example":     "away.example leads to 127.0.1.89, where another server answers (status 302): its address must lead to the ingress nodes (127.0.1.87)",
+		"stranger.example": "stranger.example leads to 127.0.1.89, where another server answers (status 404): its address must lead to the ingress nodes (127.0.1.87)",
+		"nobody.example":   "nobody.example has no address: add one that leads to the ingress nodes (127.0.1.87)",
 	} {
 		if got := holdReason(name, w.server.checkDomain(t.Context(), name)); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)

@@ -33,7 +33,7 @@ func TestStalledNamesAreRetried(t *testing.T) {
 // the reason has no effect.
 func TestHeldNameIsQueuedWhenMismatchChanges(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	address := netip.MustParseAddr("192.0.2.1")
+	address := netip.MustParseAddr("127.0.1.87")
 	noAddress := DomainMismatch{Kind: MismatchNoAddress, Ingress: address.String()}
 	for name, test := range map[string]struct {
 		stored   DomainMismatch
