@@ -41,6 +41,11 @@ func (s *shop) Service(_, name string) (cluster.Service, bool) {
 	return s.service, name == web.Service && !s.removed
 }
 
+// Node knows only the node "down".
+func (s *shop) Node(name string) (cluster.Node, bool) {
+	return cluster.Node{Name: name, State: cluster.NodeDown}, name == "down"
+}
+
 func (s *shop) Replica(id string) (cluster.Replica, bool) {
 	r, found := s.replicas[id]
 	return r, found

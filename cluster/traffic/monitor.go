@@ -15,6 +15,7 @@ import (
 type State interface {
 	DeploymentStatus(name string) (cluster.DeploymentStatus, bool)
 	Service(deployment, name string) (cluster.Service, bool)
+	Node(name string) (cluster.Node, bool)
 	Replica(id string) (cluster.Replica, bool)
 	ReplicasOf(deployment string) []cluster.Replica
 }
@@ -114,7 +115,8 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		}
 		// An outage must not enter the baseline, where it would hide the next regression.
 		isOutage := (s.window.failing || in.isOutage()) && s.releases.suspect == nil && s.releases.revision == status.Converged
-		if view.Deployments[in.Deployment].Revision == status.Converged && !isOutage {
+		hasOtherCause := in.Errors > 0 && isRecovering(state, in.Deployment, now)
+		if view.Deployments[in.Deployment].Revision == status.Converged && !isOutage && !hasOtherCause {
 			s.releases.add(status.Converged, in.Counts, now)
 		}
 		if spec, _ := view.Spec(in.Deployment, in.Service, record.Rollout.SpecHash); spec != nil && spec.Canary > 0 {

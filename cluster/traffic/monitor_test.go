@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
+
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -230,5 +232,27 @@ func TestRequestsWithoutReplicaAreOnlyDisplayed(t *testing.T) {
 	}
 	if got := s.summary(); got.Recent != (Counts{Unavailable: 240}) || got.Fault() != "" {
 		t.Errorf("the summary has %+v, and the fault %q", got.Recent, got.Fault())
+	}
+}
+
+func TestRebootIsNotBlamedOnRelease(t *testing.T) {
+	restarts := cluster.Restarts{Count: 1}
+	for name, test := range map[string]struct {
+		database cluster.Replica
+		isBlamed bool
+	}{
+		"its node is down":      {cluster.Replica{Node: "down", Phase: cluster.Healthy, HealthyAt: epoch}, false},
+		"it restarts":           {cluster.Replica{Phase: cluster.Starting, Restarts: restarts}, false},
+		"it restarted long ago": {cluster.Replica{Phase: cluster.Healthy, HealthyAt: epoch, Restarts: restarts}, true},
+	} {
+		s := newShop()
+		s.serve(10*time.Minute, steady(10, 0))
+		s.release(2)
+		s.serve(3*time.Minute, steady(10, 0))
+		s.replicas = map[string]cluster.Replica{"db": test.database}
+		s.serve(50*time.Second, steady(10, 10))
+		if got := s.summary().Regression; (got != nil) != test.isBlamed {
+			t.Errorf("%s: the regression is %+v", name, got)
+		}
 	}
 }

@@ -1,8 +1,10 @@
 package traffic
 
 import (
+	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -158,4 +160,19 @@ func (w *releaseWatch) addToBaseline(c Counts, now time.Time) {
 		}
 	}
 	w.baseline.Add(c)
+}
+
+// isRecovering reports whether a replica of a deployment is on a failed node, or is restarting, as after a reboot. Errors of
+// that time are no evidence against a release. The result stays true until the last of those errors has arrived.
+func isRecovering(state State, deployment string, now time.Time) bool {
+	return slices.ContainsFunc(state.ReplicasOf(deployment), func(r cluster.Replica) bool {
+		if r.Phase.Final() || r.Stop {
+			return false
+		}
+		if node, known := state.Node(r.Node); known && node.State != cluster.NodeReady {
+			return true
+		}
+		isStarting := r.HealthyAt.IsZero() || now.Sub(r.HealthyAt) < 2*SampleInterval
+		return isStarting && r.Restarts.Count > 0
+	})
 }
