@@ -373,3 +373,29 @@ func TestExportRefusesUnsafeFolders(t *testing.T) {
 	}
 	rig.Must[string](t)(checkExportFolder(filepath.Join(outside, "stacks")))
 }
+
+func TestNameIsAmbiguousOnlyOnASharedNetwork(t *testing.T) {
+	const alone = "services: {web: {image: app}}\n"
+	const shared = alone + "networks: {default: {external: true, name: proxy}}\n"
+	for blog, want := range map[string]string{alone: "!ambiguous", shared: "ambiguous"} {
+		f := newExportFixture(t)
+		other := *f.deploy(map[string]string{"compose.yaml": shared, "../blog/compose.yaml": blog})
+		compiled, err := desired.CompileWith(os.DirFS(filepath.Join(f.clone, "deployments/blog")), "blog", "deployments/blog", desired.Options{Ungated: true})
+		check(t, err)
+		web := other.Services[0]
+		web.Replicas = slices.Clone(web.Replicas)
+		web.Replicas[0].SpecHash = compiled.Services[0].SpecHash
+		other.Name, other.Services = "blog", []status.Service{web}
+		f.status.Deployments = append(f.status.Deployments, other)
+		_, result := f.export()
+		wantParts(t, result.Report, want, "!INCOMPLETE")
+	}
+}
+
+func TestExportNamesTheOnlyNode(t *testing.T) {
+	f := newExportFixture(t)
+	f.deploy(map[string]string{"compose.yaml": "services: {web: {image: app}}\n"})
+	f.status.Nodes = f.status.Nodes[:1]
+	_, report := f.load()
+	wantParts(t, report, "sh leave.sh stop node-1", "!every node", "!proxy")
+}

@@ -207,22 +207,26 @@ func describeServices(p *project) (notes []string) {
 func describeNameConflicts(projects []*project) (notes []string) {
 	type name struct{ network, service string }
 	owners, members := map[string][]string{}, map[name][]string{}
+	attached := map[string][]string{} // the folders on each network
 	for _, p := range projects {
+		folder := path.Base(p.base.Path())
 		for _, s := range p.services {
-			if folder := path.Base(p.base.Path()); !slices.Contains(owners[s.Name], folder) { // links keep a folder's environments apart
+			if !slices.Contains(owners[s.Name], folder) { // links keep a folder's environments apart
 				owners[s.Name] = append(owners[s.Name], folder)
 			}
 			for _, n := range s.networks() {
 				if n.Engine != "" {
 					members[name{n.Engine, s.Name}] = append(members[name{n.Engine, s.Name}], p.name)
+					attached[n.Engine] = append(attached[n.Engine], folder)
 				}
 			}
 		}
 	}
 	for n := range members {
-		if len(owners[n.service]) > 1 {
+		rivals := slices.DeleteFunc(slices.Clone(owners[n.service]), func(folder string) bool { return !slices.Contains(attached[n.network], folder) })
+		if len(rivals) > 1 {
 			notes = append(notes, fmt.Sprintf("%s have a service %s, so that name is ambiguous on the network %s; use a name such as %s.%s",
-				strings.Join(owners[n.service], ", "), n.service, n.network, n.service, members[n][0]))
+				strings.Join(rivals, ", "), n.service, n.network, n.service, members[n][0]))
 		}
 	}
 	return sortedSet(notes)
