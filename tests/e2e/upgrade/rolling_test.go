@@ -44,7 +44,13 @@ func TestRolling(t *testing.T) {
 func TestRollingFromNewestRelease(t *testing.T) {
 	old, present := buildRelease(t, rig.NewestRelease), presentRelease(t)
 	f := newRolling(t, old, 3)
-	f.checkNoDowntime(func() { f.upgradeWithDowngrade(old, present) })
+	f.checkNoDowntime(func() {
+		follower := f.Follower()
+		f.install(present, follower)
+		follower.Jaco("status", "shop", "--wait") // the old leader passes on only the fields that it knows
+		f.install(old, follower)
+		f.upgradeWithDowngrade(old, present)
+	})
 }
 
 // checkNoDowntime deploys a service, and calls change while clients send requests to the service's
