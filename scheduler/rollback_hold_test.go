@@ -176,3 +176,17 @@ func TestStatusOffersAHoldOnceAllNodesSupportIt(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackToFailingReleaseIsReportedAndUndone(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	old := m.ship(webRelease("old", 1))
+	m.ship(webRelease("new", 1))
+	m.fate["old.1-web"] = crashes
+	m.requestHold("alice", old, 1)
+	m.rounds(100)
+	m.wantAction(status.TagFailed, "has failed; see jaco status shop")
+
+	m.shipSigned(m.signedByPerson(), webRelease("new with a variable", 1))
+	m.wantRunning("new with a variable.1-web:1")
+	m.wantAction(status.TagDone, "a later commit has ended the rollback")
+}

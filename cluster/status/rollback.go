@@ -182,7 +182,20 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 		a.State, a.Reason = TagFailed, fmt.Sprintf("revision %s may no longer run, so the rollback has ended", q.Revision.Short())
 	case health == HealthHealthy || health == HealthSuspended || newest.State(recorded) == verified.Held:
 		a.State, a.Reason = TagDone, fmt.Sprintf("revision %s runs until an approved change ends the rollback", q.Revision.Short())
+	case hasStalled(in.Snapshot, newest.RollbackTarget(recorded)):
+		a.State, a.Reason = TagFailed, fmt.Sprintf("the rollback is in force, but a service of revision %s has failed; see jaco status %s",
+			q.Revision.Short(), in.View.DisplayName(q.Deployment))
 	default:
 		a.State, a.Reason = TagPending, fmt.Sprintf("revision %s is being rolled out", q.Revision.Short())
 	}
+}
+
+// hasStalled reports whether a rollout of revision a is paused, and its other rollouts have ended.
+func hasStalled(s *cluster.Snapshot, a *verified.Accepted) bool {
+	for i := range a.Desired.Services {
+		if record, _ := s.Service(a.Name, a.Desired.Services[i].Name); record.Rollout.State == cluster.RolloutProgressing {
+			return false
+		}
+	}
+	return verified.HasPausedRollout(s, a)
 }

@@ -91,7 +91,8 @@ func retry(d *status.Deployment) (preparedRequest, error) {
 			tag:      reviewTag{message: "End the rollback of " + name},
 		}, nil
 	case d.Outcome.State == status.OutcomeWithdrawn:
-		return preparedRequest{}, fmt.Errorf("%s was rolled back on request, which a retry cannot undo; see `jaco status %[1]s`", name)
+		return preparedRequest{}, fmt.Errorf("%s was rolled back on request, which a retry cannot undo; to deploy the withdrawn change again, "+
+			"push a change of any setting, such as a new environment variable", name)
 	case d.Revision == d.Target && !d.Outcome.IsStuck():
 		return preparedRequest{}, fmt.Errorf("%s has no revision that was rolled back or paused", name)
 	}
