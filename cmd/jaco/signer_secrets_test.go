@@ -91,7 +91,7 @@ func TestSignerCommandsBeforeOneCommit(t *testing.T) {
 	m.keys["frank"] = rig.Must[*rig.Key](t)(m.git.NewSSHKey(t.Context(), "frank", "ed25519"))
 	wantParts(t, m.run("", "bootstrap signer add dave "+m.publicKeyFile("dave")), "!error")
 	m.sh(`sed -i 's/,  signers: \[alice\]} # ours/}/' trust.yaml`) // an unapproved rule shares nothing
-	wantParts(t, m.run("", "bootstrap signer add frank "+m.publicKeyFile("frank")), "frank can now read 4", "!error")
+	wantParts(t, m.run("", "bootstrap signer add frank "+m.publicKeyFile("frank")), "frank can now read 4", "--owner dave", "--owner frank", "!error")
 	m.changeSigner("remove bob")
 	wantParts(t, m.readableBy("bob"), "!deployments")
 	for _, name := range []string{"dave", "frank"} {

@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // signerReport prints what a signer command has written, and the numbered steps that remain.
@@ -58,11 +60,18 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 		r.Step("Confirm the key's fingerprint with " + name + ", for example in a call.")
 		r.List("   `ssh-keygen -lf FILE` or `gpg --show-keys FILE` must print:", fingerprints)
 	}
-	r.PrintPolicySteps("Add signer " + name)
-	r.printSecretsStep("Let "+name+" read secrets", "repeat `jaco bootstrap signer add`.")
-	if isNew {
-		r.Step("Once the policy is in force, issue a read token for "+name+" on a node:",
-			fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --ttl 8760h", name))
+	var added, tokens []string // including the people from earlier commands that are not committed yet
+	for _, s := range trust.Signers {
+		if s.Class == signing.Person && findSigner(r.Policy.InForce.Trust, s.Name) == nil {
+			added = append(added, s.Name)
+			tokens = append(tokens, fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --ttl 8760h", s.Name))
+		}
+	}
+	names := cmp.Or(strings.Join(added, ", "), name)
+	r.PrintPolicySteps("Add signer " + names)
+	r.printSecretsStep("Let "+names+" read secrets", "repeat `jaco bootstrap signer add`.")
+	if len(tokens) > 0 {
+		r.Step("Once the policy is in force, issue a read token for "+names+" on a node:", tokens...)
 	}
 }
 
