@@ -151,7 +151,7 @@ func (u *update) keepsDataKey(ctx context.Context) bool {
 	}
 	reason := u.checkDataKey(ctx)
 	if reason != nil && len(u.readers.approved) > 0 {
-		u.readers.notes = append(u.readers.notes, "The file gets a new data key, because "+reason.Error()+". The users of all its variables restart.")
+		u.readers.notes = append(u.readers.notes, "The file gets a new data key, because "+reason.Error()+". All its variables count as changed.")
 	}
 	return reason == nil
 }

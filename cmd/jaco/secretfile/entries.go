@@ -41,6 +41,8 @@ func Update(earlier, approved *sops.File, dataKey []byte, values map[string]stri
 			envelope.Keys[at] = entry
 		}
 	}
+	position := func(key sops.WrappedKey) int { return slices.Index(approved.WrappedKeys(), key) }
+	slices.SortStableFunc(envelope.Keys, func(a, b sops.WrappedKey) int { return position(a) - position(b) }) // for a short diff
 	envelope.Ciphertexts = earlier.Ciphertexts()
 	return sops.Encrypt(earlier.Format(), values, envelope)
 }

@@ -60,7 +60,7 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	}
 	report.PrintPolicySteps("Add bot " + name)
 	if isNew := findSigner(policy.InForce.Trust, name) == nil; isNew {
-		report.Step("Once the policy is in force, issue a read token on a node, with which the pipeline waits:",
+		report.Step("Once the policy is in force, issue a read token on a node, unless the pipeline has one:",
 			fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --no-logs --ttl 8760h", name))
 	}
 	return nil
