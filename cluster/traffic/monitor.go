@@ -113,6 +113,7 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		if s.inherited != nil {
 			s.inherited.round.Add(in.Counts)
 		}
+		s.releases.skipUnchanged(view.Deployments[in.Deployment].Find(status.Converged))
 		// An outage must not enter the baseline, where it would hide the next regression.
 		isOutage := (s.window.failing || in.isOutage()) && s.releases.suspect == nil && s.releases.revision == status.Converged
 		hasOtherCause := in.Errors > 0 && isRecovering(state, in.Deployment, now)

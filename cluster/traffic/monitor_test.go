@@ -256,3 +256,20 @@ func TestRebootIsNotBlamedOnRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestRevisionThatChangesNothingIsNotBlamed(t *testing.T) {
+	for image, isBlamed := range map[string]bool{"": false, "shop:2": true} {
+		s := newShop()
+		s.serve(10*time.Minute, steady(10, 0))
+		first := s.view.Deployments["shop"]
+		s.release(2)
+		second := s.view.Deployments["shop"]
+		second.Previous = first
+		second.Desired.Services[0].Container.Image = image
+		second.Desired.Services[0].SpecHash = image
+		s.serve(50*time.Second, steady(10, 4))
+		if got := s.summary().Regression; (got != nil) != isBlamed {
+			t.Errorf("with the image %q, the regression is %+v", image, got)
+		}
+	}
+}

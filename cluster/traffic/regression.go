@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -143,6 +144,17 @@ func (w *releaseWatch) forgetRelease() {
 	w.ordinary = Counts{}
 	w.settled = Counts{}
 	w.servesNothing = false
+}
+
+// skipUnchanged continues the current watch under a new revision, which may be nil, if that revision runs the same. Such a
+// revision is no release: for example, it reverts a commit that was already rolled back.
+func (w *releaseWatch) skipUnchanged(a *verified.Accepted) {
+	if a == nil || a.Desired == nil || a.Revision == w.revision {
+		return
+	}
+	if before := a.Find(w.revision); before != nil && before.Desired != nil && verified.RunsTheSame(before.Desired, a.Desired) {
+		w.revision = a.Revision
+	}
 }
 
 // excuse moves on to a revision without watching it.
