@@ -149,10 +149,10 @@ func (w *releaseWatch) forgetRelease() {
 // skipUnchanged continues the current watch under a new revision, which may be nil, if that revision runs the same. Such a
 // revision is no release: for example, it reverts a commit that was already rolled back.
 func (w *releaseWatch) skipUnchanged(a *verified.Accepted) {
-	if a == nil || a.Desired == nil || a.Revision == w.revision {
+	if a == nil || a.Revision == w.revision {
 		return
 	}
-	if before := a.Find(w.revision); before != nil && before.Desired != nil && verified.RunsTheSame(before.Desired, a.Desired) {
+	if before := a.Find(w.revision); before != nil && verified.RunsTheSame(before.Desired, a.Desired) {
 		w.revision = a.Revision
 	}
 }
