@@ -56,7 +56,7 @@ func (g *DataGate) findAllMatches() (all []match) {
 				waiting = append(waiting, match{old, new(profileOf(a.Desired, &a.Desired.Services[i])), similar})
 			}
 		}
-		all = append(all, findMatches(g.running(name), a.Desired, removed)...)
+		all = append(all, slices.DeleteFunc(findMatches(g.running(name), a.Desired, removed), g.takesExistingForNew)...)
 	}
 	// A hold does not end because a later commit removes the last resemblance.
 	waiting = slices.DeleteFunc(waiting, func(w match) bool {
@@ -66,6 +66,17 @@ func (g *DataGate) findAllMatches() (all []match) {
 	return slices.DeleteFunc(append(all, waiting...), func(m match) bool {
 		return m.old.ServiceKey != m.next.ServiceKey && g.view.HasService(m.old.ServiceKey)
 	})
+}
+
+// takesExistingForNew reports whether a match gives another service's data to a service that has already converged. Every
+// service looks new if the converged revision may not run again, for example because it is below a rollback floor.
+func (g *DataGate) takesExistingForNew(m match) bool {
+	name := m.next.Deployment
+	if m.old.ServiceKey == m.next.ServiceKey || g.running(name) != nil {
+		return false
+	}
+	converged := g.view.Deployments[name].Find(g.status(name).Converged)
+	return converged != nil && hasService(converged.Desired, m.next.Service)
 }
 
 func (g *DataGate) environmentOf(deployment string) string {
