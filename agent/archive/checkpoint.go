@@ -25,12 +25,14 @@ type checkpointWriter struct {
 	finished bool
 }
 
+var errSaveEnded = errors.New("the save has ended")
+
 // PutManifest stores a checkpoint and deletes the previous checkpoint.
 func (c *checkpointWriter) PutManifest(ctx context.Context, labels map[string]string, payload any) (manifest.ID, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.finished {
-		return "", errors.New("the save has ended")
+		return "", errSaveEnded
 	}
 	id, err := c.RepositoryWriter.PutManifest(ctx, labels, payload)
 	if err != nil {
@@ -44,8 +46,20 @@ func (c *checkpointWriter) PutManifest(ctx context.Context, labels map[string]st
 	return id, err
 }
 
-// DeleteManifest ignores the deletions of kopia's retention policy.
-func (*checkpointWriter) DeleteManifest(context.Context, manifest.ID) error { return nil }
+// FindManifests hides all snapshots from kopia's retention policy.
+func (*checkpointWriter) FindManifests(context.Context, map[string]string) ([]*manifest.EntryMetadata, error) {
+	return nil, nil
+}
+
+// Flush completes a checkpoint. After finish, the repository may be closed, and using it can crash the worker.
+func (c *checkpointWriter) Flush(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.finished {
+		return errSaveEnded
+	}
+	return c.RepositoryWriter.Flush(ctx)
+}
 
 // finish makes later checkpoints fail, and returns the ID of the latest checkpoint, or "". It is
 // needed because the uploader may return while a checkpoint is still being written.
