@@ -64,13 +64,18 @@ func crash(s *site) page {
 // reboot cuts a node's power, boots the node, and waits until all sites work again.
 func reboot(m *month, node stage.Member) {
 	m.t.Helper()
+	powerCycle(m, node)
+	for _, s := range m.sites() {
+		s.waitUntilServed()
+	}
+	checkOrders(m)
+}
+
+// powerCycle turns a node's machine off and on, and waits only for its network.
+func powerCycle(m *month, node stage.Member) {
+	m.t.Helper()
 	m.Check(node.Node.PowerOff(m.t.Context()))
 	m.Check(node.Node.PowerOn(m.t.Context()))
 	m.Start(node)
 	m.MeshReady(waitTimeout)
-	m.alice.Run("jaco status --wait")
-	for _, s := range m.sites() {
-		s.checkServed()
-	}
-	checkOrders(m)
 }
