@@ -62,10 +62,14 @@ func TestLeaderWithFullDiskStepsDown(t *testing.T) {
 	second = r.leader(r.others(full)...)
 
 	// With the second leader gone, the node with the full disk must vote for the third node.
-	second.isolate()
 	third := r.others(second)[0]
 	if third == full {
 		third = r.others(second)[1]
+	}
+	hasCaughtUp := func() bool { return third.Stats().LastIndex >= full.Stats().LastIndex }
+	for second.isolate(); !hasCaughtUp(); second.isolate() { // each election adds an entry
+		second.heal()
+		eventually(t, "the third node has every entry", hasCaughtUp)
 	}
 	if got := r.leader(full, third); got != third {
 		t.Errorf("%s leads, whose disk is full", got.name)
