@@ -41,7 +41,7 @@ func (c *checkpointWriter) PutManifest(ctx context.Context, labels map[string]st
 	previous := c.latest
 	c.latest = id
 	if previous != "" {
-		err = c.RepositoryWriter.DeleteManifest(ctx, previous)
+		err = c.DeleteManifest(ctx, previous)
 	}
 	return id, err
 }
