@@ -46,6 +46,8 @@ type startProgress struct {
 	key string
 	progress
 	digest string
+	// afterCutover is set once the cutoverGate has let the start pass.
+	afterCutover bool
 }
 
 // actionResult is the result of an action.

@@ -353,6 +353,9 @@ func (l *loop) receive(m message) {
 	case startProgress:
 		l.update(m.key, func(mem *memory) {
 			mem.reached = m.progress
+			if m.afterCutover && mem.lastCode == cluster.ReplicaCutover {
+				mem.lastError, mem.lastCode = "starting after the cutover", "" // an empty reason would keep the recorded one
+			}
 			if m.digest != "" {
 				mem.digest = m.digest
 			}

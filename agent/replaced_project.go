@@ -109,6 +109,9 @@ func (g *cutoverGate) check(ctx context.Context, eng engine.Engine, timeout time
 // unusable secret first, while the old containers still serve.
 func (x *executor) checkReplacedProject(ctx context.Context, a *action) error {
 	err := x.cutover.check(ctx, x.engine, x.cfg.CallTimeout, a.accepted.Desired)
+	if err == nil && a.accepted.Desired.Replaces != "" {
+		x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing}, afterCutover: true})
+	}
 	if _, waits := errors.AsType[*retry.AfterError](err); waits {
 		if _, _, err := x.secrets.open(ctx, *a); err != nil {
 			return err

@@ -3,7 +3,9 @@ package agent
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
@@ -55,6 +57,33 @@ func TestCutoverGate(t *testing.T) {
 			t.Errorf("%s: got the remedy %q and the error %v, want open=%t", step.name, remedy, err, step.open)
 		}
 	}
+}
+
+func TestSlowStartDoesNotAskForTheCutoverAgain(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.kill()
+		w.configure = func(d *Deps) { d.AwaitedProjects = &memoryProjects{names: []string{"old"}} }
+		w.start()
+		d := shop("1", 1)
+		d.Replaces = "old"
+		w.state.accept(accepted(rev1, d, nil))
+		w.state.assign(assigned("a")...)
+		asksForCutover := func() bool { return strings.Contains(w.state.get("a").Reason, "cutover.sh") }
+		if w.advance(10 * time.Second); !asksForCutover() {
+			t.Errorf("before the cutover, the reason is %q", w.state.get("a").Reason)
+		}
+
+		w.engine.set("the cutover", func() {
+			w.engine.volumes[cluster.CutoverVolume("old")] = engine.Volume{}
+			w.engine.lag["create"], w.engine.lag["start"] = 5*time.Second, 5*time.Second
+		})
+		for range 10 {
+			if w.advance(2 * time.Second); asksForCutover() {
+				t.Errorf("the replica is %s, and still asks for the cutover", w.state.get("a").Phase)
+			}
+		}
+		w.expect("a=Running")
+	})
 }
 
 // memoryProjects implements AwaitedProjects.
