@@ -69,6 +69,7 @@ func (l *changeList) explain(p *Pending) {
 	}
 	rank := func(part ChangePart) int { return count(part.Ignored != IgnoredUnsigned) + count(part.Ignored == "") }
 	slices.SortStableFunc(parts, func(a, b ChangePart) int { return rank(a) - rank(b) })
+	parts = slices.CompactFunc(parts, func(a, b ChangePart) bool { return a.Commit == b.Commit && a.origin() == b.origin() })
 	var commits []string
 	for _, part := range parts[:min(len(parts), maxNamedCommits)] {
 		if part.Ignored == IgnoredUnsigned {

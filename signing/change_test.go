@@ -21,6 +21,16 @@ func TestCommitDoesNotApproveWaitingLines(t *testing.T) {
 	}
 }
 
+func TestReasonNamesACommitOnce(t *testing.T) {
+	part := ChangePart{Commit: Hash{1}, Ignored: IgnoredUnseen}
+	list := changeList{changes: []Change{{Parts: []ChangePart{part, part}}}}
+	var p Pending
+	list.explain(&p)
+	if strings.Count(p.Reason, part.Commit.Short()) != 1 {
+		t.Errorf("the reason is %q", p.Reason)
+	}
+}
+
 // TestDocumentedExample follows the table in docs/reference/approval-rules.md.
 func TestDocumentedExample(t *testing.T) {
 	b := newBranch(t)
