@@ -88,6 +88,10 @@ need_test() {
   need busybox busybox-static # some test images contain only this file
   # The tests use only the PostgreSQL server's files, which are not on the PATH.
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
+  if ! command -v mysql >/dev/null; then # MySQL's packages conflict with MariaDB's
+    need mariadbd mariadb-server-core
+    need mariadb-dump mariadb-client
+  fi
 }
 
 need_browser() {
