@@ -74,16 +74,24 @@ func TestCertificates(t *testing.T) {
 // route adds a route for domain and sets the ACME directory that issues certificates.
 func (f *trial) route(domain, directory string) {
 	f.t.Helper()
+	f.pushRoute(domain, directory)
+	f.Converge()
+}
+
+// pushRoute is like route, but does not wait.
+func (f *trial) pushRoute(domain, directory string) {
+	f.t.Helper()
 	f.domains = append(f.domains, domain)
 	routes := "deployment: shop\nroutes:\n"
 	for _, d := range f.domains {
 		routes += fmt.Sprintf("  - {domain: %s, service: web, port: 8080}\n", d)
 	}
-	f.Deploy(map[string]string{
+	f.Commit(map[string]string{
 		"cluster.yaml":               fmt.Sprintf("ingress:\n  acme: {email: ops@example.com, ca: %q, staging_first: %q}\n", directory, f.staging.Directory),
 		stage.Path("shop"):           stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 2}),
 		"deployments/shop/jaco.yaml": routes,
 	})
+	f.Push()
 }
 
 // same waits until all given nodes serve the same certificate for domain, and returns its serial
