@@ -77,10 +77,12 @@ volumes:
   pages: {}
 `
 
+// wiki is the deployment that checkImport adds.
+const wiki = "wiki"
+
 // checkImport imports a further Compose project, and runs its cutover. The cutover waits until the node has
 // accepted the whole branch, so alice must first revert the stranger's commit.
 func checkImport(f *fleet) {
-	const wiki = "wiki"
 	f.alice.Write(map[string]string{"srv/wiki/compose.yaml": f.compose(wikiCompose), "srv/wiki/token.txt": "the wiki's token"})
 	f.alice.Run("cd ~/srv/wiki && docker compose up -d")
 	r := f.try(f.alice, "jaco bootstrap import")

@@ -80,7 +80,7 @@ func (f *fleet) approveWaiting() {
 	for _, o := range st.Sync.Outdated {
 		waiting = append(waiting, o.Deployment)
 	}
-	waiting = slices.DeleteFunc(waiting, func(unit string) bool { return !slices.Contains(f.deployments, unit) })
+	waiting = slices.DeleteFunc(waiting, func(unit string) bool { return unit != wiki && !slices.Contains(f.deployments, unit) })
 	if len(waiting) == 0 {
 		return
 	}

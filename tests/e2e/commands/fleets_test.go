@@ -242,7 +242,7 @@ func rollBackShop(f *fleet) {
 	}
 	f.setVariable("FAULT", shop)
 	f.land()
-	f.pushTag(f.alice, "rollback/shop", good.Revision)
+	f.pushTag(f.alice, "rollback/"+good.DisplayName(), good.Revision)
 	f.waitUntil("shop to be rolled back", func(st *status.Status) bool {
 		d := stage.Deployment(st, shop)
 		return d.RolledBackOnRequest && d.Revision == good.Revision

@@ -79,7 +79,7 @@ func (e *randomEditor) pin(unit string) randomEdit {
 }
 
 func (e *randomEditor) changeSigner(string) (edit randomEdit) {
-	for _, unit := range append([]string{"wiki"}, e.shops()...) { // checkImport adds the wiki
+	for _, unit := range append([]string{wiki}, e.shops()...) {
 		edit.scope = append(edit.scope, unit+"/web") // it mounts a whole encrypted file
 	}
 	if len(e.colleagues) > 0 {
