@@ -91,7 +91,7 @@ secrets: {mail: {environment: MAIL}}`
 }
 
 func TestEncryptedVariablesAreRefusedElsewhere(t *testing.T) {
-	const only = "DB is encrypted, but approvers must be able to read this field"
+	const only = "DB is encrypted, but this field must be readable in git"
 	var doubling strings.Builder
 	for i := range 40 {
 		fmt.Fprintf(&doubling, "V%d=${DB:-${V%d}${V%[2]d}}\n", i+1, i)

@@ -14,7 +14,7 @@ func (x *expander) misplacedSecret(value string) string {
 	if text, _ := x.secretText(value, 0); len(text.variables()) > 0 {
 		name = truncate(text.variables()[0], maxQuoted)
 	}
-	return name + " is encrypted, but approvers must be able to read this field; move the variable to a plain file if it is not secret"
+	return name + " is encrypted, but this field must be readable in git; move the variable to a plain file if it is not secret"
 }
 
 // refuseMisplacedSecrets checks the merged files, so a later file can replace an offending value. It leaves

@@ -104,7 +104,7 @@ func (r *importReport) printGrants(out io.Writer) error {
 	if len(r.Grants) == 0 {
 		return nil
 	}
-	fmt.Fprintln(out, "\nPrivileges added to trust.yaml, for a root signer to review:")
+	fmt.Fprintln(out, "\nPrivileges added to trust.yaml (review them before you sign):")
 	t := terminal.NewTable(out, "DEPLOYMENT", "EFFECT", "PRIVILEGE")
 	for _, g := range r.Grants {
 		t.Add(terminal.TextCell(g.Deployment), terminal.TextCell(g.Effect()), terminal.TextCell(g.Privilege))

@@ -76,7 +76,7 @@ func TestScriptAdvisesPull(t *testing.T) {
 			}
 			rig.Must[string](t)(node.Shell(ctx, remedy))
 			if hasOwnCommit {
-				if line := rig.Must[string](t)(out.ReadString('\n')); !strings.Contains(line, "must be committed, pushed and approved") {
+				if line := rig.Must[string](t)(out.ReadString('\n')); !strings.Contains(line, "commit and push them") {
 					t.Fatalf("before the push, the script prints: %s", line)
 				}
 				rig.Must[string](t)(node.Shell(ctx, "git cat-file commit HEAD | grep -q ^gpgsig && git push"))

@@ -104,6 +104,9 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 		name, change := planName(p, u.Unit, u.Environment), string(u.Change)
 		for _, n := range u.Needs {
 			needs := strconv.Itoa(n.Need) + " of " + cmp.Or(strings.Join(n.Eligible, ", "), "(none)")
+			if n.Need == 1 && len(n.Eligible) == 1 {
+				needs = n.Eligible[0]
+			}
 			colour := terminal.NoColour
 			if len(n.Eligible) < n.Need {
 				colour = terminal.Red

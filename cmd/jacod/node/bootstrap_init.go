@@ -332,7 +332,7 @@ func environmentLines(trust *signing.Trust, pinned []string) []string {
 
 func (g *genesis) nextSteps() []string {
 	if g.result.Anchor != g.repository.Head().String() {
-		return []string{"The cluster now verifies and deploys the commits after the anchor. To wait for it, run: jaco status --wait"}
+		return []string{"The cluster now verifies and deploys the branch. To wait for it, run: jaco status --wait"}
 	}
 	if g.request.Repo != "" {
 		return []string{"Nothing is deployed yet. Push a signed commit to the branch to deploy."}
