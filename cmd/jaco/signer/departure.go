@@ -48,7 +48,7 @@ func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
 	r.printSkipped("Not changed")
 	r.PrintPolicySteps("Remove signer " + r.name)
 	r.printSecretsToChange(keys)
-	r.printSecretsStep("Remove "+r.name+" from the secrets", strings.Join(r.cleanupCommands(keys), " && "))
+	r.printSecretsStep("Remove "+r.name+" from the secrets", "run: "+strings.Join(r.cleanupCommands(keys), " && "))
 	r.printRemainingAccess(keys)
 	if fields := recoveryKeysOf(os.DirFS(r.Policy.Dir), keys); len(fields) > 0 {
 		r.Step("Remove " + r.name + "'s recovery keys; see docs/data/backup-targets.md#remove-a-recovery-key.")
