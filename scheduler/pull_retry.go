@@ -111,7 +111,7 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 		if len(a.RollbackTarget(d).Kept) > 0 {
 			advice += " Keep the images and volumes of the services that were not rolled back."
 		}
-		return []status.Step{{Text: advice}}
+		return []status.Step{{Text: advice}, {Text: "If the rollback was a mistake, " + verified.UndoAdvice + "."}}
 	case byTag && d.PullCredentials != "":
 		return []status.Step{credentials, {Text: "After any other fix", Command: status.RetryCommand(rs.accepted, a.Name)}}
 	case byTag:

@@ -185,8 +185,27 @@ func TestRollbackToFailingReleaseIsReportedAndUndone(t *testing.T) {
 	m.requestHold("alice", old, 1)
 	m.rounds(100)
 	m.wantAction(status.TagFailed, "has failed; see jaco status shop")
+	m.wantStatus(verified.UndoAdvice)
 
 	m.shipSigned(m.signedByPerson(), webRelease("new with a variable", 1))
 	m.wantRunning("new with a variable.1-web:1")
 	m.wantAction(status.TagDone, "a later commit has ended the rollback")
+}
+
+func TestRollbackAdviceNamesAnOldPassword(t *testing.T) {
+	database := func(password string) desired.Service {
+		return svc("db", password, 1, volume("data"), sameImage, func(s *desired.Service) {
+			s.Container.Environment = map[string]string{"POSTGRES_PASSWORD": password}
+		})
+	}
+	m := newRollbackSim(t, "n1")
+	before := m.ship(database("old"), webRelease("good", 1))
+	after := m.ship(database("new"), webRelease("good", 1))
+	m.ship(database("new"), webRelease("good", 2))
+	m.wantReleases(after, before)
+	for release, want := range map[signing.Hash]bool{before: true, after: false} {
+		if step := m.offer().Step("To roll back", release.String(), ""); strings.Contains(step.Text, "previous password") != want {
+			t.Errorf("the advice for release %s is %q", release.Short(), step.Text)
+		}
+	}
 }

@@ -36,7 +36,7 @@ func TestRollbackByTag(t *testing.T) {
 	m.wantRunning("v3-db:1 v3-web:1")
 
 	m.requestRollback("bob", second, 2)
-	m.wantAction(status.TagDone, "runs until an approved change")
+	m.wantAction(status.TagDone, "runs until a commit")
 	m.wantRunning("v2-web:1 v3-db:1") // the database has written with its new image
 	m.wantStatus("alice and bob requested it")
 	if h := Health(m.input())[0]; h.State != status.HealthHealthy {

@@ -86,9 +86,9 @@ func (d *Deployment) rollbackFrom(r *traffic.Regression) (_ Step, found bool) {
 		isPrevious := func(release Release) bool { return release.Revision == previous && release.Reason == "" }
 		switch {
 		case previous != d.Rollback.Revision && slices.ContainsFunc(d.Rollback.Releases, isPrevious):
-			return Step{Text: "To roll back", Command: verified.RollbackToCommand(d.DisplayName(), r.Previous, d.Rollback.CanHold)}, true
+			return d.Rollback.Step("To roll back", previous, verified.RollbackToCommand(d.DisplayName(), r.Previous, d.Rollback.CanHold)), true
 		case d.Rollback.Revision != "" && (previous == d.Rollback.Revision || r.Release.String() == d.Revision):
-			return Step{Text: "To roll back", Command: verified.RollbackCommand(d.DisplayName(), d.Rollback.CanHold)}, true
+			return d.Rollback.Step("To roll back", d.Rollback.Revision, verified.RollbackCommand(d.DisplayName(), d.Rollback.CanHold)), true
 		}
 	}
 	return Step{Text: "A rollback cannot return to " + r.Previous.Short() + "; " + verified.RevertAdvice}, true

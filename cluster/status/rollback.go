@@ -31,6 +31,17 @@ type Release struct {
 	Kept     []string `json:"kept,omitempty"`   // see Rollback.Kept
 	Reason   string   `json:"reason,omitempty"` // why the deployment cannot return to the release
 	Code     Code     `json:"code,omitempty"`
+	// OldPassword is set if a database's password has changed in the files since the release. JACO does not know
+	// which password the database accepts.
+	OldPassword bool `json:"old_password,omitempty"`
+}
+
+// Step returns the advice to roll back to a release with a command. The text begins with purpose, such as "To roll back".
+func (r *Rollback) Step(purpose, revision, command string) Step {
+	if slices.ContainsFunc(r.Releases, func(o Release) bool { return o.Revision == revision && o.OldPassword }) {
+		purpose += ", first set the previous password in the database, or its clients cannot log in. After that"
+	}
+	return Step{Text: purpose, Command: command}
 }
 
 // FailedReplica identifies the log of a replica that has failed.
@@ -85,7 +96,9 @@ func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {
 		if back, err := rollbacks.To(commit); err != nil {
 			release.Code, release.Reason = CodeRollbackRefused, err.Error()
 		} else {
-			release.Kept = slices.Sorted(maps.Keys(rollbacks.View.Deployments[back.Name].RollbackTarget(back).Kept))
+			newest := rollbacks.View.Deployments[back.Name]
+			release.Kept = slices.Sorted(maps.Keys(newest.RollbackTarget(back).Kept))
+			release.OldPassword = newest.HasNewPassword(newest.LastConverged(back))
 		}
 		releases = append(releases, release)
 	}
@@ -181,7 +194,7 @@ func (a *Action) setRollback(in Input, q *cluster.TagRequest, all []cluster.TagR
 	case !holds:
 		a.State, a.Reason = TagFailed, fmt.Sprintf("revision %s may no longer run, so the rollback has ended", q.Revision.Short())
 	case health == HealthHealthy || health == HealthSuspended || newest.State(recorded) == verified.Held:
-		a.State, a.Reason = TagDone, fmt.Sprintf("revision %s runs until an approved change ends the rollback", q.Revision.Short())
+		a.State, a.Reason = TagDone, fmt.Sprintf("revision %s runs until a commit ends the rollback", q.Revision.Short())
 	case hasStalled(in.Snapshot, newest.RollbackTarget(recorded)):
 		a.State, a.Reason = TagFailed, fmt.Sprintf("the rollback is in force, but a service of revision %s has failed; see jaco status %s",
 			q.Revision.Short(), in.View.DisplayName(q.Deployment))

@@ -55,8 +55,7 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash, byPerso
 	case a.AwaitsPerson(status) && !byPerson:
 		return errors.New("only a person can end this rollback, and the tag's signer is a bot: ask a person to sign the retry")
 	case a.State(status) == Withdrawn && !a.AwaitsPerson(status):
-		return fmt.Errorf("revision %s was rolled back on request, which a retry cannot undo: push a commit that changes a setting of the deployment",
-			a.Revision.Short())
+		return fmt.Errorf("revision %s was rolled back on request, which a retry cannot undo: %s", a.Revision.Short(), UndoAdvice)
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
 	case a.Outdated != nil:

@@ -201,12 +201,12 @@ func (a *Accepted) changeAdvice(s cluster.DeploymentStatus) string {
 		return "The next newly signed commit to the deployment ends the rollback, unless it changes only images. Revert or fix the faulty commit in it."
 	}
 	if undone.settings {
-		return "New images are not deployed. The next approved change of a setting ends the rollback, so revert or fix the faulty commit first."
+		return "New images are not deployed. The next change of a setting ends the rollback, so revert or fix the faulty commit first."
 	}
 	kept := a.keptServices(s)
 	undone.images = slices.DeleteFunc(undone.images, func(service string) bool { return slices.Contains(kept, service) })
 	if len(undone.images) == 0 { // the rollback has only cancelled the move of a volume
-		return "The next approved change ends the rollback."
+		return "The next change ends the rollback."
 	}
-	return "The rollback ends once each withdrawn image is replaced (" + cluster.ListNames(undone.images) + "), or an approved change alters a setting."
+	return "The rollback ends once each withdrawn image is replaced (" + cluster.ListNames(undone.images) + "), or a commit changes a setting."
 }

@@ -17,6 +17,9 @@ import (
 // RevertAdvice follows the reason why a tag cannot roll a deployment back.
 const RevertAdvice = "revert the commit instead, and read `jaco status plan` before you push"
 
+// UndoAdvice explains how to undo a requested rollback. No tag does that, because a deployment may need more approvals than a rollback.
+const UndoAdvice = "push a change of any setting, such as a new environment variable"
+
 // CheckRollback returns an error, which includes the remedy, unless the rollback that q requests can begin.
 func (v *View) CheckRollback(snapshot *cluster.Snapshot, q *cluster.TagRequest) error {
 	s, _ := snapshot.DeploymentStatus(q.Deployment)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/signing"
@@ -91,8 +92,8 @@ func retry(d *status.Deployment) (preparedRequest, error) {
 			tag:      reviewTag{message: "End the rollback of " + name},
 		}, nil
 	case d.Outcome.State == status.OutcomeWithdrawn:
-		return preparedRequest{}, fmt.Errorf("%s was rolled back on request, which a retry cannot undo; to deploy the withdrawn change again, "+
-			"push a change of any setting, such as a new environment variable", name)
+		return preparedRequest{}, fmt.Errorf("%s was rolled back on request, which a retry cannot undo; to deploy the withdrawn change again, %s",
+			name, verified.UndoAdvice)
 	case d.Revision == d.Target && !d.Outcome.IsStuck():
 		return preparedRequest{}, fmt.Errorf("%s has no revision that was rolled back or paused", name)
 	}

@@ -36,7 +36,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 			"A bot's next image can end a rollback without --hold. To roll back anyway, run: "+verified.RollbackCommand(r.deploymentName(), false)+
 				" --to "+terminal.ShortID(release.Revision))
 	}
-	until := "an approved change alters what would run"
+	until := "a commit changes what would run"
 	if hold || d.RollbackHold {
 		until = "a person signs a change of what would run"
 	}
@@ -114,6 +114,9 @@ func (r *clusterReviewer) findRelease(ctx context.Context, d *status.Deployment,
 	}
 	if commit.String() == d.Revision {
 		return status.Release{}, fmt.Errorf("%s already runs revision %s", r.deploymentName(), commit.Short())
+	}
+	if d.Outcome.State == status.OutcomeWithdrawn && slices.Contains([]string{d.Withdrawn, d.Target}, commit.String()) {
+		return status.Release{}, fmt.Errorf("revision %s was rolled back on request; to deploy it again, %s", commit.Short(), verified.UndoAdvice)
 	}
 	return status.Release{}, fmt.Errorf("commit %s is not among the recent releases of %s; %s", commit.Short(), r.deploymentName(), verified.RevertAdvice)
 }

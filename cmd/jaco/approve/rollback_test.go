@@ -67,6 +67,15 @@ func TestRollbackChoosesARelease(t *testing.T) {
 	}
 }
 
+func TestRollbackToWithdrawnRevisionAdvisesNoRevert(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:0'", "image: 'web:1'", "image: 'web:2'")
+	d := &r.status.Deployments[0]
+	d.Revision, d.Target, d.Withdrawn, d.Outcome.State = commits[1], commits[2], commits[2], status.OutcomeWithdrawn
+	d.Rollback = &status.Rollback{Revision: commits[0], Releases: []status.Release{{Revision: commits[0]}}}
+	_, err := r.rollback(t.Context(), commits[2][:12], false)
+	wantParts(t, fmt.Sprint(err), "new environment variable", "!revert")
+}
+
 func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:1', user: bad", "image: 'web:2', user: bad", "image: 'web:2', user: bad, init: true")
 	d := &r.status.Deployments[0]

@@ -348,7 +348,8 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 // renderNextCommands prints the command that rolls a deployment back or, for a service, the commands that open a shell.
 func renderNextCommands(out io.Writer, d *status.Deployment, service string) {
 	if service == "" && d.Rollback != nil && d.Rollback.Command != "" && d.Blocker() == nil {
-		fmt.Fprintf(out, "\nTo return to revision %s, run: %s\n", terminal.ShortID(d.Rollback.Revision), terminal.Sanitize(d.Rollback.Command))
+		step := d.Rollback.Step("To return to revision "+terminal.ShortID(d.Rollback.Revision), d.Rollback.Revision, d.Rollback.Command)
+		fmt.Fprintf(out, "\n%s\n", terminal.Sanitize(step.String()))
 	}
 	prefix := "\n"
 	for _, s := range d.Services {

@@ -179,7 +179,7 @@ func (o *office) rollBackAlone(t *testing.T) {
 	o.Member(1).Converge()
 	o.answers("/", http.StatusOK, "version 2")
 
-	wantInOrder(t, o.obey("alice", "shop@prod"), "Rollback of shop@prod", "Release 2", ":2 → 1", "runs until an approved change")
+	wantInOrder(t, o.obey("alice", "shop@prod"), "Rollback of shop@prod", "Release 2", ":2 → 1", "runs until a commit")
 	o.answers("/", http.StatusOK, "version 1")
 	o.publish("An unrelated change", map[string]string{"README.md": "text\n"})
 	wantInOrder(t, o.Member(0).Jaco("status", "--wait"), "shop@prod", "Held", "Healthy", "alice requested it", "Running now:")

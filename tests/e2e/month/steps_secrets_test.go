@@ -52,8 +52,27 @@ func rotatePassword(m *month) {
 	if requests := m.alice.Run("jaco status backup-requests"); strings.Contains(requests, cluster.BeforeUpdate) {
 		m.t.Errorf("the new password has waited for a backup:\n%s", requests)
 	}
+	undoRollbackOfPassword(m)
 
 	m.openYAML(m.shop.file("compose.yaml")).cut(setting)
 	m.shop.pushApproved("Back up only on request")
 	m.shop.waitForRollout()
+}
+
+// undoRollbackOfPassword rolls a new database password back, and then deploys it again. It follows the advice of status each time.
+func undoRollbackOfPassword(m *month) {
+	show := "jaco status " + m.shop.qualifiedName()
+	rollback := m.mustPrint(show, `first set the previous password in the database.* run: (.*)`)[1]
+	m.SQL(m.shop.name, "ALTER ROLE postgres PASSWORD 's3cr3t-of-the-shop'")
+	before := m.shop.checkServed()
+	m.bob.Run(rollback + " --yes")
+	m.shop.waitForRestart(before)
+
+	m.mustPrint(show, "If the rollback was a mistake, .* a new environment variable")
+	before = m.shop.checkServed()
+	m.edit(m.shop.file("compose.yaml"), `(\s+)MESSAGE: `, "${1}UNDO: rollback$0")
+	m.SQL(m.shop.name, "ALTER ROLE postgres PASSWORD 'rotated'")
+	m.shop.pushApproved("Undo the rollback")
+	m.shop.waitForRollout()
+	m.shop.waitForRestart(before)
 }
