@@ -99,7 +99,7 @@ func TestSignerRemovalBesideAnotherSecret(t *testing.T) {
 	m.runGitStep(out, 0)
 	commit := regexp.MustCompile(`(?s)git diff --cached.*?git push`).FindString(out)
 	wantParts(t, m.sh(commit+" || echo stopped"), "Unmerged path", "stopped")
-	remedy := regexp.MustCompile("run `(.*)`, and\n   then jaco (.*) '(.*)'").FindStringSubmatch(strings.ReplaceAll(out, "\\\n", ""))
+	remedy := regexp.MustCompile("run `(.*)`, and\n   then run: jaco (.*) '(.*)'").FindStringSubmatch(strings.ReplaceAll(out, "\\\n", ""))
 	m.sh(remedy[1])
 	m.runGitStep(m.jacoReading(t, strings.NewReader(""), append(strings.Fields(remedy[2]), remedy[3])), 0)
 	wantParts(t, m.readableBy("dave"), "!deployments")
