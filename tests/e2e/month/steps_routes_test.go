@@ -48,7 +48,7 @@ func addDomainWhileNodeStalls(m *month) {
 	out := m.alice.Run("jaco status blog --wait")
 	news := site{deployment: deployment{m: m, name: "news"}}
 	for _, n := range m.Running() {
-		if _, err := news.request(m.t.Context(), n.Node, http.MethodGet, "/"); err != nil && !strings.Contains(out, n.Name()+" is not live") {
+		if _, err := news.request(m.t.Context(), n.Node, http.MethodGet, "/"); err != nil && !strings.Contains(out, n.Status().Cluster.Node+" is not live") {
 			m.t.Errorf("%v\n%s", err, out)
 		}
 	}

@@ -281,8 +281,8 @@ func leaderOf(answers []statusResult) (leader, state string) {
 		if said.Term > newest {
 			leader, newest = "", said.Term
 		}
-		if said.Term == newest && said.Leader == a.member.Name() {
-			leader = said.Leader
+		if said.Term == newest && said.Leader != "" && said.Leader == said.Node { // a new machine may have taken over a node's name
+			leader = a.member.Name()
 		}
 	}
 	return leader, strings.Join(saw, "; ")

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { rig.Main(m, "stage") }
 func TestLeaderOf(t *testing.T) {
 	says := func(node, leader string, term uint64) statusResult {
 		member := Member{Daemon: &rig.Daemon{Node: &rig.Node{Space: rig.Space{Name: node}}}}
-		return statusResult{member: member, status: &status.Status{Cluster: status.Cluster{Leader: leader, Term: term}}}
+		return statusResult{member: member, status: &status.Status{Cluster: status.Cluster{Node: node, Leader: leader, Term: term}}}
 	}
 	silent := says("n3", "", 0)
 	silent.status, silent.err = nil, errors.New("no answer")
