@@ -24,7 +24,7 @@ func TestRestoreMariaDBTable(t *testing.T) {
 	run("mkdir out && echo 'a b' > password && MYSQL_PWD='a b' mariadb-dump --single-transaction --no-tablespaces -u app app > out/data.dump")
 	sql("USE app; INSERT INTO orders VALUES (1); INSERT INTO products_sold VALUES (7)")
 
-	restore := stage.SectionCommands(t, "docs/data/restore.md", "MariaDB")[0]
+	restore := stage.SectionCommands(t, "docs/data/restore.md", "Restore one MariaDB table")[0]
 	for _, variable := range []string{"MARIADB_PASSWORD='a b'", "MARIADB_PASSWORD_FILE=password"} {
 		sql("USE app; UPDATE products SET price = 0; DELETE FROM products WHERE id = 2")
 		run(strings.Replace(restore, `docker exec -i "$db"`, variable, 1))
