@@ -109,7 +109,7 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 	case d.OnRequest:
 		advice := a.HoldAdvice(d)
 		if len(a.RollbackTarget(d).Kept) > 0 {
-			advice += " Keep the images and volumes of the services that were not rolled back."
+			advice += " A revert also undoes the change of the services that were not rolled back, so read `jaco status plan` first."
 		}
 		return []status.Step{{Text: advice}, {Text: "If the rollback was a mistake, " + verified.UndoAdvice + "."}}
 	case byTag && d.PullCredentials != "":

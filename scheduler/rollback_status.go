@@ -50,7 +50,7 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		for _, step := range p.Steps {
 			lines = append(lines, step.String())
 		}
-		if h.State == status.HealthHealthy && state != verified.Withdrawn { // the problem is shown beside the deployment's health, which is Degraded
+		if h.State == status.HealthHealthy { // the deployment may still be Degraded, for example if its requests fail
 			p.Running = cluster.JoinReasons(running, "all services have their replicas", h.Reason)
 		}
 		h.Reason, h.Problem = strings.Join(lines, "\n"), p

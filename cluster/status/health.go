@@ -56,7 +56,7 @@ func setHealth(in Input, status *Status, faults routeFaults) {
 			d.Health = HealthProgressing
 			d.addCause(CodeNoCertificate, faults.awaitedCertificates[d.Name])
 		}
-		d.addRequests(requests[d.Name])
+		d.addRequests(requests[d.Name], advisesHold(in))
 		if d.Health == HealthHealthy {
 			d.addCause(CodeNoEndpoint, scaledToZero[d.Name])
 			d.addCause(CodeNoCertificate, faults.uncertainCertificates[d.Name])

@@ -49,13 +49,14 @@ func requestSummaries(in Input) map[string][]traffic.Summary {
 }
 
 // addRequests sets d.Requests, and degrades an otherwise healthy deployment if its requests fail.
-func (d *Deployment) addRequests(summaries []traffic.Summary) {
+// If hold is set, the advised rollback has --hold.
+func (d *Deployment) addRequests(summaries []traffic.Summary, hold bool) {
 	var recent traffic.Counts
 	for i := range summaries {
 		s := &summaries[i]
 		recent.Add(s.Recent)
 		if s.Fault() != "" && (d.Health == HealthHealthy || d.FailingRequests) {
-			d.failRequests(CodeFailingRequests, d.requestsProblem(s), s.Service+": "+s.Fault(), s.Unserved)
+			d.failRequests(CodeFailingRequests, d.requestsProblem(s, hold), s.Service+": "+s.Fault(), s.Unserved)
 		}
 	}
 	if total := recent.Requests + recent.Unavailable; total > 0 {
@@ -64,32 +65,40 @@ func (d *Deployment) addRequests(summaries []traffic.Summary) {
 }
 
 // requestsProblem describes the fault of one service.
-func (d *Deployment) requestsProblem(s *traffic.Summary) Problem {
+func (d *Deployment) requestsProblem(s *traffic.Summary, hold bool) Problem {
 	p := Problem{
 		Summary: "requests to " + s.Service + " are failing",
 		Details: []string{s.Fault()},
 		Steps:   []Step{{Text: "To read the logs", Command: "jaco status logs " + d.DisplayName() + "/" + s.Service + " --since 10m"}},
 	}
-	if step, found := d.rollbackFrom(s.Regression); found {
-		p.Steps = append(p.Steps, step)
+	switch {
+	case slices.Contains(d.KeptServices, s.Service):
+		p.Steps = append(p.Steps, revertStep(s.Service))
+	case s.Regression != nil:
+		p.Steps = append(p.Steps, d.rollbackFrom(s.Service, s.Regression, hold))
 	}
 	return p
 }
 
-// rollbackFrom returns the step that rolls back a regression. The regression may be nil.
-func (d *Deployment) rollbackFrom(r *traffic.Regression) (_ Step, found bool) {
-	if r == nil {
-		return Step{}, false
+// rollbackFrom returns the step that undoes the regression of a service.
+func (d *Deployment) rollbackFrom(service string, r *traffic.Regression, hold bool) Step {
+	release, found := d.Rollback.release(r.Previous.String())
+	if !found && d.Rollback != nil && r.Release.String() == d.Revision {
+		release, found = d.Rollback.release(d.Rollback.Revision)
 	}
-	if d.Rollback != nil {
-		previous := r.Previous.String()
-		isPrevious := func(release Release) bool { return release.Revision == previous && release.Reason == "" }
-		switch {
-		case previous != d.Rollback.Revision && slices.ContainsFunc(d.Rollback.Releases, isPrevious):
-			return d.Rollback.Step("To roll back", previous, verified.RollbackToCommand(d.DisplayName(), r.Previous, d.Rollback.CanHold)), true
-		case d.Rollback.Revision != "" && (previous == d.Rollback.Revision || r.Release.String() == d.Revision):
-			return d.Rollback.Step("To roll back", d.Rollback.Revision, verified.RollbackCommand(d.DisplayName(), d.Rollback.CanHold)), true
-		}
+	switch {
+	case !found:
+		return Step{Text: "A rollback cannot return to " + r.Previous.Short() + "; " + verified.RevertAdvice}
+	case slices.Contains(release.Kept, service):
+		return revertStep(service)
+	case release.Revision == d.Rollback.Revision:
+		return d.Rollback.Step("To roll back", release.Revision, verified.RollbackCommand(d.DisplayName(), hold))
 	}
-	return Step{Text: "A rollback cannot return to " + r.Previous.Short() + "; " + verified.RevertAdvice}, true
+	return d.Rollback.Step("To roll back", release.Revision, verified.RollbackToCommand(d.DisplayName(), r.Previous, hold))
+}
+
+// revertStep returns the advice for a failing service that a rollback leaves on its new version.
+func revertStep(service string) Step {
+	return Step{Text: "A rollback leaves " + service + " on its new version, because the old version may be unable to read its data. " +
+		"To undo that change, revert its commit, and read `jaco status plan` before you push."}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/traffic"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -57,6 +58,47 @@ func TestRegressionWithoutAWayBack(t *testing.T) {
 	d := shopWithTraffic(t, HealthHealthy, traffic.Summary{Regression: &traffic.Regression{Release: signing.Hash{8}, Previous: signing.Hash{7}}})
 	if !strings.Contains(d.Reason, "A rollback cannot return to 070000000000") || strings.Contains(d.Reason, "--rollback") {
 		t.Errorf("reason = %q", d.Reason)
+	}
+}
+
+func TestRollbackIsOfferedOnlyForServicesThatItIncludes(t *testing.T) {
+	regression := &traffic.Regression{Release: newCommit, Previous: oldCommit}
+	partial := Deployment{Name: "shop", Rollback: &Rollback{
+		Revision: oldCommit.String(),
+		Releases: []Release{{Revision: oldCommit.String(), Kept: []string{"db", "web"}}},
+	}}
+	rolledBack := Deployment{Name: "shop", KeptServices: []string{"web"}}
+	const revert = "A rollback leaves web on its new version"
+	for name, test := range map[string]struct {
+		deployment Deployment
+		traffic    traffic.Summary
+		want       string
+	}{
+		"included":         {partial, traffic.Summary{Service: "api", Regression: regression}, "To roll back, except for db, web, run: jaco audit review"},
+		"excluded":         {partial, traffic.Summary{Service: "web", Regression: regression}, revert},
+		"after a rollback": {rolledBack, traffic.Summary{Service: "web", Failing: true}, revert},
+	} {
+		steps := test.deployment.requestsProblem(&test.traffic, true).Steps
+		if len(steps) != 2 || !strings.HasPrefix(steps[1].String(), test.want) {
+			t.Errorf("%s: the steps are %q, want the logs and %q", name, steps, test.want)
+		}
+	}
+}
+
+func TestHoldIsAdvisedOnlyWithBots(t *testing.T) {
+	r := clustertest.Initialized(t)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
+	for name, test := range map[string]struct {
+		signers map[string]verified.TokenOwner
+		want    bool
+	}{
+		"unknown policy": {nil, true},
+		"a bot":          {map[string]verified.TokenOwner{"alice": {Person: true}, "ci": {}}, true},
+		"a removed bot":  {map[string]verified.TokenOwner{"alice": {Person: true}, "ci": {Removed: true}}, false},
+	} {
+		if got := advisesHold(Input{Snapshot: r.State.Read(), View: &verified.View{TokenOwners: test.signers}}); got != test.want {
+			t.Errorf("%s: advisesHold = %t, want %t", name, got, test.want)
+		}
 	}
 }
 

@@ -38,10 +38,27 @@ type Release struct {
 
 // Step returns the advice to roll back to a release with a command. The text begins with purpose, such as "To roll back".
 func (r *Rollback) Step(purpose, revision, command string) Step {
-	if slices.ContainsFunc(r.Releases, func(o Release) bool { return o.Revision == revision && o.OldPassword }) {
+	release, _ := r.release(revision)
+	if len(release.Kept) > 0 {
+		purpose += ", except for " + cluster.ListNames(release.Kept)
+	}
+	if release.OldPassword {
 		purpose += ", first set the previous password in the database, or its clients cannot log in. After that"
 	}
 	return Step{Text: purpose, Command: command}
+}
+
+// release returns the release with the given revision, if a tag can return to it. The receiver may be nil.
+func (r *Rollback) release(revision string) (_ Release, found bool) {
+	if r == nil {
+		return Release{}, false
+	}
+	for _, release := range r.Releases {
+		if release.Revision == revision && release.Reason == "" {
+			return release, true
+		}
+	}
+	return Release{}, false
 }
 
 // FailedReplica identifies the log of a replica that has failed.
@@ -84,9 +101,14 @@ func addRollbacks(in Input, deployments []Deployment) {
 		d.Rollback = rollbackStatus(&verified.Rollbacks{View: in.View, Status: recorded, Nodes: nodes, Volumes: volumes[d.Name], HostPaths: paths})
 		d.Rollback.CanHold = in.Snapshot.Format() >= cluster.FormatRelease7
 		if d.Rollback.Revision != "" && rollbackHelps(in.Snapshot, a, recorded, d) {
-			d.Rollback.Command = verified.RollbackCommand(in.View.DisplayName(d.Name), d.Rollback.CanHold)
+			d.Rollback.Command = verified.RollbackCommand(in.View.DisplayName(d.Name), advisesHold(in))
 		}
 	}
+}
+
+// advisesHold reports whether a printed rollback command has --hold, which only affects the commits of bots.
+func advisesHold(in Input) bool {
+	return in.Snapshot.Format() >= cluster.FormatRelease7 && (in.View == nil || in.View.MayHaveBots())
 }
 
 func rollbackStatus(rollbacks *verified.Rollbacks) *Rollback {

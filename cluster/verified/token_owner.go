@@ -67,3 +67,13 @@ func UnrecordedRevocations(s *cluster.Snapshot, view *View, now time.Time) []*cl
 	}
 	return commands
 }
+
+// MayHaveBots reports whether the trust policy has a bot or a forge as a signer, or is unknown.
+func (v *View) MayHaveBots() bool {
+	for _, signer := range v.TokenOwners {
+		if !signer.Removed && !signer.Person {
+			return true
+		}
+	}
+	return len(v.TokenOwners) == 0
+}

@@ -26,10 +26,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 	}
 	release, err := r.chooseRelease(ctx, d, to)
 	if err != nil {
-		if others := r.otherReleases(ctx, d, ""); others != nil {
-			err = cli.WithHint(err, strings.Join(others, "\n"))
-		}
-		return nil, err
+		return nil, r.withAlternatives(ctx, err, d, release)
 	}
 	if hold && !d.Rollback.CanHold {
 		return nil, cli.WithHint(errors.New("--hold needs version 0.7.0 or later on every node; see `jaco status nodes`"),
@@ -57,21 +54,63 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 		return nil, err
 	}
 	back.Commits, back.MoreCommits = forward.Commits, forward.MoreCommits
+	question := "Roll " + r.deploymentName() + " back?"
 	if len(release.Kept) > 0 {
+		kept := cluster.ListNames(release.Kept)
 		omitServices(back, release.Kept)
-		notes = append(notes, "These services stay on the newer revision, to protect their data: "+cluster.ListNames(release.Kept))
+		question = "Roll " + r.deploymentName() + " back, except for " + kept + "?"
+		notes = append(notes, "These services stay on the newer revision, to protect their data: "+kept)
+		if command := r.revertCommand(forward); command != "" {
+			notes = append(notes, "If the fault is in one of them, the rollback does not help. To revert the release instead, run: "+command)
+		}
 	}
 	notes = append(notes, unmovedNotes(d.Name, review.Before(c), review.After(c), r.status.HostPaths)...)
-	notes = append(notes, r.otherReleases(ctx, d, release.Revision)...)
+	isChosen := func(other status.Release) bool { return other.Revision == release.Revision }
+	notes = append(notes, r.otherReleases(ctx, d, isChosen)...)
 	name := r.deploymentName()
 	return []reviewGroup{{
 		sections: []reviewSection{{back, "Rollback of", commitRange(c), notes}},
 		tags:     []reviewTag{{name: cluster.RollbackTag(name, fmt.Sprint(tagNumber()), hold), message: "Roll back " + name, commit: c.Head}},
-		question: "Roll " + name + " back?", next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, hold),
+		question: question, next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, hold),
 	}}, nil
 }
 
-// chooseRelease returns the release that --to names, or else the newest release.
+// withAlternatives adds the other ways back to the error of a refused rollback. The release is zero if none was chosen.
+func (r *clusterReviewer) withAlternatives(ctx context.Context, refusal error, d *status.Deployment, release status.Release) error {
+	var lines []string
+	if release.Revision != "" {
+		_, change, err := r.compare(ctx, r.unit, release.Revision, d.Environment, d.Target)
+		if err == nil && r.revertCommand(change) != "" {
+			lines = append(lines, "To revert the release, run: "+r.revertCommand(change))
+		}
+	}
+	// An older release that keeps services on their new version would not undo the refused change either.
+	isPartial := func(other status.Release) bool { return len(other.Kept) > 0 }
+	lines = append(lines, r.otherReleases(ctx, d, isPartial)...)
+	if len(lines) == 0 {
+		return refusal
+	}
+	return cli.WithHint(refusal, strings.Join(lines, "\n"))
+}
+
+// revertCommand returns the command that reverts the commits of a change in the clone, and shows the plan.
+// It returns "" if some commits are unknown, or are merges, which git does not revert in the same way.
+func (r *clusterReviewer) revertCommand(change *review.Review) string {
+	if change.MoreCommits || len(change.Commits) == 0 {
+		return ""
+	}
+	command := "git pull -q --rebase --autostash -S && git revert --no-edit -S"
+	for _, c := range slices.Backward(change.Commits) {
+		if commit, err := signing.ReadCommit(r.repo, c.ID); err != nil || len(commit.Parents) != 1 {
+			return ""
+		}
+		command += " " + c.ID.Short()
+	}
+	return command + " && jaco status plan"
+}
+
+// chooseRelease returns the release that --to names, or else the newest release. If the deployment cannot return
+// to that release, chooseRelease returns it together with the error.
 func (r *clusterReviewer) chooseRelease(ctx context.Context, d *status.Deployment, to string) (status.Release, error) {
 	name := r.deploymentName()
 	switch {
@@ -121,17 +160,20 @@ func (r *clusterReviewer) findRelease(ctx context.Context, d *status.Deployment,
 	return status.Release{}, fmt.Errorf("commit %s is not among the recent releases of %s; %s", commit.Short(), r.deploymentName(), verified.RevertAdvice)
 }
 
-// otherReleases returns a heading, and a line for each release except one to which the deployment can return.
-// It returns nil if there is no such release.
-func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deployment, except string) (lines []string) {
+// otherReleases returns a heading, and a line for each release to which the deployment can return, unless omit
+// reports true for it. It returns nil if there is no such release.
+func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deployment, omit func(status.Release) bool) (lines []string) {
 	for _, release := range cmp.Or(d.Rollback, &status.Rollback{}).Releases {
-		if release.Revision == except || release.Reason != "" {
+		if omit(release) || release.Reason != "" {
 			continue
 		}
 		line := "  --to " + terminal.ShortID(release.Revision)
 		id, _ := r.repo.FetchCommit(ctx, release.Revision) // a shallow clone may lack the commit, and with it the subject
 		if commit, err := signing.ReadCommit(r.repo, id); err == nil {
 			line += "  " + commit.Committer.Time.UTC().Format("2006-01-02 15:04") + "  " + commit.Subject()
+		}
+		if len(release.Kept) > 0 {
+			line += "  (does not roll back " + cluster.ListNames(release.Kept) + ")"
 		}
 		lines = append(lines, terminal.Sanitize(line))
 	}

@@ -39,6 +39,7 @@ var steps = []step{
 	{"floor", failAfterUnrelatedFloor, after{"staging"}},
 	{"rollback-setting", rollBackSetting, after{"bad-releases"}},
 	{"rollback-image", rollBackImage, after{"staging"}},
+	{"revert-image", revertImageWithData, after{"staging"}},
 	{"rollback-hold", holdRollback, after{"staging"}},
 	{"rollback-to", rollBackThreeReleases, after{"staging"}},
 	{"rollback-old-change", mergeOldChangeDuringRollback, after{"staging"}},

@@ -40,6 +40,20 @@ func rollBackImage(m *month) {
 	m.blog.waitForRollout()
 }
 
+// revertImageWithData withdraws a build of the shop. Its service has a volume, so the rollback prints a revert instead.
+func revertImageWithData(m *month) {
+	good := m.shop.expected
+	m.shop.pushBuild()
+	m.shop.waitForRollout()
+
+	refusal, _ := m.alice.Try("jaco audit review shop@prod --rollback --hold --sign --yes")
+	m.alice.Run(printedCommand(m, refusal, "To revert the release"))
+	m.alice.Run("git push -q")
+	m.bob.Run("jaco audit review shop@prod --sign --yes")
+	m.shop.committed = good
+	m.shop.waitForRollout()
+}
+
 // holdRollback withdraws an image with a hold. The bot's builds then wait, until a person follows the advice of status.
 func holdRollback(m *month) {
 	good := m.blog.expected
