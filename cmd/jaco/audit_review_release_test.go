@@ -51,6 +51,27 @@ func TestReleaseWaitsOffTheBranch(t *testing.T) {
 	wantParts(t, m.approvedImages("prod"), "TAG=a@")
 }
 
+func TestReviewListsAWaitingRelease(t *testing.T) {
+	m := newPipelineTeam(t, 2)
+	m.stage("a")
+	m.as("alice").run("y\n", releaseToProd+" --sign")
+	m.stage("b")
+	wantParts(t, m.as("alice").run("", "audit review"), "Nothing to approve")
+	wantParts(t, m.as("erin").run("", "audit review"), "Nothing to approve") // she may not approve production
+	wantParts(t, m.as("bob").run("", "audit review shop@staging"), "Nothing to approve")
+	wantParts(t, m.run("", "audit review shop"), "A release of shop@prod is approved by alice")
+
+	listed := m.run("", "audit review --sign")
+	wantParts(t, listed, "A release of shop@prod is approved by alice", "!Nothing to approve")
+	wantParts(t, m.obey(listed), "starts with 2 approvals (alice, bob)", "to main")
+	wantParts(t, m.approvedImages("prod"), "TAG=a@")
+	wantParts(t, m.as("carol").run("", "audit review"), "Nothing to approve")
+
+	m.sh("git pull -q --ff-only origin main && git revert --no-edit -S HEAD && git push -q origin HEAD:main")
+	wantParts(t, m.as("bob").run("y\n", "audit review --sign"), "Pushed the tag", "!A release of")
+	wantParts(t, m.as("carol").run("", "audit review"), "Nothing to approve")
+}
+
 func TestReleaseDuringARollback(t *testing.T) {
 	m := newPipelineTeam(t, 1)
 	release := func(tag string) string {

@@ -220,12 +220,17 @@ func (r *releaser) showOutcome(d *releaseDraft, key string) error {
 	fmt.Fprintln(r.out, "With your approval:")
 	RenderOutcome(r.out, o, "")
 	fmt.Fprintln(r.out)
-	needs := d.branch.trust.In(r.promotion.To).AlsoApproves(d.commit.Path, d.commit.Path, signing.Unit{}, time.Now())
+	eligible := r.eligibleSigners(d)
 	switch {
 	case o.State == review.Refused:
 		return fmt.Errorf("nothing was pushed, because the cluster would refuse the release of %s", r.name())
-	case !slices.Contains(needs.Eligible, signer.Signer):
-		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(), signing.AwaitedSigners(1, needs.Eligible))
+	case !slices.Contains(eligible, signer.Signer):
+		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(), signing.AwaitedSigners(1, eligible))
 	}
 	return nil
+}
+
+// eligibleSigners returns the signers who may approve a draft.
+func (r *releaser) eligibleSigners(d *releaseDraft) []string {
+	return d.branch.trust.In(r.promotion.To).AlsoApproves(d.commit.Path, d.commit.Path, signing.Unit{}, time.Now()).Eligible
 }

@@ -172,7 +172,7 @@ type reviewSession struct {
 
 	branch *branchForecaster
 	key    string // the fingerprint of the reviewer's key, or "" if it is unknown
-	// requests has a line for each request tag that waits for approval.
+	// requests has a line for each request tag or release that waits for approval.
 	requests []string
 
 	// answers holds the input so far. If repeatAnswer is set, a single answer applies to every question.
@@ -229,7 +229,9 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 		return err
 	}
 	node, _ := client.Position(ctx) // nil from a node of an earlier release
-	if needsTags := node == nil || !flags.rollback && len(st.Sync.Pending)+len(st.Sync.Outdated) > 0; needsTags {
+	// With several environments, a release can wait as a tag that the cluster does not report.
+	mayWait := len(st.Sync.Pending)+len(st.Sync.Outdated) > 0 || len(st.Cluster.Environments) > 1
+	if needsTags := node == nil || !flags.rollback && mayWait; needsTags {
 		s.repo.FetchApprovals(ctx, "")
 	}
 	r, err := newClusterReviewer(ctx, s.repo, st, node, name)
@@ -274,6 +276,8 @@ func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r
 	commands := waitingCommands(r.status, r.unit)
 	if s.output == "json" || s.output == "yaml" {
 		commands = nil
+	} else {
+		s.requests = append(s.requests, waitingReleases(ctx, client, r)...)
 	}
 	if len(groups) == 0 && len(commands) > 0 {
 		return s.reviewCommands(ctx, client, commands)

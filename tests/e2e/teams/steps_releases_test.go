@@ -44,14 +44,23 @@ func (tm *team) expectInProduction() {
 	tm.production.version = tm.staging.version
 }
 
-// signRelease runs the guide's command as each approver, and returns its last output. Only the last approver may change the branch.
+// signRelease runs the guide's command as the first approver. The second approver finds the release with jaco audit review.
+// Only the last approver may change the branch. The result is the last output.
 func signRelease(tm *team) (out string) {
 	tm.T.Helper()
 	command := stage.SectionCommands(tm.T, guide, "Release to production")[0]
 	head := tm.fleet.head()
-	for _, approver := range tm.fleet.approvers(tm.bob, tm.alice) {
+	for i, approver := range tm.fleet.approvers(tm.bob, tm.alice) {
 		if tm.fleet.head() != head {
 			tm.t().Fatal("the release has reached the branch before its last approval")
+		}
+		if i > 0 {
+			listed := approver.run("jaco audit review")
+			match := regexp.MustCompile(`waits for you. To review it, run: (.*)`).FindStringSubmatch(listed)
+			if match == nil {
+				tm.t().Fatal("the review does not list the release:\n" + listed)
+			}
+			command = match[1]
 		}
 		out = approver.run(command + " --yes")
 	}
