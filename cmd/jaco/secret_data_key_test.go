@@ -47,7 +47,7 @@ func TestSecretRestartsOnlyItsUsers(t *testing.T) {
 		m.pushAll("bob")
 		nonce := m.parseSecret(file).Nonces()["API_KEY"]
 
-		wantParts(t, m.setSecret("second", file+" API_KEY"), "restart: pay/web\n", "!data key")
+		wantParts(t, m.setSecret("second", file+" API_KEY"), "restart: pay/web\n", "!data key", "!POSTGRES_PASSWORD")
 		for _, arguments := range []string{" NEW", " OLD --remove", " DB"} {
 			wantParts(t, m.setSecret("first", file+arguments), "No service restarts", "!data key")
 		}
@@ -58,6 +58,8 @@ func TestSecretRestartsOnlyItsUsers(t *testing.T) {
 		m.pushAll("alice")
 		wantParts(t, strings.Join(strings.Fields(m.run("", "audit review pay --head HEAD --base HEAD~1")), " "),
 			"added NEW; changed API_KEY; removed OLD", "!POSTGRES_PASSWORD", "!encrypted again")
+
+		wantParts(t, m.setSecret("second", file+" DB"), "a new POSTGRES_PASSWORD for service db does not change the password of an existing database")
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -95,10 +96,23 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	} else {
 		printUsage(cmd.OutOrStdout(), updates)
 	}
+	printPasswordWarnings(cmd.OutOrStdout(), result)
 	if st, err := client.Status(ctx); err == nil {
 		result.PrintRollbacks(cmd.OutOrStdout(), st)
 	}
 	return nil
+}
+
+// printPasswordWarnings warns about each database password that an edit changes.
+func printPasswordWarnings(out io.Writer, result *worktree.Result) {
+	var warnings []string
+	for _, edited := range result.Deployments {
+		warnings = append(warnings, review.PasswordWarnings(edited.Before, edited.After)...)
+	}
+	slices.Sort(warnings)
+	for _, warning := range slices.Compact(warnings) {
+		fmt.Fprintln(out, terminal.Wrap("Warning: "+terminal.Sanitize(warning), "  ", terminal.Columns(out)))
+	}
 }
 
 // editOf returns an edit that may change only the deployments which can read the files. Any of their services may gain or
