@@ -223,7 +223,7 @@ func TestExportThatIsIncompleteStopsNothing(t *testing.T) {
 		if !strings.HasPrefix(text, "INCOMPLETE") {
 			t.Errorf("the text does not start with the warning:\n%s", text)
 		}
-		wantParts(t, text, "blog: ", "!systemctl stop", "!sh leave.sh")
+		wantParts(t, text, "blog: ", "!systemctl", "!sh leave.sh")
 	}
 	if _, err := os.Stat(dir + "/leave.sh"); err == nil {
 		t.Error("leave.sh was written")
@@ -231,7 +231,7 @@ func TestExportThatIsIncompleteStopsNothing(t *testing.T) {
 	for _, deployments := range [][]status.Deployment{f.status.Deployments[1:], {{Name: "new"}}, nil} {
 		f.status.Deployments = deployments
 		dir, output = finish()
-		wantParts(t, output, "!Wrote", "!systemctl stop")
+		wantParts(t, output, "!Wrote", "!systemctl")
 		if _, err := os.Stat(dir); err == nil {
 			t.Errorf("a folder was written for %+v", deployments)
 		}

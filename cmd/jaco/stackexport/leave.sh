@@ -97,7 +97,7 @@ case ${1-} in
 stop)
 	node=${2-}
 	case " $nodes " in *" ${node:-?} "*) ;; *) fail "name this node, which is one of: $nodes" ;; esac
-	! systemctl is-active --quiet jacod 2>/dev/null || fail "jacod is running; on every node, run: systemctl stop jacod"
+	! systemctl is-active --quiet jacod 2>/dev/null || fail "jacod is running; on every node, run: systemctl disable --now jacod"
 	containers=$(list_containers --all)
 	if [ -z "$containers" ] && has_volume "$stopped"; then exit 0; fi
 	each_replica check_replica

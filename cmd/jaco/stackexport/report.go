@@ -16,19 +16,19 @@ const reportWidth = 100
 const stopSteps = `
 To switch, copy this folder to every node, and run these commands in it as root
 (docs/operate/leave.md):
-  systemctl stop jacod       # on every node, before you continue
-  sh leave.sh stop NODE      # on every node, with its name; the services stop here
+  systemctl disable --now jacod  # on every node, before you continue
+  sh leave.sh stop NODE          # on every node, with its name; services stop
 `
 
 // singleNodeStopSteps takes the node's name.
 const singleNodeStopSteps = `
 To switch, copy this folder to %[1]s, and run these commands in it as root
 (docs/operate/leave.md):
-  systemctl stop jacod
+  systemctl disable --now jacod
   sh leave.sh stop %[1]s    # the services stop here
 `
 
-const startSteps = `  systemctl stop jacod-edge && jacod edge cleanup
+const startSteps = `  systemctl disable --now jacod-edge && jacod edge cleanup
   sh leave.sh prepare        # where Compose will run
   docker compose up -d       # in each deployment's folder
 `

@@ -262,9 +262,9 @@ func (h *host) leave() {
 		case strings.HasPrefix(line, "scp "): // there is only one machine, so it unpacks its own archives
 		case strings.HasPrefix(line, "jaco "):
 			h.wantNoSecret(line, h.Run(line))
-		case line == "systemctl stop jacod":
+		case line == "systemctl disable --now jacod":
 			h.Check(h.node.Stop(ctx))
-		case line == "systemctl stop jacod-edge":
+		case line == "systemctl disable --now jacod-edge":
 			h.Check(h.node.StopEdge(ctx))
 		case line == "jacod edge cleanup":
 			rig.Must[string](h.t)(h.node.CleanUpEdge(ctx))

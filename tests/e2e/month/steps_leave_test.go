@@ -81,9 +81,9 @@ func (d *departure) follow(section string, nodes []stage.Member) {
 			shell := d.shells[node.Name()]
 			run := func(line string) { d.t.Logf("%s$ %s\n%s", node.Name(), line, shell.Run(line)) }
 			switch {
-			case line == "systemctl stop jacod":
+			case line == "systemctl disable --now jacod":
 				d.Check(node.Stop(ctx))
-			case line == "systemctl stop jacod-edge":
+			case line == "systemctl disable --now jacod-edge":
 				d.Check(node.StopEdge(ctx))
 			case line == "jacod edge cleanup":
 				rig.Must[string](d.t)(node.CleanUpEdge(ctx))
