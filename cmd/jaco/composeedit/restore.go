@@ -43,7 +43,7 @@ const (
 
 // The settings that tie a volume to existing storage.
 const (
-	nameSetting     = "name"
+	NameSetting     = "name"
 	externalSetting = "external"
 	OptionsSetting  = "driver_opts"
 )
@@ -52,7 +52,7 @@ const (
 func Obstacles(v *desired.Volume, isGone func(node string) bool) []string {
 	var settings []string
 	for setting, blocks := range map[string]bool{
-		nameSetting:     v.Engine != "" && v.FromEngine() == "" && !v.Restores(),
+		NameSetting:     v.Engine != "" && v.FromEngine() == "" && !v.Restores(),
 		externalSetting: v.External,
 		OptionsSetting:  v.Driver == "" && len(v.Options) > 0,
 		homeSetting:     v.Home != "",

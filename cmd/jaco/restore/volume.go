@@ -181,6 +181,9 @@ func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files
 	if len(remove) > 0 {
 		notes = append(notes, "Removed from the volume: "+strings.Join(remove, ", ")+".")
 	}
+	if slices.Contains(remove, composeedit.NameSetting) {
+		notes = append(notes, "To return to the current data later, set `name: "+v.Engine+"` and `x-jaco-restore: none`.")
+	}
 	if slices.Contains(remove, composeedit.OptionsSetting) {
 		notes = append(notes, "Without driver_opts, the restored volume is on a node's own disk.")
 	}

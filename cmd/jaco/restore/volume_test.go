@@ -3,6 +3,7 @@ package restore
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -134,6 +135,23 @@ func TestRestoreVolumeEdits(t *testing.T) {
 				t.Errorf("a second run gave %v and:\n%s", err, again)
 			}
 		})
+	}
+}
+
+func TestRestoreOfImportedVolumeNamesTheWayBack(t *testing.T) {
+	f := newRestoreFixture(t, "", map[string]string{
+		"compose.yaml": restoreCompose, "compose.jaco.yaml": importedVolume, "jaco.yaml": "files: [compose.yaml, compose.jaco.yaml]\n",
+	})
+	out, err := f.restore("shop/data", backupFlags{})
+	check(t, err)
+	settings := regexp.MustCompile("later, set `(.*)` and `(.*)`").FindStringSubmatch(out)
+	if settings == nil {
+		t.Fatalf("the output has no way back:\n%s", out)
+	}
+	overlay := "volumes:\n  data: {" + settings[1] + ", " + settings[2] + "}\n"
+	check(t, os.WriteFile(filepath.Join(f.dir, "deployments/shop/compose.jaco.yaml"), []byte(overlay), 0o644))
+	if got := f.compile("").EngineVolume("data"); got != "shop_data" {
+		t.Errorf("the service mounts %s, want the imported volume", got)
 	}
 }
 

@@ -101,6 +101,7 @@ func backUpNow(m *month) (saved int) {
 // orders since that backup.
 func restoreDatabase(m *month) {
 	m.SQL(m.database.name, "CREATE TABLE products (id int PRIMARY KEY, price int); INSERT INTO products VALUES (1, 10), (2, 20)")
+	m.SQL(m.database.name, "CREATE TABLE reviews (product int REFERENCES products ON DELETE CASCADE); INSERT INTO reviews VALUES (1)")
 	saved := backUpNow(m)
 	restoreTable(m)
 
@@ -115,7 +116,8 @@ func restoreDatabase(m *month) {
 	})
 }
 
-// restoreTable damages the table products, and repairs it with the manual's commands. All orders must stay.
+// restoreTable damages the table products, and repairs it with the manual's commands. All orders must stay, and
+// so must the rows that refer to the table.
 func restoreTable(m *month) {
 	m.SQL(m.database.name, "UPDATE products SET price = 0; DELETE FROM products WHERE id = 2")
 	node, id := m.RunningContainer(m.database.name, "db")
@@ -128,6 +130,9 @@ func restoreTable(m *month) {
 	m.mustPrint("jaco bootstrap restore files "+m.database.qualifiedName()+" --target ~/nas.yaml", `(?m)^data .* dump `)
 	if got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products"); got != "1=10 2=20" {
 		m.t.Errorf("the restored table has the rows %q", got)
+	}
+	if got := m.SQL(m.database.name, "SELECT count(*) FROM reviews"); got != "1" {
+		m.t.Errorf("the referring table has %s rows, want 1", got)
 	}
 	checkOrders(m)
 }
