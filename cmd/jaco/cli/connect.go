@@ -31,7 +31,19 @@ func WithClient(global *Flags, fn func(*rpc.Client) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
-	return fn(client)
+	return global.withContextHint(fn(client))
+}
+
+// withContextHint explains how to correct a context's server, if that server is unreachable and has never named other nodes.
+func (g *Flags) withContextHint(err error) error {
+	if !errors.Is(err, rpc.ErrUnreachable) {
+		return err
+	}
+	selected, selectErr := g.SelectEndpoint()
+	if selectErr != nil || selected.context == "" || len(selected.nodes) > 0 {
+		return err
+	}
+	return WithHint(err, "If the address is wrong, run: jaco bootstrap context create "+selected.context+" --force --server HOST:PORT")
 }
 
 // WithLocalClient is like WithClient but fails if a remote server is selected. It is for commands

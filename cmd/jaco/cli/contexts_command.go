@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 
@@ -54,7 +55,14 @@ func newContextCreate(global *Flags) *cobra.Command {
 			case global.server == "":
 				return Usagef("--server is required")
 			}
-			token, err := global.checkRemote(Endpoint{Server: global.server, origin: "--server"})
+			endpoint := Endpoint{Server: global.server, origin: "--server"}
+			if hasToken := global.tokenFile != "" || os.Getenv(envToken) != ""; force && !hasToken {
+				stored, _ := contextEndpoint(name, endpoint.origin) // checkRemote asks for a token if there is no such context
+				if stored.token != "" {
+					endpoint.context, endpoint.token = name, stored.token
+				}
+			}
+			token, err := global.checkRemote(endpoint)
 			if err != nil {
 				return err
 			}
@@ -81,7 +89,7 @@ func newContextCreate(global *Flags) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "replace an existing context")
+	cmd.Flags().BoolVar(&force, "force", false, "replace an existing context, and keep its token unless you give another")
 	return cmd
 }
 
