@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -14,10 +15,11 @@ func (b *builder) volumeNode(v *Volume, config types.VolumeConfig) {
 	}
 	place := []string{"volumes", v.Name, "x-jaco-node"}
 	switch {
+	case v.External:
+		b.failf(place, "JACO does not move external volumes; to let it manage this volume, remove `external` and any `x-jaco-home`, and keep or add `name: %s`",
+			cmp.Or(v.Engine, v.Name))
 	case v.Home != "":
 		b.failf(place, "cannot be combined with x-jaco-home, which selects an existing copy instead of moving the data; remove one of the two")
-	case v.External:
-		b.failf(place, "JACO does not move external volumes: stop the services that use the volume, copy it manually, and name the node with x-jaco-home")
 	case v.Driver != "" || len(v.Options) > 0:
 		b.failf(place, "only volumes on the node's own disk can be moved, but this volume has a driver or driver_opts; copy its content manually, or remove the line")
 	}

@@ -149,6 +149,28 @@ func TestFailoverOfNamedNode(t *testing.T) {
 	}
 }
 
+// TestStayAfterFailoverOfNamedNode follows the first advice for a named node that returns with its old copy.
+func TestStayAfterFailoverOfNamedNode(t *testing.T) {
+	m, lost := newLossSim(t, func(v *desired.Volume) { v.Node = "n2" })
+	m.lose(lost, 2*time.Minute)
+	m.settle(100)
+	m.node(lost, cluster.NodeReady)
+	m.settle(20)
+	if why := m.reasonOf("shop/db"); !strings.Contains(why, "to stay on the current data, remove x-jaco-node") {
+		t.Fatalf("the reason is %q", why)
+	}
+	before, volume := m.places(), m.view.Deployments["shop"].Desired.Volumes[0]
+	volume.Node = ""
+	m.options("shop", volume)
+	m.settle(20)
+	if why := m.reasonOf("shop/db"); why != "" || !slices.Equal(m.places(), before) {
+		t.Errorf("the replicas are %v with the reason %q, want %v without a reason", m.places(), why, before)
+	}
+	if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumeSuperseded {
+		t.Errorf("the old copy is %s, want it to be kept", v.State)
+	}
+}
+
 // TestFailoverOfReplacedNamedNode has the named node return with an empty disk, before the restore has started.
 func TestFailoverOfReplacedNamedNode(t *testing.T) {
 	m, lost := newLossSim(t, func(v *desired.Volume) { v.Node = "n2" })

@@ -59,23 +59,23 @@ func (ic *imageChecker) refusedRevision(s *service, node string) bool {
 }
 
 // targetImageWait returns a reason to delay a move if the target node does not have the service's
-// image yet, or else "".
-func (ic *imageChecker) targetImageWait(s *service, to string) string {
+// image yet, or else "". The result trouble is false while the node checks or pulls.
+func (ic *imageChecker) targetImageWait(s *service, to string) (why string, trouble bool) {
 	if ic.in.Images == nil {
-		return ""
+		return "", false
 	}
 	image := s.spec.Container.Image
 	beat, heard := ic.reports()[to]
-	if why, _ := requirementWait(beat, s, to); why != "" {
-		return why
+	if why, trouble := requirementWait(beat, s, to); why != "" {
+		return why, trouble
 	}
 	switch {
 	case heard && beat == nil || heard && slices.Contains(beat.Here, image):
-		return ""
+		return "", false
 	case heard && beat.Missing[image] != "":
-		return pullFailedText(to, image, beat.Missing[image])
+		return pullFailedText(to, image, beat.Missing[image]), true
 	}
-	return pullingText(to, image)
+	return pullingText(to, image), false
 }
 
 // nodesWithImage reports, by node index, whether the node is known to have the image. The evidence

@@ -86,7 +86,7 @@ func (p *pass) moveFailure(s *service, sl *slot) string {
 	why := ""
 	if sl.current != nil {
 		why = causeSuffix(sl.current)
-	} else if text := p.images.targetImageWait(s, s.move.To); text != "" {
+	} else if text, _ := p.images.targetImageWait(s, s.move.To); text != "" {
 		why = ": " + text
 	}
 	return fmt.Sprintf("the new replica did not become healthy within %s%s", timeout, why)

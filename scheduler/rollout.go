@@ -371,7 +371,7 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 		var why string
 		switch {
 		case s.isMoving(sl):
-			why = p.images.targetImageWait(s, s.move.To)
+			why, _ = p.images.targetImageWait(s, s.move.To)
 		case p.nodes.all[i].name == sl.old.Node && p.nodes.all[i].record.Cause == cluster.NodeDiskFull:
 			why = fmt.Sprintf("slot %d is not updated, because the disk of node %s is full or broken (see jaco status nodes): repair it, or move the service's data",
 				sl.number, sl.old.Node)

@@ -319,7 +319,8 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.HasData && !c.Written:
 		return "" // left by an abandoned start; the node checks that the volume is still empty
 	case c.IsCopy() && !p.redundant(c):
-		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s",
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; "+
+			"to stay on the current data, remove x-jaco-node; otherwise return to that copy with x-jaco-home, or %s",
 			c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	}
 	return ""
@@ -437,9 +438,11 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 		m.reportProgress(progressCopying)
 	default:
 		services := m.withCompanions(p.in, p.services)
-		switch why := p.targetNodeBlocker(m, services); {
-		case why != "":
+		switch why, trouble := p.targetNodeBlocker(m, services); {
+		case trouble:
 			m.reportStuck(why)
+		case why != "":
+			m.reportProgress(why)
 		case p.moveWaitsForJob(m):
 		case m.predates(services):
 			m.repeatPass(p.nextGeneration(), p.now)
@@ -451,28 +454,28 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 }
 
 // targetNodeBlocker returns why the target node cannot run the services of a move, or "" if the
-// node can run them.
-func (p *pass) targetNodeBlocker(m *volumeMove, services []*service) string {
+// node can run them. The result trouble is false while the node prepares, for example by pulling an image.
+func (p *pass) targetNodeBlocker(m *volumeMove, services []*service) (why string, trouble bool) {
 	at := p.nodes.at[m.to]
 	for _, s := range services {
 		q := p.nodes.request(s, s.spec)
 		if q.eligible != nil && !q.eligible[at] {
 			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s",
-				s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes.all[at]), 1))
+				s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes.all[at]), 1)), true
 		}
 		if r := capacityRefusal(q, &p.nodes.all[at]); r.kind != fits {
-			return fmt.Sprintf("service %s does not fit on that node, which %s", s.key.Service, describeRefusal(s.spec, r, 1))
+			return fmt.Sprintf("service %s does not fit on that node, which %s", s.key.Service, describeRefusal(s.spec, r, 1)), true
 		}
-		if why := p.images.targetImageWait(s, m.to); why != "" {
-			return why
+		if why, trouble := p.images.targetImageWait(s, m.to); why != "" {
+			return why, trouble
 		}
 		for i := range s.slots {
-			if why, _ := p.images.volumeWait(s, s.slots[i].old); why != "" {
-				return why
+			if why, trouble := p.images.volumeWait(s, s.slots[i].old); why != "" {
+				return why, trouble
 			}
 		}
 	}
-	return ""
+	return "", false
 }
 
 // startFinalPass starts the final pass of a move. It marks the affected slots as waiting, which

@@ -33,6 +33,14 @@ func TestMoveWaitsForImageOfNetworkOwner(t *testing.T) {
 	if why := m.reasonOf("shop/db"); !strings.Contains(why, "node n2 cannot pull image vpn:v1") || len(m.created) != created {
 		t.Fatalf("the reason is %q, and the replicas are %v", why, m.places())
 	}
+	if code := m.services["shop/db"].Code(); !IsFault(code) {
+		t.Errorf("a failed pull has the code %s, want a fault", code)
+	}
+	beat.Missing = map[string]string{"vpn:v1": ""}
+	m.round()
+	if db := m.services["shop/db"]; IsFault(db.Code()) || !strings.Contains(db.Reason, "node n2 is pulling image vpn:v1") {
+		t.Errorf("a pull in progress has the code %s and the reason %q, want no fault", db.Code(), db.Reason)
+	}
 	beat.Here, beat.Missing = []string{"db:v1", "vpn:v1"}, nil
 	if err := m.settleData(d); err != nil {
 		t.Fatal(err)

@@ -275,6 +275,9 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 			u.DockerName, u.DockerName)
 	case u.Home != "" && p.nodes.named(u.Home) == nil:
 		return fmt.Sprintf("x-jaco-home of volume %s names node %s, which is not a cluster member; join that node, or correct x-jaco-home", u.DockerName, u.Home)
+	case u.Home != "" && u.External: // a node reports an external volume only after it has accepted the revision
+		return fmt.Sprintf("node %s, which x-jaco-home names, has not reported volume %s; "+
+			"if `docker volume ls` does not list it there, copy the data there, or correct x-jaco-home", u.Home, u.DockerName)
 	case u.Home != "":
 		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.DockerName, u.Home)
 	case u.Node != "" && p.nodes.named(u.Node) == nil:

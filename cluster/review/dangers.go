@@ -172,7 +172,8 @@ func volumeDangers(before, after *desired.Deployment, name string) (list []strin
 	case isReplaced:
 		list = append(list, fmt.Sprintf("the data of volume %s is replaced: it becomes the Docker volume %s", name, after.EngineVolume(name)))
 	case was.Home != v.Home && v.Home != "":
-		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home)", name, v.Home))
+		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home); "+
+			"if another copy is live, its services restart and no longer see its writes", name, v.Home))
 	}
 	if was.Backup != nil && v.Backup == nil {
 		list = append(list, fmt.Sprintf("volume %s is no longer backed up", name))

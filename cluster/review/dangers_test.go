@@ -106,7 +106,7 @@ func TestDangers(t *testing.T) {
 		},
 		{
 			"another copy is chosen", []string{dataBackup, dataBackup + ", x-jaco-home: n2"},
-			[]string{"volume data uses the copy on node n2, which may hold other data (x-jaco-home)"},
+			[]string{"volume data uses the copy on node n2, which may hold other data (x-jaco-home); if another copy is live, its services restart and no longer see its writes"},
 		},
 		{
 			"pruning is turned on", []string{dataBackup, dataBackup + ", x-jaco-prune: true"},
@@ -121,7 +121,7 @@ func TestDangers(t *testing.T) {
 		},
 		{
 			"a backup is removed while another copy is chosen", []string{dataBackup, "x-jaco-home: n2"},
-			[]string{"volume data uses the copy on node n2, which may hold other data (x-jaco-home)", "volume data is no longer backed up"},
+			[]string{"volume data uses the copy on node n2, which may hold other data (x-jaco-home); if another copy is live, its services restart and no longer see its writes", "volume data is no longer backed up"},
 		},
 		{
 			"a backup is removed while pruning is turned on", []string{dataBackup, "x-jaco-prune: true"},

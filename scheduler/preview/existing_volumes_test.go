@@ -54,7 +54,7 @@ func TestPlanFindsTheComposeVolume(t *testing.T) {
 
 func TestPlanReportsUncheckedNodes(t *testing.T) {
 	const allow, external = `{deployment: crm, privileges: ["volume:crm_data"]}`, "external: true, name: crm_data, x-jaco-home: "
-	for options, want := range map[string]string{"": "not checked", external + "node-2": "not checked", external + "node-1": "does not exist on node node-1"} {
+	for options, want := range map[string]string{"": "not checked", external + "node-2": "not checked", external + "node-1": "has not reported volume crm_data"} {
 		p := planCRM(t, database(1, options), allow, VolumeSearch{Unchecked: []string{"node-2"}})
 		v := p.Volumes[0]
 		if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], want) || len(v.Data) > 0 || (len(v.Unchecked) > 0) != (want == "not checked") {
