@@ -59,6 +59,11 @@ func (rv *rangeVerifier) describeRootApprovals(p *Pending, next *Trust) {
 	p.Need, p.Have, p.Eligible = max(p.Need, next.RootThreshold), slices.Sorted(maps.Keys(have)), slices.Sorted(maps.Keys(eligible))
 	p.Reason = fmt.Sprintf("trust change %s (version %d) needs more root signatures: it has %s; signed by: %s; can still sign: %s",
 		p.Revision.Short(), next.Version, strings.Join(lacks, ", "), joinOrNone(p.Have), joinOrNone(p.Eligible))
+	for _, name := range p.Eligible {
+		if have[name] { // the two policies have different keys for this signer
+			p.Reason += "; " + name + " must sign with both the old and the new key"
+		}
+	}
 	list.explain(p)
 	p.Command = tagCommand(TrustUnit, p.Revision, list.nextTagNumber(), fmt.Sprintf("Approve trust.yaml version %d", next.Version))
 }

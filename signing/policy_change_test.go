@@ -76,6 +76,16 @@ func TestNewRootSignersMustSign(t *testing.T) {
 	b.want("v2")
 }
 
+func TestReplacedRootKeyMustSignToo(t *testing.T) {
+	b := newBranch(t)
+	b.add("alice", edits{trustFile: strings.Replace(b.policy(2), b.public("alice"), b.public("alice-new"), 1)})
+	b.approve("bob", "trust", b.tip)
+	b.want("v1 trust?")
+	b.wantReason("alice must sign with both the old and the new key")
+	b.approve("alice-new", "trust", b.tip)
+	b.want("v2")
+}
+
 func TestKeyThatIsBeingRevokedCannotDeploy(t *testing.T) {
 	withoutCarol := func(b *branch, version int) string {
 		return strings.Replace(b.policy(version), "  carol:", "  # carol:", 1)
