@@ -60,24 +60,30 @@ func (p *pullRequest) jaco(t *testing.T, input, line string) string {
 // jacoReading is like jaco, for any standard input and for arguments that contain spaces.
 func (p *pullRequest) jacoReading(t *testing.T, input io.Reader, args []string) string {
 	t.Helper()
+	var out strings.Builder
+	if err := p.execute(t, input, &out, args); err != nil {
+		out.WriteString("error: " + err.Error())
+	}
+	return out.String()
+}
+
+// execute runs jaco in the clone.
+func (p *pullRequest) execute(t *testing.T, input io.Reader, out io.Writer, args []string) error {
+	t.Helper()
 	for _, variable := range p.git.Env() {
 		name, value, _ := strings.Cut(variable, "=")
 		t.Setenv(name, value)
 	}
 	t.Chdir(p.Dir)
-	var out strings.Builder
 	root := newRoot()
 	if !slices.Contains(args, "--server") { // never the machine's own daemon
 		args = append([]string{"--socket", p.socket}, args...)
 	}
 	root.SetArgs(args)
 	root.SetIn(input)
-	root.SetOut(&out)
+	root.SetOut(out)
 	root.SetErr(os.Stderr)
-	if err := root.ExecuteContext(t.Context()); err != nil {
-		out.WriteString("error: " + err.Error())
-	}
-	return out.String()
+	return root.ExecuteContext(t.Context())
 }
 
 // wantParts checks that the text has each part. A part that starts with "!" must be absent.

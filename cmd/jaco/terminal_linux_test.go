@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
@@ -30,11 +31,60 @@ func openTerminal(t *testing.T) (person, program *os.File) {
 	return person, program
 }
 
-func TestOutputFitsTerminal(t *testing.T) {
+// printNarrow returns the text that a function writes to a terminal of 80 columns. It checks that each line fits.
+func printNarrow(t *testing.T, write func(out io.Writer)) string {
+	t.Helper()
 	const columns = 80
 	t.Setenv("NO_COLOR", "1")
 	screen, out := openTerminal(t)
 	check(t, unix.IoctlSetWinsize(int(out.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
+	printed := make(chan []byte, 1)
+	go func() {
+		data, _ := io.ReadAll(screen) // a closed terminal ends with EIO
+		printed <- data
+	}()
+	write(out)
+	check(t, out.Close())
+	text := string(<-printed)
+	t.Log("\n" + text)
+	for line := range strings.SplitSeq(text, "\r\n") {
+		if width := utf8.RuneCountInString(line); width > columns {
+			t.Errorf("the line %q has %d columns", line, width)
+		}
+	}
+	return text
+}
+
+func TestPlanAndStatusFitTerminal(t *testing.T) {
+	m := newTeam(t, teamRules(1), "prod", "staging", "preview-amber", "preview-blue", "preview-coral")
+	m.as("alice").serve()
+	check(t, m.Write(map[string]string{
+		"deployments/bookkeeping/compose.yaml": "services:\n  db: {image: postgres:17, volumes: ['ledger-database:/data']}\n" +
+			"volumes: {ledger-database: {}}\n",
+		"deployments/bookkeeping/env/staging/override.yaml": "services: {}\n", // the plan warns about an unread file
+	}))
+	text := printNarrow(t, func(out io.Writer) {
+		for _, args := range [][]string{{"status"}, {"status", "plan", "--offline"}} {
+			if err := m.execute(t, nil, out, args); err != nil {
+				t.Errorf("jaco %s: %v", args, err)
+			}
+		}
+	})
+	wantParts(t, text, "preview-coral", "\n! ", "created empty")
+	if strings.Count(text, "\nVOLUME") != 1 {
+		t.Error("want the volumes in one table")
+	}
+}
+
+func TestOutputFitsTerminal(t *testing.T) {
+	text := printNarrow(t, func(out io.Writer) { printWideRecords(t, out) })
+	wantParts(t, text, "failed", "the target is full", "-o wide", "!ADDED", "ab8b64d60bfc")
+	if strings.Count(text, "VOLUME") != 1 || strings.Count(text, "NUMBER") != 1 || strings.Count(text, "note.") != 20 {
+		t.Error("want each table in one part, and the whole note")
+	}
+}
+
+func printWideRecords(t *testing.T, out io.Writer) {
 	at := new(time.Date(2026, 3, 1, 4, 0, 0, 0, time.UTC))
 	check(t, show.RenderBackups(out, &status.Status{Backups: []status.Backup{{
 		Deployment: "wordpress", Volume: "database", Node: "server-1", Target: "offsite", Size: 1 << 30, Added: 1 << 20,
@@ -46,18 +96,4 @@ func TestOutputFitsTerminal(t *testing.T) {
 		Number: 1, Time: *at, Type: "rolled-back", Actor: "node:server-1", Deployment: "wordpress", Revision: "71ba8e6741ce",
 		Message: "revision 71ba8e6741ce was rolled back to ab8b64d60bfc",
 	}}, "table", true))
-	check(t, out.Close())
-
-	data, _ := io.ReadAll(screen) // a closed terminal ends with EIO
-	text := string(data)
-	t.Log("\n" + text)
-	wantParts(t, text, "failed", "the target is full", "-o wide", "!ADDED", "ab8b64d60bfc")
-	if strings.Count(text, "VOLUME") != 1 || strings.Count(text, "NUMBER") != 1 || strings.Count(text, "note.") != 20 {
-		t.Error("want each table in one part, and the whole note")
-	}
-	for line := range strings.SplitSeq(text, "\r\n") {
-		if len(line) > columns {
-			t.Errorf("the line %q has %d columns", line, len(line))
-		}
-	}
 }

@@ -4,21 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/jaco-sh/jaco/cluster/review"
 )
 
 // confirm asks whether to sign a group. It repeats the dangerous changes, which a long diff has moved off the screen.
 func (s *reviewSession) confirm(g reviewGroup) bool {
 	for _, set := range setsOf(g.sections) {
 		for _, line := range set.lines(warningsOf) {
-			fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(line.in.names()), review.Printable(line.item))
+			fmt.Fprintln(s.out, wrapLine(s.out, "", "! "+line.in.names()+": "+line.item))
 		}
 	}
 	for _, tag := range g.tags {
 		for _, r := range tag.outcome.releases {
 			for _, danger := range append([]string{"this also releases the change at " + r.Head.Short()}, r.Dangers...) {
-				fmt.Fprintf(s.out, "! %s: %s\n", review.Printable(r.Name), review.Printable(danger))
+				fmt.Fprintln(s.out, wrapLine(s.out, "", "! "+r.Name+": "+danger))
 			}
 		}
 	}

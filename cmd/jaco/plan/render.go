@@ -19,9 +19,12 @@ import (
 // renderPlan prints a plan: first the reasons why the commit would be refused, then the required
 // signatures, then the changes.
 func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
-	fmt.Fprintln(out, planTitle(p))
+	width := terminal.Columns(out)
+	fmt.Fprintln(out, terminal.Wrap(planTitle(p), "  ", width))
 	for _, w := range p.Warnings {
-		fmt.Fprintln(out, "! "+terminal.HangingIndent(w, 2))
+		for line := range strings.SplitSeq("! "+terminal.HangingIndent(w, 2), "\n") {
+			fmt.Fprintln(out, terminal.Wrap(line, "  ", width))
+		}
 	}
 	for _, s := range p.Secrets {
 		fmt.Fprintln(out, terminal.Sanitize("Readers of "+s.File+": "+strings.Join(s.Readers, ", ")))
@@ -205,7 +208,8 @@ func renderUnpinned(out io.Writer, p *preview.Plan, _ bool) error {
 		if len(d.Unpinned) == 0 {
 			continue
 		}
-		if _, err := fmt.Fprintln(out, prefix+terminal.Sanitize(planName(p, d.Name, d.Environment)+": "+desired.UnpinnedNote(d.Unpinned))); err != nil {
+		note := terminal.Sanitize(planName(p, d.Name, d.Environment) + ": " + desired.UnpinnedNote(d.Unpinned))
+		if _, err := fmt.Fprintln(out, prefix+terminal.Wrap(note, "  ", terminal.Columns(out))); err != nil {
 			return err
 		}
 		prefix = ""
@@ -280,13 +284,19 @@ func affectedNodes(p *preview.Plan, deployment, service string) []string {
 	return slices.Compact(nodes)
 }
 
-func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
+func renderVolumeChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	if len(p.Volumes) == 0 {
 		return nil
 	}
 	fmt.Fprintln(out)
 	t := terminal.NewTable(out, "VOLUME", "ACTION", "DATA ON", "NOTE")
+	// Two columns of text do not fit on a terminal, so the notes follow the table there.
+	notesFollow := t.Width > 0 && !wide
+	if notesFollow {
+		t = terminal.NewTable(out, "VOLUME", "ACTION", "DATA ON")
+	}
 	t.WrapLast()
+	var notes strings.Builder
 	for _, v := range p.Volumes {
 		colour := terminal.NoColour
 		if v.Action == preview.VolumePrune || v.Action == preview.VolumeLeave {
@@ -316,12 +326,16 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 			note = cmp.Or(uncertainDataNote(&v, p.Offline), note)
 		}
 		name := cli.EnvironmentPrefix(v.Environment) + v.Engine
-		t.Add(
-			terminal.TextCell(name),
-			terminal.Cell{Text: action, Colour: colour},
-			terminal.TextCell(strings.Join(data, ", ")),
-			t.Reason(name, note),
-		)
+		row := []terminal.Cell{terminal.TextCell(name), {Text: action, Colour: colour}, terminal.TextCell(strings.Join(data, ", "))}
+		if notesFollow {
+			fmt.Fprintln(&notes, terminal.Sanitize(name+": "+strings.ReplaceAll(note, "\n", " ")))
+		} else {
+			row = append(row, t.Reason(name, note))
+		}
+		t.Add(row...)
+	}
+	if notesFollow {
+		t.Notes = append(t.Notes, notes.String())
 	}
 	return t.Flush()
 }

@@ -115,7 +115,7 @@ func ListBackups(out io.Writer, st *status.Status, deployment, format string) er
 		columns = append(columns, "RESTORE")
 	}
 	t := terminal.NewTable(out, columns...)
-	t.MayOmit(format == "wide", "KEPT UNTIL", "CLUSTER", "SIZE")
+	t.MayOmit(format == "wide", "VERIFICATION", "REASON", "KEPT UNTIL", "CLUSTER", "SIZE")
 	for i := range volumes {
 		b := &volumes[i]
 		for _, e := range b.Entries {

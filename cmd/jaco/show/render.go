@@ -18,14 +18,14 @@ import (
 // renderStatus prints the overview of "jaco status".
 func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	c := st.Cluster
-	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready", c.Name, c.ID, c.Ready, c.Nodes)
+	line := fmt.Sprintf("%s (%s)  %d of %d nodes ready", c.Name, c.ID, c.Ready, c.Nodes)
 	if c.Nodes != 1 || c.Leader == "" {
-		fmt.Fprint(out, ", leader ", cmp.Or(c.Leader, "none"))
+		line += ", leader " + cmp.Or(c.Leader, "none")
 	}
 	if len(c.Environments) > 0 {
-		fmt.Fprint(out, ", ", cli.DescribeEnvironments(c.Environments))
+		line += ", " + cli.DescribeEnvironments(c.Environments)
 	}
-	fmt.Fprintln(out)
+	renderLabelled(out, "Cluster  ", line)
 	renderWarnings(out, &c)
 	renderSyncLine(out, &st.Sync)
 	if invalid := st.Sync.Invalid; invalid != nil {
@@ -155,19 +155,24 @@ func renderPendingGroups(out io.Writer, st *status.Status, wide bool) map[string
 // on them.
 func renderWarnings(out io.Writer, c *status.Cluster) {
 	for _, w := range c.Warnings {
-		newProblemWriter(out, false).text("Warning  ", strings.Repeat(" ", labelWidth), w)
+		renderLabelled(out, "Warning  ", w)
 	}
 }
 
+// renderLabelled prints a text after a label of labelWidth characters, and wraps it to fit the terminal.
+func renderLabelled(out io.Writer, label, text string) {
+	newProblemWriter(out, false).text(label, strings.Repeat(" ", labelWidth), text)
+}
+
 func renderSyncLine(out io.Writer, s *status.Sync) {
-	fmt.Fprintf(out, "Sync     %s  %s %s  accepted %s", s.State, s.Repo, s.Branch, terminal.OrDash(terminal.ShortID(s.Accepted)))
+	line := fmt.Sprintf("%s  %s %s  accepted %s", s.State, s.Repo, s.Branch, terminal.OrDash(terminal.ShortID(s.Accepted)))
 	if len(s.Signers) > 0 {
-		fmt.Fprintf(out, " by %s", strings.Join(s.Signers, ", "))
+		line += " by " + strings.Join(s.Signers, ", ")
 	}
 	if s.Head != "" && s.Head != s.Accepted {
-		fmt.Fprintf(out, ", head %s", terminal.ShortID(s.Head))
+		line += ", head " + terminal.ShortID(s.Head)
 	}
-	fmt.Fprintln(out)
+	renderLabelled(out, "Sync     ", line)
 }
 
 // renderSync prints the repository's sync state, including the changes that await approval and the
@@ -251,7 +256,8 @@ func pendingSettings(s *status.Sync) []status.Pending {
 // renderOutdated prints why a deployment or cluster.yaml is in the state PolicyOutdated or Suspect,
 // and the command that clears the state.
 func renderOutdated(out io.Writer, c *status.Cluster, o status.Outdated) {
-	fmt.Fprintf(out, "\n%s  %s\n%s\n", o.Sync, c.DisplayName(o.Deployment), terminal.Indent(o.Reason))
+	fmt.Fprintf(out, "\n%s  %s\n", o.Sync, c.DisplayName(o.Deployment))
+	newProblemWriter(out, false).text("  ", "  ", o.Reason)
 	renderCommand(out, o.NextStep())
 }
 
