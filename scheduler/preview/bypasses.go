@@ -64,7 +64,7 @@ func routesWith(d *desired.Deployment, protects func(*desired.Route) bool) (rout
 
 // routeTarget returns a name such as wiki/web:80/admin, which is the same in all environments.
 func routeTarget(d *desired.Deployment, r *desired.Route) string {
-	return fmt.Sprintf("%s/%s:%d%s", path.Base(d.Path()), r.Service, r.Port, servicePath(r))
+	return fmt.Sprintf("%s/%s:%d%s", path.Base(d.Path()), r.Service, r.Port, cmp.Or(servicePath(r), "/"))
 }
 
 // servicePath returns the shortest path that a route sends to its service.

@@ -142,7 +142,7 @@ func commandRequest(subject string, c signing.Command, revision string) prepared
 		notes: []string{
 			"A new container with the service's secrets and data runs this once, for at most " + c.Timeout.String() + ":",
 			"  " + c.Line,
-			"The volumes of a running service are read-only, unless they have x-jaco-shared.",
+			"The data of a running service may be read-only; see docs/deploy/request-tags.md#write-to-a-volume.",
 			"The status and the audit log show the command.",
 		},
 		question: "Run the command in " + subject + "?",

@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 )
+
+// ErrNoDeployment is returned if the status lacks the selected deployment.
+var ErrNoDeployment = errors.New("no deployment")
 
 // Target is the deployment or service that the positional argument selects. The zero value selects
 // everything.
@@ -42,7 +46,7 @@ func SelectTarget(st *status.Status, t Target) (*status.Deployment, error) {
 		}
 		return nil, fmt.Errorf("deployment %s has no service %s", d.DisplayName(), t.Service)
 	}
-	return nil, WithHint(fmt.Errorf("no deployment named %s", st.Cluster.DisplayName(t.Deployment)),
+	return nil, WithHint(fmt.Errorf("%w named %s", ErrNoDeployment, st.Cluster.DisplayName(t.Deployment)),
 		"Run `jaco status` to list the deployments. A new deployment appears once its commit is accepted, unless your token is limited.")
 }
 

@@ -153,7 +153,7 @@ func (p *plan) printSteps(r *policyedit.Report) {
 	folder := p.production.Path()
 	commit := fmt.Sprintf("git add %s && git commit -S -m %q %[1]s", folder, "Add "+strings.Join(references, ", "))
 	r.Step("Commit the deployment:", worktree.NoConflicts("git")+" && "+commit+" && "+worktree.Push("git"))
-	r.Step("Approve it. If your rules need more approvals, the other signers run the same command:", "jaco audit review --sign")
+	r.Step("Your signed commit is the first approval. For each missing approval, a signer runs:", "jaco audit review --sign")
 	if p.preview {
 		r.Step("Authorize the pipeline with its own key:", p.botCommands(references)...)
 	}

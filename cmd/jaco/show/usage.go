@@ -1,6 +1,7 @@
 package show
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -31,7 +32,11 @@ a sample. Nodes that did not respond are listed under "missing".`,
 		PreRunE: cli.ValidOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 { // show the deployment named "usage"; see newUnreservedSubcommand
-				return runStatusCommand(cmd, global, cli.Target{Deployment: "usage"}, *flags)
+				err := runStatusCommand(cmd, global, cli.Target{Deployment: "usage"}, *flags)
+				if errors.Is(err, cli.ErrNoDeployment) {
+					return errors.New("name the deployment whose usage you want to see, as in: jaco status usage shop")
+				}
+				return err
 			}
 			if flags.watch || flags.wait || flags.exitCode || flags.revision != "" {
 				return cli.Usagef("--watch, --wait, --revision and --exit-code cannot be used with `status usage`")

@@ -124,7 +124,7 @@ func (r *signerReport) printOutdated(facts clusterFacts) {
 		}
 	}
 	if len(outdated) > 0 {
-		r.Step("Once the policy is in force, approve again what relies on "+r.name+"'s approval:", command)
+		r.Step("Once the policy is in force, approve again what relies on "+r.name+"'s approval.\n   If you have signed it already, ask another signer to run:", command)
 		r.List("   These keep running and can be rolled back, but are PolicyOutdated until then:", outdated)
 	}
 }
@@ -191,6 +191,9 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	r.Step("Change the secrets that " + r.name + " could read. The old commits still contain them.\n" +
 		"   If you change them before you commit the secrets, each service restarts only once.")
 	r.List("   With `jaco bootstrap secret FILE [NAME]`:", files)
+	if slices.ContainsFunc(files, func(file string) bool { return strings.Contains(file, "/env/") }) {
+		fmt.Fprintln(r.Out, "   To set a value in all previews of a deployment, use the folder env/@previews/.")
+	}
 	r.List("   With `jaco bootstrap secret cluster`, or `backup` for that section:", readable)
 	r.List("   These are not encrypted to "+r.name+". Change those that "+r.name+" wrote or knows:", others)
 	if len(files) > 0 {

@@ -78,6 +78,7 @@ func (a controlService) Lines(ctx context.Context, request rpc.LogsRequest, each
 	m := a.member
 	l := logs.ClusterReader{
 		Request: request, Clock: m.clock, Changed: m.state.Changed,
+		DisplayName: m.verifier.View().DisplayName(request.Deployment),
 		Finished:    func() bool { return m.logsFinished(request) },
 		HasReplicas: func() bool { return len(m.loggedReplicas(request)) > 0 },
 		Nodes: func() []string {

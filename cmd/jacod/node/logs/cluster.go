@@ -30,6 +30,7 @@ const (
 // ClusterReader reads the logs of all nodes for one request. All exported fields are required.
 type ClusterReader struct {
 	Request     rpc.LogsRequest
+	DisplayName string // of the request's deployment, such as shop@staging
 	Clock       func() time.Time
 	Nodes       func() []string        // returns the nodes that may have lines
 	Finished    func() bool            // reports whether no more lines will be written
@@ -87,7 +88,7 @@ func (l *ClusterReader) Read(ctx context.Context, each func(rpc.LogLine) error) 
 
 // noLinesError returns the error for a request that found no lines.
 func (l *ClusterReader) noLinesError() error {
-	name := l.Request.Deployment
+	name := l.DisplayName
 	if l.Request.Service != "" {
 		name += "/" + l.Request.Service
 	}

@@ -203,7 +203,8 @@ func TestNoLines(t *testing.T) {
 	for _, request := range []rpc.LogsRequest{{Deployment: "shop", Tail: -1}, {Deployment: "shop", Follow: true}, {Deployment: "shop", Tail: -1, Grep: "x"}} {
 		l := nodes.cluster(request)
 		l.HasReplicas = func() bool { return false }
-		if err := l.Read(t.Context(), nil); !errors.Is(err, rpc.ErrNotFound) {
+		l.DisplayName = "shop@prod"
+		if err := l.Read(t.Context(), nil); !errors.Is(err, rpc.ErrNotFound) || !strings.HasPrefix(err.Error(), "shop@prod has no") {
 			t.Errorf("%+v: %v", request, err)
 		}
 	}
