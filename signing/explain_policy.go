@@ -61,7 +61,7 @@ func (rv *rangeVerifier) describeRootApprovals(p *Pending, next *Trust) {
 		p.Revision.Short(), next.Version, strings.Join(lacks, ", "), joinOrNone(p.Have), joinOrNone(p.Eligible))
 	for _, name := range p.Eligible {
 		if have[name] { // the two policies have different keys for this signer
-			p.Reason += "; " + name + " must sign with both the old and the new key"
+			p.Reason += "; " + name + " must sign with both the old and the new key (git's user.signingkey selects the key)"
 		}
 	}
 	list.explain(p)
