@@ -97,7 +97,7 @@ test: ## Run the unit tests and four end-to-end suites in their short form
 test-more: ## Run the race detector, the slow unit tests and more suites in their short form
 	$(SUDO) build/deps.sh test-all
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
-		-name race -race -short -skip $(call tests,$(SLOW)) $(RACE) -- \
+		-name race -race -short -timeout 40m -skip $(call tests,$(SLOW)) $(RACE) -- \
 		-name slow -short -run $(call tests,$(SLOW)) $(SLOW_UNITS) -- \
 		-short -quiet -timeout 60m -at-once 3 $(SECOND)
 
