@@ -190,7 +190,7 @@ func (o *office) rollBackAlone(t *testing.T) {
 
 	// A review needs no webhook, and the fix has kept a part of the faulty release.
 	o.Check(o.Repo.Write(map[string]string{shop + "compose.yaml": release("3", map[string]string{"MESSAGE": "wrong", "FIX": "on"})}))
-	wantInOrder(t, o.run("alice", "jaco status plan"), "if a person signs this change, it ends the requested rollback of shop@prod", "MESSAGE: (none) → wrong")
+	wantInOrder(t, o.run("alice", "jaco status plan"), "this ends the requested rollback of shop@prod", "MESSAGE: (none) → wrong")
 	o.Commit(nil)
 	o.Push()
 	wantInOrder(t, o.run("carol", "jaco audit review shop@prod --sign"), "Net change of shop@prod", "brings back web environment.MESSAGE: (none) → wrong", ":1 → 3")
