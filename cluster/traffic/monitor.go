@@ -144,7 +144,12 @@ func (s *serviceTraffic) follow(status *cluster.DeploymentStatus, record *cluste
 		if failedBefore := s.window.failing && s.releases.suspect == nil; isRollback || failedBefore {
 			s.releases.excuse(status.Converged)
 		}
-		s.converged, s.window.failing, s.window.judgedFrom = status.Converged, false, now
+		// If a rollback has left the service as it is, its failures so far still count towards a fault.
+		isKept := isRollback && slices.ContainsFunc(status.Kept, func(k cluster.KeptService) bool { return k.Service == record.Name })
+		if !isKept || s.fault != nil {
+			s.window.judgedFrom = now
+		}
+		s.converged, s.window.failing = status.Converged, false
 		s.inherited = nil
 		// A revision that keeps the service's containers, such as one that scales it, is no evidence of a repair.
 		if s.fault != nil && s.specHash == record.Rollout.SpecHash {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // The outcomes of one request.
@@ -246,4 +247,23 @@ func TestScalingEndsNoFault(t *testing.T) {
 	s.wantEvents(t, fault)
 	s.serve(2*SampleInterval, repeated(served))
 	s.wantEvents(t, fault, recovered)
+}
+
+func TestPartialRollbackDelaysNoFault(t *testing.T) {
+	for _, isKept := range []bool{true, false} {
+		s := newShop()
+		s.service.Name = web.Service
+		s.serve(10*time.Minute, steady(8, 0))
+		s.release(2)
+		s.serve(20*time.Second, steady(8, 8))
+		s.rollBack(1)
+		if isKept {
+			s.status.Kept = []cluster.KeptService{{Service: web.Service}}
+		}
+		s.accept(2, desired.Service{Name: web.Service})
+		s.serve(45*time.Second, steady(8, 8))
+		if got := s.summary(); got.Failing != isKept {
+			t.Errorf("with kept=%t, the summary after 65 s of errors is %+v", isKept, got)
+		}
+	}
 }
