@@ -20,6 +20,15 @@ const gitignore = ".DS_Store\nThumbs.db\ndesktop.ini\n.*.swp\n"
 // gitattributes keeps LF line endings in a clone on Windows. sops cannot read a *.sops.env file with CRLF.
 const gitattributes = "* text=auto eol=lf\n"
 
+// recommendedSettings holds the settings of a new trust.yaml that differ from the defaults, which older policies rely on.
+const recommendedSettings = `# Recommended settings. You do not need to change them.
+unsigned_commits: wait
+rollback_approvals: 1
+combine_approvals: true
+cloud_metadata: restricted
+service_names: environment
+`
+
 // TrustFiles returns the files of a repository's first commit, by path: the keys, .gitignore, .gitattributes, and a trust
 // policy for the requested merge workflow.
 func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
@@ -55,15 +64,7 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 			forgeSigner, path)
 	}
 	fmt.Fprintf(&b, "rules:\n  - {paths: [\"deployments/**\"], approvals: 1}\n")
-	fmt.Fprintf(&b, "# An unsigned commit delays only the deployments that it changes (docs/approve/git-hosts.md#squash-merges-and-unsigned-commits).\n"+
-		"unsigned_commits: wait\n")
-	fmt.Fprintf(&b, "# One approver can return a deployment to its previous revision (docs/operate/on-call.md).\nrollback_approvals: 1\n")
-	fmt.Fprintf(&b, "# Two changes that were reviewed separately run together if they merge cleanly (docs/approve/approvals.md#combine-approved-changes).\n"+
-		"combine_approvals: true\n")
-	fmt.Fprintf(&b, "# Containers need a privilege to reach the cloud's metadata service (docs/approve/privileges.md#cloud-metadata).\n"+
-		"cloud_metadata: restricted\n")
-	fmt.Fprintf(&b, "# In staging, a name such as db.shop means staging's database (docs/network/service-names.md#names-in-environments).\n"+
-		"service_names: environment\n")
+	b.WriteString(recommendedSettings)
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}

@@ -8,13 +8,9 @@ signers:
   forge: {class: forge, keys: [keys/forge.asc]}
 rules:
   - {paths: ["deployments/**"], approvals: 1}
-# An unsigned commit delays only the deployments that it changes (docs/approve/git-hosts.md#squash-merges-and-unsigned-commits).
+# Recommended settings. You do not need to change them.
 unsigned_commits: wait
-# One approver can return a deployment to its previous revision (docs/operate/on-call.md).
 rollback_approvals: 1
-# Two changes that were reviewed separately run together if they merge cleanly (docs/approve/approvals.md#combine-approved-changes).
 combine_approvals: true
-# Containers need a privilege to reach the cloud's metadata service (docs/approve/privileges.md#cloud-metadata).
 cloud_metadata: restricted
-# In staging, a name such as db.shop means staging's database (docs/network/service-names.md#names-in-environments).
 service_names: environment
