@@ -29,7 +29,7 @@ func (s *Service) Reanchor(ctx context.Context, operator string, commit signing.
 	result := &rpc.ReanchorResult{TrustVersion: trust.Version, Root: trust.Root, Lines: []string{
 		fmt.Sprintf("This node now trusts version %d of trust.yaml from commit %s. Root signers: %s.", trust.Version, commit, strings.Join(trust.Root, ", ")),
 		"Run the same command on every other node. Each node refuses this history until you do.",
-		"Containers keep running unchanged. After the next commit, `jaco status sync` lists the deployments that differ and need approval.",
+		"Containers keep running unchanged. Push another commit, which may be empty. `jaco status sync` then lists the deployments that differ and need approval.",
 	}}
 	if syncer := s.syncer.Load(); syncer != nil {
 		if err := s.shareAnchor(ctx, source.IDs()); err != nil {
