@@ -66,6 +66,18 @@ func recoveryKeysWarning(in Input) string {
 		"If you store the passwords outside the cluster, add this line under `backup:` in cluster.yaml: `recovery_keys: []`"
 }
 
+// staleRecoveryKeyWarnings returns a warning for each recovery key that was given up as a signing key.
+func staleRecoveryKeyWarnings(view *verified.View) (out []string) {
+	if view == nil {
+		return nil
+	}
+	for _, i := range view.StaleRecoveryKeys {
+		out = append(out, fmt.Sprintf("backup.recovery_keys[%d] is a replaced or revoked signing key, and still opens all backups\n"+
+			"Replace that entry in cluster.yaml with a current public key.", i))
+	}
+	return out
+}
+
 // isRestoreNote reports whether a note is about an x-jaco-restore that takes effect. Only the plan shows such a note.
 func isRestoreNote(d *desired.Deployment, n *desired.Note) bool {
 	return slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.Restores() && n.Field == "volumes."+v.Name+".x-jaco-restore" })

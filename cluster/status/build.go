@@ -143,6 +143,7 @@ func Build(in Input) *Status {
 			status.Cluster.Warn(CodeIgnoredSetting, unloadedConfigWarning(&in.Soft))
 			status.Cluster.Warn(CodeNoStateBackup, stateBackupWarning(in.View, status.Backups))
 			status.Cluster.Warn(CodeNoRecoveryKeys, recoveryKeysWarning(in))
+			status.Cluster.Warn(CodeStaleRecoveryKey, staleRecoveryKeyWarnings(in.View)...)
 		}
 		status.Unprotected = unprotectedData(in, status.Volumes)
 		addHostPaths(in, status)

@@ -162,6 +162,7 @@ const (
 	CodeBackupUnscheduled Code = "backup-unscheduled"
 	CodeNoStateBackup     Code = "no-state-backup"
 	CodeNoRecoveryKeys    Code = "no-recovery-keys"
+	CodeStaleRecoveryKey  Code = "stale-recovery-key"
 )
 
 // The codes for request tags.

@@ -45,6 +45,9 @@ type View struct {
 	ImageTagRules []signing.ImageTagRule
 	// StaleBotRules lists the bot rules of trust.yaml whose list of people is out of date.
 	StaleBotRules []signing.StaleBotRule
+	// StaleRecoveryKeys holds the indexes in backup.recovery_keys of the keys that a signer has replaced, or that
+	// trust.yaml revokes.
+	StaleRecoveryKeys []int
 	// TrustNearLimits lists the limits that trust.yaml has almost reached.
 	TrustNearLimits limit.Warnings
 	// Expiries and RootExpiresAt are from the current signing.Trust.

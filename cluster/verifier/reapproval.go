@@ -119,6 +119,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 	}
 	view.ImageTagRules, view.TrustNearLimits = trust.ImageTagRules(), trust.NearLimits()
 	view.StaleBotRules = signing.StaleBotRules(trust, options.Now)
+	view.StaleRecoveryKeys = staleRecoveryKeys(view.Cluster.Backup, v.owners(record), trust)
 	trust = trust.For(record.Position, signing.ClusterUnit)
 	guarded := options.Guards(trust)
 	view.SectionsUnguarded = !guarded && trust.RuleExceedsRoot()

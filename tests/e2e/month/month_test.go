@@ -53,6 +53,7 @@ var steps = []step{
 	{"hung-blog", hangWithoutData, after{"import"}},
 	{"hung-shop", hangWithData, after{"staging"}},
 	{"back-up", backUpFolder, after{"staging"}},
+	{"lost-key", loseRecoveryKey, after{"back-up"}},
 	{"convert", convertFolder, after{"back-up", "third-node"}},
 	{"restore", restoreDatabase, after{"convert"}},
 	{"migration", failMigration, after{"convert"}},

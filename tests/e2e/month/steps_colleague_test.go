@@ -1,6 +1,7 @@
 package month
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -103,6 +104,30 @@ func renewExpiringSigner(m *month) {
 	setExpiry(14)
 	m.waitUntilPrinted("jaco status", `signer bot expires at \S+\s+`+remedy)
 	setExpiry(365)
+	if out := m.alice.Run("jaco status"); strings.Contains(out, remedy) {
+		m.t.Errorf("status still warns:\n%s", out)
+	}
+}
+
+// loseRecoveryKey removes a key of bob's that is also a recovery key. alice then follows the warning.
+func loseRecoveryKey(m *month) {
+	const remedy = "Replace that entry in cluster.yaml with a current public key"
+	setSigningKeys := func(keys string) {
+		m.alice.Run("git pull -q --ff-only")
+		m.openYAML("trust.yaml").set("signers.bob.keys", keys)
+		m.pushTrust("Change the keys of bob")
+	}
+	setRecoveryKey := func(key string) {
+		m.openYAML("cluster.yaml").set("backup.recovery_keys", fmt.Sprintf("[%q]", strings.TrimSpace(key)))
+		m.pushAllApproved("Change the recovery key")
+		m.alice.Run("jaco status --wait")
+	}
+	laptop := m.NewKey("laptop").Public
+	setSigningKeys(fmt.Sprintf("[keys/bob.pub, %q]", strings.TrimSpace(laptop)))
+	setRecoveryKey(laptop)
+	setSigningKeys("[keys/bob.pub]")
+	m.waitUntilPrinted("jaco status", `backup\.recovery_keys\[0\] is a replaced .*\s+`+remedy)
+	setRecoveryKey(m.Alice.Public)
 	if out := m.alice.Run("jaco status"); strings.Contains(out, remedy) {
 		m.t.Errorf("status still warns:\n%s", out)
 	}
