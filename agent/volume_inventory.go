@@ -62,16 +62,17 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	return report
 }
 
-// backingOf returns the backing to report for a volume. It is zero for a plain volume that has no reported backing, unless a
-// revision declares another backing, so that most volumes need no report.
+// backingOf returns the backing to report for a volume. It is zero for a plain volume that has a generated name and no reported
+// backing, unless a revision declares another backing. Most volumes therefore need no report.
 func (d *differ) backingOf(name string) cluster.Backing {
 	backing := cluster.NewBacking(d.volumes[name].Driver, d.volumes[name].Options)
 	record := d.recorded[name]
 	isPlain := backing == cluster.NewBacking("", nil)
+	hasOwnName := !strings.HasPrefix(name, "jaco_") // its declaration does not show where the files are
 	switch {
 	case d.format < cluster.FormatRelease6:
 		return cluster.Backing{}
-	case !isPlain || record != nil && record.Backing != (cluster.Backing{}):
+	case !isPlain || hasOwnName || record != nil && record.Backing != (cluster.Backing{}):
 		return backing
 	}
 	if a := d.view.Deployments[d.volumes[name].Labels[engine.LabelDeployment]]; a != nil && a.Desired != nil {

@@ -60,7 +60,7 @@ func limitEntries(entries []BackupEntry, limit int, now time.Time) []BackupEntry
 }
 
 // Describes reports whether the record belongs to the volume with the given Docker name, or to an
-// earlier or later restore of that volume. Readers must ignore the record if the result is false. A
+// earlier or later restore of that volume. Otherwise the record is no evidence that the data is backed up. A
 // record from before formatLineage does not store the Docker name, and always matches.
 func (b *Backup) Describes(engine string) bool {
 	return b.DockerName == "" || desired.BaseVolume(b.DockerName) == desired.BaseVolume(engine)

@@ -60,6 +60,8 @@ type LostVolume struct {
 	Verification cluster.Verification `json:"verification"`
 	// Remove lists the volume's settings that would keep the restore from running.
 	Remove []string `json:"remove"`
+	// Local is set if the data is known to have been in Docker's own directory, and not on other storage.
+	Local bool `json:"local,omitempty"`
 	// Locked is the folder of a repository that no known password opens and that may hold a newer
 	// backup, or "".
 	Locked string `json:"locked"`
@@ -78,7 +80,21 @@ func lostVolume(w *verified.Witness, deployment string, v *desired.Volume) *Lost
 	return &LostVolume{
 		Listed: !advice.Unknown, Restore: advice.Restore, BackupAt: optionalTime(advice.Backup.At), Verification: advice.Backup.Verification,
 		Note: advice.Note, Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.String(), LaterCopy: w.LaterCopy(v.EngineName(deployment)),
+		Local: isLocal(w.Volumes, v.EngineName(deployment)),
 	}
+}
+
+// isLocal reports whether a Docker volume has a recorded copy, and every copy is in Docker's own directory.
+func isLocal(all []cluster.Volume, engine string) (local bool) {
+	for i := range all {
+		if c := &all[i]; c.DockerName == engine && c.State != cluster.VolumePlanned {
+			if c.Backing != cluster.NewBacking("", nil) {
+				return false
+			}
+			local = true
+		}
+	}
+	return local
 }
 
 // BackupEntry describes one backup. It is the JSON form of cluster.BackupEntry.
@@ -171,14 +187,21 @@ func backupStatuses(in Input) []Backup {
 func volumeBackupStatus(
 	in Input, view *verified.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string,
 ) (s Backup, due time.Time) {
-	record, found := in.Snapshot.Backup(deployment, v.Name)
-	if !found || !record.Describes(engine) {
+	stored, _ := in.Snapshot.Backup(deployment, v.Name)
+	record := stored
+	if !record.Describes(engine) {
 		record = cluster.Backup{}
 	}
 	source := record // the record that lists the backups
 	if record.Saved.IsZero() {
 		source = view.BackupsOf(records, cluster.DataName{Deployment: deployment, Volume: v.Name})
 		inheritBackups(&record, source, in.Now)
+	}
+	if len(record.Listed()) == 0 && len(stored.Listed()) > 0 {
+		// The volume had another Docker name, as before the undo of an imported volume's restore. A restore
+		// can select those backups, but they do not count as backups of the present data.
+		source, record.Target = stored, stored.Target
+		record.SetEntries(stored.Listed(), in.Now)
 	}
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved

@@ -25,7 +25,6 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 		{"same volume", "shop", "jaco_shop_data", "", []string{""}},
 		{"restored", "shop", "jaco_shop_data", "jaco_shop_data.latest", []string{""}},
 		{"renamed", "store", "jaco_store_data", "jaco_store_data", []string{"store/data"}},
-		{"record of another volume", "shop", "own", "", nil},
 	} {
 		s := clustertest.Initialized(t)
 		s.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
@@ -49,9 +48,49 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: entries %q, want %q", test.name, got, test.want)
 		}
-		if warnings := messages(backupWarnings(in)); test.want != nil && (status.State != BackupUnproved || status.Verification != cluster.VerifiedReadBack ||
-			len(warnings) != 2 || !strings.HasSuffix(warnings[0], "no space") || !strings.HasSuffix(warnings[1], "it shrank; restore it")) {
+		if warnings := messages(backupWarnings(in)); status.State != BackupUnproved || status.Verification != cluster.VerifiedReadBack ||
+			len(warnings) != 2 || !strings.HasSuffix(warnings[0], "no space") || !strings.HasSuffix(warnings[1], "it shrank; restore it") {
 			t.Errorf("%s: status %+v, warnings %q", test.name, status, warnings)
+		}
+	}
+}
+
+// backedUpData is a compose file that ends inside the mapping of volume data.
+const backedUpData = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes:\n  data:\n    x-jaco-backup: {schedule: '15 3 * * *'}\n"
+
+func TestBackupsOfAnotherDockerVolumeAreOnlyListed(t *testing.T) {
+	s := clustertest.Initialized(t)
+	s.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
+	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "own"}}, Complete: true})
+	s.Must(backupReport(s, "node-1", "own", "shop"))
+	view := shopView(t, "backup: {targets: {main: {path: /b}}}\n", backedUpData)
+	got := backupStatuses(Input{Snapshot: s.State.Read(), View: view, Now: s.Now})[0]
+	if len(got.Entries) != 1 || got.SavedAt != nil || got.ProvedAt != nil || got.State != BackupWaits {
+		t.Errorf("the status is %+v, want one entry and no backup of the present data", got)
+	}
+	if record := view.BackupsOf(s.State.Read().Backups(), cluster.DataName{Deployment: "shop", Volume: "data"}); len(record.Listed()) > 0 {
+		t.Errorf("a failover would choose from %+v", record)
+	}
+}
+
+func TestOnlyKnownBackingIsLocal(t *testing.T) {
+	own, nfs := cluster.NewBacking("local", nil), cluster.NewBacking("local", map[string]string{"device": ":/export"})
+	for name, test := range map[string]struct {
+		copies []cluster.Backing
+		want   bool
+	}{
+		"Docker's directory": {[]cluster.Backing{own}, true},
+		"no record":          {},
+		"not reported":       {[]cluster.Backing{{}}, false},
+		"one copy on NFS":    {[]cluster.Backing{own, nfs}, false},
+		"plugin":             {[]cluster.Backing{cluster.NewBacking("ebs", nil)}, false},
+	} {
+		all := []cluster.Volume{{DockerName: "other", Backing: own}}
+		for _, backing := range test.copies {
+			all = append(all, cluster.Volume{DockerName: "shop_data", Backing: backing})
+		}
+		if got := isLocal(all, "shop_data"); got != test.want {
+			t.Errorf("%s: isLocal = %t", name, got)
 		}
 	}
 }

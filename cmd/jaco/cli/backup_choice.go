@@ -38,7 +38,7 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 	case len(listed) == 0 && len(b.Entries) > 0:
 		return BackupChoice{}, errors.New("the listed backups are from another cluster; select it with --cluster")
 	case len(listed) == 0:
-		return BackupChoice{}, errors.New("no backup is listed; if the volume's Docker name has changed, its next backup lists the earlier backups again")
+		return BackupChoice{}, errors.New("no backup is listed")
 	case err != nil && wanted.At.IsZero():
 		return BackupChoice{}, errors.New("no backup has passed verification; to use one anyway, pass its time to --backup")
 	case err != nil:

@@ -78,7 +78,7 @@ func (r *Restore) Declared(files Files, name string) (*desired.Volume, error) {
 	return nil, fmt.Errorf("%s does not declare and mount a volume %s", r.Prefix, name)
 }
 
-// Removable reports whether a restore may remove a volume's setting without asking. Other settings, such as
+// Removable reports whether a restore may remove a volume's setting wherever the data was. Other settings, such as
 // driver_opts, may point at storage that has outlived the nodes and is newer than any backup.
 func Removable(setting string) bool { return setting == homeSetting || setting == nodeSetting }
 

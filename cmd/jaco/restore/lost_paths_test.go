@@ -29,7 +29,7 @@ func TestLostHostPaths(t *testing.T) {
 	)}}
 	drafts, err := worktree.Drafts(files, nil)
 	check(t, err)
-	changes := editLostVolumes(&worktree.Tree{Files: files}, drafts, lost)
+	changes := editLostVolumes(st, &worktree.Tree{Files: files}, drafts, lost)
 	var out strings.Builder
 	if err := printLostVolumes(&out, lost, changes, &worktree.Result{}); err == nil || len(lost) != 2 || !strings.Contains(out.String(), "shop:/srv/files") {
 		t.Errorf("the command returns %v and prints:\n%s", err, &out)

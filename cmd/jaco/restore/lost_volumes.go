@@ -107,7 +107,7 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 			"; if the volume was renamed or its deployment is held, follow the advice of jaco status first")
 	case lost.Verification.Doubtful():
 		v.problem = "no backup has passed verification; " + lost.Advice
-	case len(kept) > 0:
+	case len(kept) > 0 && !lost.Local:
 		v.problem = fmt.Sprintf("the volume has %s, so its data may still exist outside the lost nodes; otherwise, %s", strings.Join(kept, " and "), lost.Advice)
 	default:
 		v.backup = *lost.BackupAt
@@ -119,7 +119,8 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 			v.steps = b.RestoreSteps
 			v.note = cluster.JoinReasons(v.note, "a volume replaces host path "+b.HostPath+"; if the path's disk is only unmounted, mount it instead")
 		}
-		if slices.Contains(lost.Remove, "x-jaco-home") {
+		// The import gives each external volume x-jaco-home, also if it has only one copy.
+		if slices.Contains(lost.Remove, "x-jaco-home") && !slices.Contains(lost.Remove, "external") {
 			v.note = cluster.JoinReasons(v.note, "x-jaco-home selected one of several copies, and this backup may be from another copy")
 		}
 	}
@@ -128,7 +129,7 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 
 // editLostVolumes returns the changes that restore the volumes, sorted by path. If a deployment's files
 // cannot be edited, it sets the problem of that deployment's volumes.
-func editLostVolumes(tree *worktree.Tree, drafts map[string]fleet.Draft, volumes []lostVolume) []cli.FileChange {
+func editLostVolumes(st *status.Status, tree *worktree.Tree, drafts map[string]fleet.Draft, volumes []lostVolume) []cli.FileChange {
 	folders := map[string]composeedit.Files{} // by path; environments share a folder
 	byDeployment := map[string][]*lostVolume{}
 	for i := range volumes {
@@ -137,7 +138,7 @@ func editLostVolumes(tree *worktree.Tree, drafts map[string]fleet.Draft, volumes
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byDeployment)) {
-		if err := editDeployment(tree, folders, drafts, byDeployment[name]); err != nil {
+		if err := editDeployment(st, tree, folders, drafts, byDeployment[name]); err != nil {
 			for _, v := range byDeployment[name] {
 				v.problem = fmt.Sprintf("%v\nFix this and run the command again, or set `x-jaco-restore: %s` manually.", err, v.edit.Value)
 				if v.steps != "" {
@@ -154,18 +155,26 @@ func editLostVolumes(tree *worktree.Tree, drafts map[string]fleet.Draft, volumes
 }
 
 // editDeployment restores volumes of one deployment, and stores its folder among the edited folders.
-func editDeployment(tree *worktree.Tree, folders map[string]composeedit.Files, drafts map[string]fleet.Draft, volumes []*lostVolume) error {
+func editDeployment(st *status.Status, tree *worktree.Tree, folders map[string]composeedit.Files, drafts map[string]fleet.Draft, volumes []*lostVolume) error {
 	r, err := newFolderRestore(drafts, volumes[0].deployment)
 	if err != nil {
 		return err
 	}
-	for _, v := range volumes {
-		r.Volumes = append(r.Volumes, v.edit)
-	}
 	if folders[r.Prefix] == nil {
 		folders[r.Prefix] = tree.Folder(r.Prefix)
 	}
-	edited, err := r.Apply(folders[r.Prefix])
+	files := folders[r.Prefix]
+	for _, v := range volumes {
+		var unpinned []string
+		if files, unpinned, err = r.Unpin(files, v.edit.Name, goneNodes(st)); err != nil {
+			return err
+		}
+		if len(unpinned) > 0 {
+			v.note = cluster.JoinReasons(v.note, "unpins "+cluster.ListNames(unpinned))
+		}
+		r.Volumes = append(r.Volumes, v.edit)
+	}
+	edited, err := r.Apply(files)
 	maps.Copy(folders[r.Prefix], edited)
 	return err
 }

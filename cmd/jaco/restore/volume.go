@@ -106,9 +106,11 @@ func newVolumeRestore(st *status.Status, data dataArgument) (*volumeRestore, err
 
 func (r *volumeRestore) label() string { return r.deployment.DisplayName() + r.backups.Label() }
 
-// isGone reports whether a node is down or has left the cluster.
-func (r *volumeRestore) isGone(node string) bool {
-	return !slices.ContainsFunc(r.status.Nodes, func(n status.Node) bool { return n.Name == node && n.State != cluster.NodeDown })
+// goneNodes returns a function that reports whether a node is down or has left the cluster.
+func goneNodes(st *status.Status) func(node string) bool {
+	return func(node string) bool {
+		return !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == node && n.State != cluster.NodeDown })
+	}
 }
 
 // write edits the clone in dir, and prints the result.
@@ -166,7 +168,7 @@ Review, sign and push the edit:
 // edit returns the deployment's edited folder, and a line for each setting that it has removed.
 func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files) (_ composeedit.Files, notes []string, err error) {
 	name := r.backups.Volume
-	folder, unpinned, err := edit.Unpin(folder, name, r.isGone)
+	folder, unpinned, err := edit.Unpin(folder, name, goneNodes(r.status))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -177,7 +179,7 @@ func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files
 	if err != nil {
 		return nil, nil, err
 	}
-	remove := composeedit.Obstacles(v, r.isGone)
+	remove := composeedit.Obstacles(v, goneNodes(r.status))
 	if len(remove) > 0 {
 		notes = append(notes, "Removed from the volume: "+strings.Join(remove, ", ")+".")
 	}
@@ -248,7 +250,7 @@ func (r *volumeRestore) describeLoss() []string {
 	switch {
 	case b.Lost != nil || node == "":
 		lines = []string{"Later writes are lost, because no node has the data."}
-	case r.isGone(node):
+	case goneNodes(r.status)(node):
 		lines = []string{
 			fmt.Sprintf("Later writes are lost unless node %s returns. They are in %s.", node, place),
 			fmt.Sprintf("If %s is only cut off, it may still serve the old data, so keep clients away from it.", node),
@@ -265,7 +267,7 @@ func (r *volumeRestore) describeLoss() []string {
 		}
 	}
 	for i := range live {
-		if v := &live[i]; v.Name != "" && v.Name != b.Volume && r.isGone(v.Node) {
+		if v := &live[i]; v.Name != "" && v.Name != b.Volume && goneNodes(r.status)(v.Node) {
 			lines = append(lines, fmt.Sprintf("%s/%s is on unreachable node %s too, and needs its own restore.", r.deployment.DisplayName(), v.Name, v.Node))
 		}
 	}

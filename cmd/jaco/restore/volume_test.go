@@ -229,3 +229,22 @@ func TestTargetFileFromClusterFile(t *testing.T) {
 		}
 	}
 }
+
+func TestLostImportedVolume(t *testing.T) {
+	for _, isLocal := range []bool{true, false} {
+		f := newRestoreFixture(t, "", map[string]string{
+			"compose.yaml": restoreCompose, "compose.jaco.yaml": importedVolume, "jaco.yaml": "files: [compose.yaml, compose.jaco.yaml]\n" + pinnedService,
+		})
+		f.status.Backups[0].Lost = &status.LostVolume{
+			Listed: true, Local: isLocal, BackupAt: &goodBackupStart, Remove: []string{"external", "name", "x-jaco-home"},
+			Restore: `{backup: "2026-11-23T12:00:02", exact: true, from: main}`,
+		}
+		var out strings.Builder
+		err := restoreVolumes(t.Context(), &out, f.dir, f.status)
+		d := f.compile("")
+		isRestored := d.Volume("data").Restores() && len(d.Services[0].Placement.Hosts) == 0
+		if isRestored != isLocal || (err == nil) != isLocal {
+			t.Errorf("with local=%t, the command returns %v and prints:\n%s", isLocal, err, &out)
+		}
+	}
+}

@@ -33,8 +33,9 @@ The command only writes files: review, commit, sign and push them yourself.
 DIR is any directory in the clone. The default is the current directory.
 
 The command first waits until the cluster has fetched the branch and has read the
-backup targets. It sets x-jaco-restore, and removes x-jaco-home and an x-jaco-node
-that names a lost node. With environments, it edits only the environment's files.
+backup targets. It sets x-jaco-restore, and removes the settings that tie the
+volume and its services to a lost node. With environments, it edits only the
+environment's files.
 
 The exit code is 1 if a lost volume is left out. The edits for the other volumes
 are still written.`,
@@ -160,7 +161,7 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 			}
 		}
 	}
-	changes := editLostVolumes(tree, drafts, volumes)
+	changes := editLostVolumes(st, tree, drafts, volumes)
 	result, err := tree.Apply(ctx, restoreEdit(st, changes, restored...))
 	if err != nil {
 		return err

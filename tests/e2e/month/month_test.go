@@ -56,6 +56,7 @@ var steps = []step{
 	{"lost-key", loseRecoveryKey, after{"back-up"}},
 	{"convert", convertFolder, after{"back-up", "third-node"}},
 	{"restore", restoreDatabase, after{"convert"}},
+	{"undo-restore", undoRestoreOfImportedVolume, after{"back-up"}},
 	{"migration", failMigration, after{"convert"}},
 	{"password", rotatePassword, after{"convert"}},
 	{"split", splitStack, after{"migration", "api-key", "password"}},

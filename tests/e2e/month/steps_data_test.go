@@ -137,6 +137,37 @@ func restoreTable(m *month) {
 	checkOrders(m)
 }
 
+// undoRestoreOfImportedVolume restores the shop's imported volume, and returns to its data as printed. The backup
+// must stay available for another restore.
+func undoRestoreOfImportedVolume(m *month) {
+	m.alice.Run("git pull -q --ff-only")
+	before := m.Head()
+	m.openYAML(m.shop.file("compose.yaml")).set("volumes.receipts", `x-jaco-backup: {schedule: "0 0 29 2 *"}`)
+	m.shop.pushApproved("Back up the receipts")
+	m.alice.Run("jaco status --wait")
+	m.bob.Run("yes | jaco audit review shop@prod --backup --sign")
+	checkOrders(m) // the backup lacks these orders
+
+	const restore = "jaco bootstrap restore volume shop@prod/receipts"
+	m.customer.pauseDuring(func(int) {
+		printed := m.mustPrint(restore, "(?s)later, set `name: (.*?)` and `x-jaco-restore: (.*?)`.*Wrote (\\S+\\.yaml)")
+		m.shop.pushApproved("Restore the receipts")
+		m.shop.waitForRollout()
+		file := m.openYAML(printed[3])
+		file.set("volumes.receipts.name", printed[1])
+		file.set("volumes.receipts.x-jaco-restore", printed[2])
+		m.shop.pushApproved("Undo the restore")
+		m.shop.waitForRollout()
+	})
+	checkOrders(m)
+	m.mustPrint(restore, `(?m)^Wrote deployments/`)
+	m.mustPrint("jaco status plan", `will be restored into .* from the backup of`)
+
+	m.alice.Run("git restore --source " + before + " deployments/shop")
+	m.shop.pushApproved("Stop backing up the receipts")
+	m.shop.waitForRollout()
+}
+
 // failMigration releases a migration that deletes half of the orders, and then fails. The restore must not run the migration
 // again, and the fixed release must find every order of the backup.
 func failMigration(m *month) {

@@ -25,6 +25,7 @@ const never = "0 0 29 2 *"
 //	files/evict  restored with latest, and then by time
 //	pinned/*     two volumes with an x-jaco-node that names a node that does not return
 //	crm/data     with a mapping for x-jaco-restore in the environment's override file
+//	old/data     an external volume on a node that does not return, as the import declares it
 //	late/data    deployed after the state backup
 type fleet struct {
 	*targets
@@ -32,7 +33,9 @@ type fleet struct {
 }
 
 // fileVolumes lists the volumes other than the database, by deployment.
-var fileVolumes = map[string][]string{"files": {"plain", "again", "evict"}, "pinned": {"one", "two"}, "crm": {"data"}, "late": {"data"}}
+var fileVolumes = map[string][]string{
+	"files": {"plain", "again", "evict"}, "pinned": {"one", "two"}, "crm": {"data"}, "old": {"data"}, "late": {"data"},
+}
 
 // filesCompose returns the compose file of a deployment in fileVolumes. Each volume gets one line.
 func filesCompose(deployment string, lines ...string) string {
@@ -68,8 +71,9 @@ func (f *fleet) runUntilStateBackup() {
 	f.t.Helper()
 	f.deploy(map[string]string{"trust.yaml": fmt.Sprintf(
 		"version: 2\nroot: {signers: [alice]}\nsigners: {alice: {keys: [%q]}}\nenvironments: [prod]\nclusters: {main: {id: %q, environments: [prod]}}\n"+
-			"rules: [{paths: [\"deployments/**\", cluster.yaml], approvals: 1}]\n",
+			"rules: [{paths: [\"deployments/**\", cluster.yaml], approvals: 1}]\nallow: [{deployment: old, privileges: ['volume:old_data']}]\n",
 		strings.TrimSpace(f.Alice.Public), f.Any().Status().Cluster.ID)})
+	f.NewShell(f.t, f.Named("n3"), f.Alice, f.Repo).Run("docker volume create old_data")
 	const override = "deployments/crm/env/prod/override.yaml"
 	f.deploy(map[string]string{
 		"cluster.yaml":                       f.clusterFile("ssh", ""),
@@ -77,6 +81,8 @@ func (f *fleet) runUntilStateBackup() {
 		stage.Path("shop"):                   shopCompose(""),
 		stage.Path("files"):                  filesCompose("files", "", "", ""),
 		stage.Path("pinned"):                 filesCompose("pinned", "x-jaco-node: n3", "x-jaco-node: n3"),
+		stage.Path("old"):                    filesCompose("old", "external: true\n    name: old_data\n    x-jaco-home: n3"),
+		"deployments/old/jaco.yaml":          "services: [{name: app, placement: hosts, hosts: [n3]}]\n",
 		stage.Path("crm"):                    filesCompose("crm", ""),
 		"deployments/crm/env/prod/jaco.yaml": "files: [compose.yaml, override.yaml]\n",
 		override:                             "volumes: {data: {}}\n",
@@ -145,8 +151,9 @@ func (f *fleet) runAfterStateBackup() {
 			"jobs:\n  charge: {image: 'postgres:1', pull_policy: never, entrypoint: [psql, --version], triggers: {manual: true}}\n",
 	})
 	f.SQL("shop", "INSERT INTO rows SELECT generate_series(41, 45)")
-	f.write("new", "files", "pinned", "crm", "late")
-	f.request("run/late/charge/december", "backup/shop/last", "backup/files/last", "backup/pinned/last", "backup/crm@prod/last", "backup/late/last")
+	f.write("new", "files", "pinned", "crm", "old", "late")
+	f.request("run/late/charge/december", "backup/shop/last", "backup/files/last", "backup/pinned/last", "backup/crm@prod/last",
+		"backup/old/last", "backup/late/last")
 }
 
 // checkData checks that every volume has the data of its last backup.
