@@ -61,7 +61,7 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 		question = "Roll " + r.deploymentName() + " back, except for " + kept + "?"
 		notes = append(notes, "These services stay on the newer revision, to protect their data: "+kept)
 		if command := r.revertCommand(forward); command != "" {
-			notes = append(notes, "If the fault is in one of them, the rollback does not help. To revert the release instead, run: "+command)
+			notes = append(notes, "If the fault is in one of them, the rollback does not help. To revert the release instead, run: "+command, pushRevert)
 		}
 	}
 	notes = append(notes, unmovedNotes(d.Name, review.Before(c), review.After(c), r.status.HostPaths)...)
@@ -81,7 +81,7 @@ func (r *clusterReviewer) withAlternatives(ctx context.Context, refusal error, d
 	if release.Revision != "" {
 		_, change, err := r.compare(ctx, r.unit, release.Revision, d.Environment, d.Target)
 		if err == nil && r.revertCommand(change) != "" {
-			lines = append(lines, "To revert the release, run: "+r.revertCommand(change))
+			lines = append(lines, "To revert the release, run: "+r.revertCommand(change), pushRevert)
 		}
 	}
 	// An older release that keeps services on their new version would not undo the refused change either.
@@ -92,6 +92,9 @@ func (r *clusterReviewer) withAlternatives(ctx context.Context, refusal error, d
 	}
 	return cli.WithHint(refusal, strings.Join(lines, "\n"))
 }
+
+// pushRevert follows the result of revertCommand.
+const pushRevert = "If the plan is right, run: git push"
 
 // revertCommand returns the command that reverts the commits of a change in the clone, and shows the plan.
 // It returns "" if some commits are unknown, or are merges, which git does not revert in the same way.
@@ -163,7 +166,11 @@ func (r *clusterReviewer) findRelease(ctx context.Context, d *status.Deployment,
 // otherReleases returns a heading, and a line for each release to which the deployment can return, unless omit
 // reports true for it. It returns nil if there is no such release.
 func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deployment, omit func(status.Release) bool) (lines []string) {
+	var keptByLater []string
 	for _, release := range cmp.Or(d.Rollback, &status.Rollback{}).Releases {
+		// An older release needs no exemption for such a service only if it has the service's present image.
+		sameImage := slices.DeleteFunc(slices.Clone(keptByLater), func(service string) bool { return slices.Contains(release.Kept, service) })
+		keptByLater = slices.Concat(sameImage, release.Kept)
 		if omit(release) || release.Reason != "" {
 			continue
 		}
@@ -174,6 +181,9 @@ func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deploymen
 		}
 		if len(release.Kept) > 0 {
 			line += "  (does not roll back " + cluster.ListNames(release.Kept) + ")"
+		}
+		if len(sameImage) > 0 {
+			line += "  (has no other image of " + cluster.ListNames(sameImage) + ")"
 		}
 		lines = append(lines, terminal.Sanitize(line))
 	}

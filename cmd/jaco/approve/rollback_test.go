@@ -81,6 +81,10 @@ func TestRollbackOffersARevertForServicesWithData(t *testing.T) {
 	d.Rollback = &status.Rollback{Revision: commits[1], Kept: []string{"web"}, Releases: []status.Release{older}}
 	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", false))[0]
 	wantParts(t, fmt.Sprint(g.question, g.sections[0].notes), "Roll blog back, except for web?", revert, "(does not roll back web)")
+
+	d.Rollback.Releases = []status.Release{{Revision: commits[1], Kept: []string{"web"}}, {Revision: commits[0]}}
+	g = rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", false))[0]
+	wantParts(t, fmt.Sprint(g.sections[0].notes), "--to "+commits[0][:12], "(has no other image of web)")
 }
 
 func TestRollbackToWithdrawnRevisionAdvisesNoRevert(t *testing.T) {

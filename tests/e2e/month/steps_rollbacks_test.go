@@ -48,7 +48,7 @@ func revertImageWithData(m *month) {
 
 	refusal, _ := m.alice.Try("jaco audit review shop@prod --rollback --hold --sign --yes")
 	m.alice.Run(printedCommand(m, refusal, "To revert the release"))
-	m.alice.Run("git push -q")
+	m.alice.Run(printedCommand(m, refusal, "If the plan is right"))
 	m.bob.Run("jaco audit review shop@prod --sign --yes")
 	m.shop.committed = good
 	m.shop.waitForRollout()
