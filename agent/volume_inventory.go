@@ -68,11 +68,12 @@ func (d *differ) backingOf(name string) cluster.Backing {
 	backing := cluster.NewBacking(d.volumes[name].Driver, d.volumes[name].Options)
 	record := d.recorded[name]
 	isPlain := backing == cluster.NewBacking("", nil)
+	wasReported := record != nil && record.Backing != (cluster.Backing{})
 	hasOwnName := !strings.HasPrefix(name, "jaco_") // its declaration does not show where the files are
 	switch {
 	case d.format < cluster.FormatRelease6:
 		return cluster.Backing{}
-	case !isPlain || hasOwnName || record != nil && record.Backing != (cluster.Backing{}):
+	case !isPlain, hasOwnName, wasReported:
 		return backing
 	}
 	if a := d.view.Deployments[d.volumes[name].Labels[engine.LabelDeployment]]; a != nil && a.Desired != nil {

@@ -66,7 +66,7 @@ func recoveryKeysWarning(in Input) string {
 		"If you store the passwords outside the cluster, add this line under `backup:` in cluster.yaml: `recovery_keys: []`"
 }
 
-// staleRecoveryKeyWarnings returns a warning for each recovery key that was given up as a signing key.
+// staleRecoveryKeyWarnings returns a warning for each recovery key that trust.yaml has replaced or revoked.
 func staleRecoveryKeyWarnings(view *verified.View) (out []string) {
 	if view == nil {
 		return nil
