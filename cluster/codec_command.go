@@ -39,7 +39,7 @@ func (c *RecordRefusal) encode(w *encoder, m *jacov1.Entry) {
 func (c *SetSync) encode(w *encoder, m *jacov1.Entry) {
 	m.Command = &jacov1.Entry_SetSync{SetSync: &jacov1.SetSync{
 		State: string(c.State), Reason: w.text(c.Reason), Head: w.hash(c.Head), Awaits: w.pending(c.WaitsFor),
-		Unsigned: w.pendingList(c.Unsigned),
+		Unsigned: w.pendingList(c.Unsigned), Releases: w.pendingList(c.Releases),
 	}}
 }
 
@@ -199,7 +199,7 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 func (r *decoder) setSync(m *jacov1.SetSync) *SetSync {
 	return &SetSync{
 		State: SyncState(m.GetState()), Reason: m.GetReason(), Head: r.hash(m.GetHead()), WaitsFor: r.pending(m.GetAwaits()),
-		Unsigned: r.pendingList(m.GetUnsigned()),
+		Unsigned: r.pendingList(m.GetUnsigned()), Releases: r.pendingList(m.GetReleases()),
 	}
 }
 

@@ -82,7 +82,7 @@ func (r *decoder) refusal(m *jacov1.Refusal) Refusal {
 func (w *encoder) sync(v Sync) *jacov1.Sync {
 	return &jacov1.Sync{
 		State: string(v.State), Reason: w.text(v.Reason), Head: w.hash(v.Head), Since: w.time(v.Since),
-		ModifyIndex: v.ModifyIndex, Awaits: w.pending(v.WaitsFor), Unsigned: w.pendingList(v.Unsigned),
+		ModifyIndex: v.ModifyIndex, Awaits: w.pending(v.WaitsFor), Unsigned: w.pendingList(v.Unsigned), Releases: w.pendingList(v.Releases),
 	}
 }
 
@@ -90,6 +90,7 @@ func (r *decoder) sync(m *jacov1.Sync) Sync {
 	return Sync{
 		State: SyncState(m.GetState()), Reason: m.GetReason(), Head: r.hash(m.GetHead()), Since: r.time(m.GetSince()),
 		ModifyIndex: m.GetModifyIndex(), WaitsFor: r.pending(m.GetAwaits()), Unsigned: r.pendingList(m.GetUnsigned()),
+		Releases: r.pendingList(m.GetReleases()),
 	}
 }
 

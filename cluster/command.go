@@ -176,6 +176,7 @@ type SetSync struct {
 	Head     signing.Hash
 	WaitsFor *signing.Pending
 	Unsigned []signing.Pending
+	Releases []signing.Pending
 }
 
 // ApplyPlan atomically applies the decisions of one scheduling pass. Services are written first.

@@ -23,7 +23,7 @@ func (c *SetSync) apply(t *applier) error {
 	default:
 		return fmt.Errorf("%w: state %q of the repository is not recorded", ErrInvalid, c.State)
 	}
-	s := Sync{State: c.State, Reason: c.Reason, Head: c.Head, WaitsFor: c.WaitsFor, Unsigned: c.Unsigned, Since: t.now, ModifyIndex: t.index}
+	s := Sync{State: c.State, Reason: c.Reason, Head: c.Head, WaitsFor: c.WaitsFor, Unsigned: c.Unsigned, Releases: c.Releases, Since: t.now, ModifyIndex: t.index}
 	if old := syncs().get(t.tables, single); old != nil && old.State == s.State {
 		s.Since = old.Since
 		if c.Repeats(*old) {
@@ -36,6 +36,8 @@ func (c *SetSync) apply(t *applier) error {
 
 // Repeats reports whether the command would leave the stored sync state as it is.
 func (c *SetSync) Repeats(stored Sync) bool {
-	return stored.State == c.State && stored.Reason == c.Reason && stored.Head == c.Head &&
-		slices.EqualFunc(stored.Unsigned, c.Unsigned, func(a, b signing.Pending) bool { return a.Reason == b.Reason && a.Command == b.Command })
+	sameChange := func(a, b signing.Pending) bool { return a.Reason == b.Reason && a.Command == b.Command }
+	sameRelease := func(a, b signing.Pending) bool { return a.Revision == b.Revision && slices.Equal(a.Have, b.Have) }
+	sameState := stored.State == c.State && stored.Reason == c.Reason && stored.Head == c.Head
+	return sameState && slices.EqualFunc(stored.Unsigned, c.Unsigned, sameChange) && slices.EqualFunc(stored.Releases, c.Releases, sameRelease)
 }

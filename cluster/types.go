@@ -168,6 +168,9 @@ type Sync struct {
 	// Unsigned describes the changes of the unsigned commits at the head, which are not accepted yet
 	// although the state is Synced; see signing.Unsigned.
 	Unsigned []signing.Pending
+	// Releases lists the releases that have an approval, but have not reached the branch. Only Unit,
+	// Revision and Have are set. It is written from FormatRelease7 on.
+	Releases []signing.Pending
 	Since    time.Time
 
 	ModifyIndex uint64

@@ -22,6 +22,9 @@ type Judge interface {
 	IgnoredTags(src signing.Source, e *Evaluation, signed []signing.Hash, invalid []InvalidTag) ([]IgnoredTag, error)
 	// HeadWarnings returns the warnings about a head's files that need no approval. It is called together with IgnoredTags.
 	HeadWarnings(ctx context.Context, src signing.Source, e *Evaluation, head signing.Hash) []string
+	// ProposedReleases returns the releases that the given tags approve, and that have not reached the branch. The tags
+	// are signed, and sorted newest first. It is called for a head that is not refused.
+	ProposedReleases(src signing.Source, e *Evaluation, head signing.Hash, tags []signing.Hash) []signing.Pending
 }
 
 // TagPolicy identifies the signers of tags under one trust policy.
@@ -104,6 +107,8 @@ type Transition struct {
 	WaitsFor *signing.Pending
 	// Unsigned lists the changes of the unsigned commits at the head, which are not accepted yet.
 	Unsigned []signing.Pending
+	// Releases is the result of Judge.ProposedReleases.
+	Releases []signing.Pending
 }
 
 // Log records the results of a Syncer. It is called from one goroutine at a time. An implementation

@@ -254,6 +254,11 @@ func (j *fakeJudge) HeadWarnings(context.Context, signing.Source, *Evaluation, s
 	return nil
 }
 
+// ProposedReleases implements Judge.
+func (j *fakeJudge) ProposedReleases(signing.Source, *Evaluation, signing.Hash, []signing.Hash) []signing.Pending {
+	return nil
+}
+
 var _ Judge = (*fakeJudge)(nil)
 
 func (j *fakeJudge) Evaluate(_ context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"sync/atomic"
 
@@ -44,6 +45,7 @@ type announcement struct {
 	awaits *signing.Pending
 	// unsigned is set if the head waits for a signature. Each verification has its own value.
 	unsigned *signing.Unsigned
+	releases []signing.Pending
 }
 
 func (a announcement) same(b announcement) bool {
@@ -51,7 +53,7 @@ func (a announcement) same(b announcement) bool {
 		a.reason = b.reason
 	}
 	a.awaits = b.awaits
-	return a == b
+	return a.unsigned == b.unsigned && reflect.DeepEqual(a, b)
 }
 
 type refusalKey struct {
@@ -85,7 +87,7 @@ func (s *Syncer) announce(ctx context.Context, state *runState, a announcement) 
 	if state.lastReported.same(a) {
 		return nil
 	}
-	transition := Transition{State: a.state, Reason: a.reason, Head: a.head, WaitsFor: a.awaits}
+	transition := Transition{State: a.state, Reason: a.reason, Head: a.head, WaitsFor: a.awaits, Releases: a.releases}
 	if a.unsigned != nil {
 		for _, p := range a.unsigned.Pending[:min(len(a.unsigned.Pending), maxUnsignedChanges)] {
 			p.Paths = nil
@@ -143,11 +145,13 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 		if e.Refusal != nil {
 			return s.refuse(ctx, state, Refusal{Head: head, Refusal: *e.Refusal}, e.WaitsFor)
 		}
-		if e.Unsigned != nil {
-			return s.finishHead(ctx, state, announcement{state: Synced, reason: describeUnsigned(e), head: head, unsigned: e.Unsigned})
-		}
-		if e.To == head {
-			return s.finishHead(ctx, state, announcement{state: Synced, head: head})
+		if e.Unsigned != nil || e.To == head {
+			synced := announcement{state: Synced, head: head, unsigned: e.Unsigned}
+			synced.releases = s.judge.ProposedReleases(src, e, head, state.selected.newest)
+			if e.Unsigned != nil {
+				synced.reason = describeUnsigned(e)
+			}
+			return s.finishHead(ctx, state, synced)
 		}
 		// A long range of commits needs several log entries, and each entry must make progress.
 		if !e.Moved || e.To == reached {

@@ -48,7 +48,8 @@ type signatureKey struct {
 // signedTag is a tag with its signer. The signer is "" if only a policy that is not in force lists it.
 type signedTag struct {
 	tagRef
-	signer string
+	signer    string
+	createdAt time.Time
 }
 
 // tagGroup is a set of tags that Limits.Tags applies to.
@@ -59,9 +60,13 @@ func (t signedTag) group() tagGroup {
 	return tagGroup{kind + "/", t.signer}
 }
 
-// tagSelection is the result of a tagFilter. Its lists are sorted by name.
+// maxNewestTags limits tagSelection.newest. These tags are read again after every push.
+const maxNewestTags = 100
+
+// tagSelection is the result of a tagFilter. Its lists are sorted by name, except for newest.
 type tagSelection struct {
 	approvals  []signing.Hash
+	newest     []signing.Hash // the last approvals, newest first
 	requests   []signedTag
 	ignored    []InvalidTag
 	nearLimits limit.Warnings
@@ -88,18 +93,23 @@ func (f *tagFilter) apply(src signing.Source, tags []fetchedTag, policies []TagP
 			result.ignored = append(result.ignored, InvalidTag{Name: tag.name, ID: tag.id, Problem: found.problem, CreatedAt: found.createdAt})
 			continue
 		}
-		next := signedTag{tag.tagRef, found.signer}
+		next := signedTag{tag.tagRef, found.signer, found.createdAt}
 		signed = append(signed, next)
 		counts[next.group()]++
 	}
+	var approvals []signedTag
 	for _, tag := range signed {
 		switch {
 		case counts[tag.group()] > f.limit:
 		case tag.isRequest():
 			result.requests = append(result.requests, tag)
 		default:
-			result.approvals = append(result.approvals, tag.id)
+			result.approvals, approvals = append(result.approvals, tag.id), append(approvals, tag)
 		}
+	}
+	slices.SortStableFunc(approvals, func(a, b signedTag) int { return b.createdAt.Compare(a.createdAt) })
+	for _, tag := range approvals[:min(len(approvals), maxNewestTags)] {
+		result.newest = append(result.newest, tag.id)
 	}
 	result.nearLimits = f.warnings(counts)
 	if !slices.ContainsFunc(slices.Collect(maps.Values(f.signatures)), func(s signatureResult) bool { return s.early }) {

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -20,5 +21,23 @@ func TestCommitStatusesNameTheEnvironment(t *testing.T) {
 		r.wantStatuses("first environment", "pending jaco/prod/shop@live aa deploying")
 		r.deployment(status.Deployment{Name: "shop--staging", Target: revisionB, Health: status.HealthProgressing})
 		r.wantStatuses("further environment", "pending jaco/prod/shop@staging bb deploying")
+	})
+}
+
+func TestProposedReleaseIsAnnouncedOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newRig(t, channels(slack("ops")))
+		r.set(addEnvironments)
+		defer r.lead()()
+		for _, signers := range [][]string{{"alice"}, {"alice", "bob"}} {
+			r.set(func(st *status.Status, _ *verified.View) {
+				st.Sync.Releases = []status.ProposedRelease{{Deployment: "shop", Revision: revisionA, Have: signers, Review: "jaco audit review shop@prod"}}
+			})
+			after(evaluateInterval)
+		}
+		got := r.texts(r.took())
+		if len(got) != 1 || !strings.Contains(got[0], "shop@prod: a release is approved by alice") || !strings.Contains(got[0], "jaco audit review shop@prod") {
+			t.Errorf("sent %q, want one message with the approver and the command", got)
+		}
 	})
 }

@@ -121,6 +121,12 @@ func channelFacts(in input) []fact {
 		}
 		facts = append(facts, pendingFact(&in, p))
 	}
+	for _, r := range in.status.Sync.Releases {
+		add("release/"+r.Deployment, "proposed "+r.Revision, notice{
+			Kind: desired.NoticeAwaiting, Deployment: r.Deployment, Revision: r.Revision, Command: r.Review,
+			Text: fmt.Sprintf("deployment %s: %s", in.status.Cluster.DisplayName(r.Deployment), r),
+		})
+	}
 	if invalid := in.status.Sync.Invalid; invalid != nil {
 		add("invalid/"+signing.ClusterUnit, "invalid "+invalid.Revision, notice{
 			Kind: desired.NoticeRefused, Revision: invalid.Revision,

@@ -31,6 +31,7 @@ func (f previewFilter) apply(ctx context.Context, in *input, drift []cluster.Rec
 	st := *in.status
 	st.Deployments = without(st.Deployments, func(d status.Deployment) bool { return isPreview(d.Name) })
 	st.Sync.Pending = without(st.Sync.Pending, func(p status.Pending) bool { return isPreview(p.Deployment) })
+	st.Sync.Releases = without(st.Sync.Releases, func(r status.ProposedRelease) bool { return isPreview(r.Deployment) })
 	st.Jobs = without(st.Jobs, func(j status.Job) bool { return isPreview(j.Deployment) })
 	st.Backups = without(st.Backups, func(b status.Backup) bool { return isPreview(b.Deployment) })
 	st.Volumes = without(st.Volumes, func(v status.Volume) bool { return isPreview(v.Deployment) })

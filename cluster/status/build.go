@@ -229,6 +229,7 @@ func syncStatus(in Input) Sync {
 		s.Verifying = last.Number > v.Claim && !isStuck
 	}
 	s.Pending, s.Outdated = reviewStatuses(in.View, stored)
+	s.Releases = ProposedReleases(in.View, stored.Releases)
 	refused := refusedHead(in.Snapshot)
 	for _, r := range in.Snapshot.Refusals() {
 		if r.Head != refused {

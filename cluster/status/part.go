@@ -15,6 +15,7 @@ func BuildPart(in Input, whole *verified.View, deployments []string) *Status {
 	in.Drains, in.partial = nil, true
 	s := Build(in)
 	s.Sync.Pending, s.Sync.Outdated = reviewStatuses(whole, in.Snapshot.Sync())
+	s.Sync.Releases = ProposedReleases(whole, in.Snapshot.Sync().Releases)
 	s.Cluster.Warnings, s.Cluster.WarningDetails = nil, nil
 	for i := range s.Nodes {
 		s.Nodes[i].Replicas = 0

@@ -45,6 +45,7 @@ func (r Reader) Status(all *Status) *Status {
 			Verifying: s.Verifying, Signers: []string{}, Refused: []Refusal{},
 			Pending:  readable(r, s.Pending, func(p *Pending) (string, []*string) { return p.Deployment, []*string{&p.Reason} }),
 			Outdated: readable(r, s.Outdated, func(o *Outdated) (string, []*string) { return o.Deployment, []*string{&o.Reason} }),
+			Releases: readable(r, s.Releases, func(p *ProposedRelease) (string, []*string) { return p.Deployment, nil }),
 			Tags:     readable(r, s.Tags, func(t *Tag) (string, []*string) { return t.Deployment, []*string{&t.Reason} }),
 
 			IgnoredTags: readable(r, s.IgnoredTags, func(t *IgnoredTag) (string, []*string) { return t.Deployment, []*string{&t.Tag, &t.Reason} }),

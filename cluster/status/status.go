@@ -88,6 +88,8 @@ type Sync struct {
 	// Outdated lists the running deployments, and cluster.yaml, if they are PolicyOutdated or
 	// Suspect. Each entry includes the remedy.
 	Outdated []Outdated `json:"outdated,omitempty"`
+	// Releases lists the releases that wait outside the branch. They hold back no other change.
+	Releases []ProposedRelease `json:"releases,omitempty"`
 	// Tags lists the run and backup tags that are pending, or that finished since the last
 	// accepted commit.
 	Tags []Tag `json:"tags,omitempty"`

@@ -56,8 +56,11 @@ func TestReviewListsAWaitingRelease(t *testing.T) {
 	m.stage("a")
 	m.as("alice").run("y\n", releaseToProd+" --sign")
 	m.stage("b")
-	wantParts(t, m.as("alice").run("", "audit review"), "Nothing to approve")
-	wantParts(t, m.as("erin").run("", "audit review"), "Nothing to approve") // she may not approve production
+	const proposed = "shop@prod: a release is approved by alice, but has not reached the branch"
+	wantParts(t, m.run("", "status"), proposed, "run: jaco audit review shop@prod")
+	wantParts(t, m.run("", "status shop@staging"), "!a release")
+	wantParts(t, m.as("alice").run("", "audit review"), proposed, "!waits for you")
+	wantParts(t, m.as("erin").run("", "audit review"), proposed, "!waits for you") // she may not approve production
 	wantParts(t, m.as("bob").run("", "audit review shop@staging"), "Nothing to approve")
 	wantParts(t, m.run("", "audit review shop"), "A release of shop@prod is approved by alice")
 
@@ -68,7 +71,7 @@ func TestReviewListsAWaitingRelease(t *testing.T) {
 	wantParts(t, m.as("carol").run("", "audit review"), "Nothing to approve")
 
 	m.sh("git pull -q --ff-only origin main && git revert --no-edit -S HEAD && git push -q origin HEAD:main")
-	wantParts(t, m.as("bob").run("y\n", "audit review --sign"), "Pushed the tag", "!A release of")
+	wantParts(t, m.as("bob").run("y\n", "audit review --sign"), "Pushed the tag", "!A release of", "!a release is")
 	wantParts(t, m.as("carol").run("", "audit review"), "Nothing to approve")
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -174,6 +175,7 @@ func (m *team) sync() {
 	n.outdated = outdated
 	n.trust = trust
 	n.at, n.tip, n.pending = v.Position, tip, v.Pending
+	n.releases = review.ProposedReleases(src, v.Position, tip, tags)
 	if v.Unsigned != nil {
 		n.pending = append(n.pending, v.Unsigned.Pending...)
 	}
@@ -251,6 +253,7 @@ type verifyingNode struct {
 	computed signing.Objects
 	tip      signing.Hash
 	pending  []signing.Pending
+	releases []signing.Pending
 	outdated []signing.Reapproval
 	actions  map[string][]status.Action // by deployment
 	rollback *status.Deployment         // if set, the status of shop
@@ -331,6 +334,7 @@ func (n *verifyingNode) Status() *status.Status {
 		}
 		st.Deployments = append(st.Deployments, d)
 	}
+	st.Sync.Releases = status.ProposedReleases(&verified.View{Environments: n.at.Environments}, n.releases)
 	for _, o := range n.outdated {
 		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})
 	}

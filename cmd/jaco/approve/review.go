@@ -229,8 +229,7 @@ func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, n
 		return err
 	}
 	node, _ := client.Position(ctx) // nil from a node of an earlier release
-	// With several environments, a release can wait as a tag that the cluster does not report.
-	mayWait := len(st.Sync.Pending)+len(st.Sync.Outdated) > 0 || len(st.Cluster.Environments) > 1
+	mayWait := len(st.Sync.Pending)+len(st.Sync.Outdated)+len(st.Sync.Releases) > 0
 	if needsTags := node == nil || !flags.rollback && mayWait; needsTags {
 		s.repo.FetchApprovals(ctx, "")
 	}
@@ -320,7 +319,7 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		return nil, s.encode(groups)
 	}
 	for _, line := range s.requests {
-		fmt.Fprintln(s.out, line)
+		terminal.Println(s.out, line, "  ")
 	}
 	if len(groups) == 0 {
 		if len(s.requests) == 0 {

@@ -29,11 +29,12 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	renderWarnings(out, &c)
 	renderSyncLine(out, &st.Sync)
 	if invalid := st.Sync.Invalid; invalid != nil {
-		fmt.Fprintf(out, "Invalid  %s  %s\n", terminal.ShortID(invalid.Revision), terminal.HangingIndent(invalid.Reason, labelWidth))
+		terminal.Println(out, "Invalid  "+terminal.ShortID(invalid.Revision)+"  "+invalid.Reason, strings.Repeat(" ", labelWidth))
 	}
 	for _, r := range st.Sync.Refused {
 		if r.Head == st.Sync.Head && st.Sync.Accepted != st.Sync.Head {
-			fmt.Fprintf(out, "Refused  %s  %s\n         Run `jaco status sync` to see how to fix this.\n", terminal.ShortID(r.Revision), terminal.HangingIndent(r.Reason, labelWidth))
+			text := strings.TrimRight(r.Reason, "\n") + "\nRun `jaco status sync` to see how to fix this."
+			terminal.Println(out, "Refused  "+terminal.ShortID(r.Revision)+"  "+text, strings.Repeat(" ", labelWidth))
 		}
 	}
 	for _, p := range pendingSettings(&st.Sync) {
@@ -43,8 +44,8 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	}
 	fmt.Fprintln(out)
 	if len(st.Deployments) == 0 {
-		_, err := fmt.Fprintln(out, "No deployments. To create one, push a signed commit that adds deployments/NAME/compose.yaml.")
-		return err
+		terminal.Println(out, "No deployments. To create one, push a signed commit that adds deployments/NAME/compose.yaml.", "")
+		return nil
 	}
 	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
 	t.MayOmit(wide, "REVISION", "TARGET", "SIGNED BY")
@@ -87,6 +88,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		}
 	}
 	renderReviewAll(out, &st.Sync)
+	renderReleases(out, st, "")
 	renderNoBackups(out, st)
 	renderSchedules(out, st)
 	renderActions(out, st.Deployments, "", wide)
@@ -182,7 +184,7 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 	s := &st.Sync
 	renderSyncLine(out, s)
 	if s.Reason != "" {
-		fmt.Fprintf(out, "Reason   %s\n", terminal.HangingIndent(s.Reason, labelWidth))
+		terminal.Println(out, "Reason   "+s.Reason, strings.Repeat(" ", labelWidth))
 	}
 	if s.FetchedAt != nil {
 		fmt.Fprintf(out, "Fetched  %s\n", s.FetchedAt.Local().Format("2006-01-02 15:04:05"))
@@ -195,14 +197,16 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 		fmt.Fprintf(out, "Forge    %s may change image tags without approval in %s\n", strings.Join(r.Forges, ", "), where)
 	}
 	if s.Invalid != nil {
-		fmt.Fprintf(out, "\nInvalid  cluster.yaml at %s; the last valid version stays in force\n%s\n", terminal.ShortID(s.Invalid.Revision), terminal.Indent(s.Invalid.Reason))
+		fmt.Fprintf(out, "\nInvalid  cluster.yaml at %s; the last valid version stays in force\n", terminal.ShortID(s.Invalid.Revision))
+		terminal.Println(out, "  "+s.Invalid.Reason, "  ")
 	}
 	grouped := renderPendingGroups(out, st, wide)
 	for _, p := range s.Pending {
 		if grouped[p.Deployment] {
 			continue
 		}
-		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", st.Cluster.DisplayName(p.Deployment), terminal.ShortID(p.Revision), p.Reason)
+		fmt.Fprintln(out)
+		renderLabelled(out, "Waiting  ", fmt.Sprintf("%s at %s: %s", st.Cluster.DisplayName(p.Deployment), terminal.ShortID(p.Revision), p.Reason))
 		renderNextStep(out, &p, wide)
 		if p.Review != "" && wide {
 			renderCommand(out, p.Command)
@@ -216,12 +220,13 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 		renderOutdated(out, &st.Cluster, o)
 	}
 	renderReviewAll(out, s)
+	renderReleases(out, st, "")
 	for _, r := range s.Refused {
 		if !wide && (r.Head != s.Head || s.Accepted == s.Head) { // the branch has moved on
 			continue
 		}
 		fmt.Fprintf(out, "\nRefused  %s  at %s (%s)\n", terminal.ShortID(r.Revision), r.At.Local().Format("2006-01-02 15:04:05"), r.Code)
-		fmt.Fprintln(out, terminal.Indent(r.Reason))
+		terminal.Println(out, "  "+r.Reason, "  ")
 		if r.Advice != "" {
 			fmt.Fprintln(out, terminal.Indent(r.Advice))
 		}
@@ -466,6 +471,14 @@ func renderIgnored(out io.Writer, deployments []status.Deployment, service strin
 	}
 }
 
+// isSettled reports whether an action has succeeded, or has failed before a later action of its kind and service succeeded.
+func isSettled(a status.Action, later []status.Action) bool {
+	isCorrection := func(b status.Action) bool {
+		return b.State == status.TagDone && b.Action == a.Action && b.Service == a.Service
+	}
+	return a.State == status.TagDone || a.State == status.TagFailed && slices.ContainsFunc(later, isCorrection)
+}
+
 // maxFinishedActions is the number of finished actions that status prints for each deployment.
 const maxFinishedActions = 5
 
@@ -475,9 +488,9 @@ func renderActions(out io.Writer, deployments []status.Deployment, service strin
 	prefix := "\n"
 	for i := range deployments {
 		finished := 0
-		for _, a := range deployments[i].Actions {
+		for at, a := range deployments[i].Actions {
 			isOtherService := service != "" && a.Service != "" && a.Service != service
-			if isOtherService || a.State == status.TagDone && !withDone {
+			if isOtherService || !withDone && isSettled(a, deployments[i].Actions[:at]) {
 				continue
 			}
 			if a.State != status.TagPending {

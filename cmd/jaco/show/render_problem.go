@@ -71,3 +71,15 @@ func (w problemWriter) text(first, rest, text string) {
 		first = rest
 	}
 }
+
+// renderReleases prints the proposed releases of a deployment. For "", it prints those of all deployments.
+func renderReleases(out io.Writer, st *status.Status, deployment string) {
+	for _, r := range st.Sync.Releases {
+		if deployment == "" || deployment == r.Deployment {
+			fmt.Fprintln(out)
+			newProblemWriter(out, false).problem(st.Cluster.DisplayName(r.Deployment), &status.Problem{
+				Summary: r.String(), Steps: []status.Step{{Text: "To review it", Command: r.Review}},
+			})
+		}
+	}
+}

@@ -199,7 +199,9 @@ func showStatus(st *status.Status, t cli.Target, output string, out io.Writer) e
 		if encoded, err := cli.EncodeOutput(out, output, selected); encoded {
 			return err
 		}
-		return renderDeployment(out, selected, t.Service, output == "wide")
+		err = renderDeployment(out, selected, t.Service, output == "wide")
+		renderReleases(out, st, selected.Name)
+		return err
 	}
 	if encoded, err := cli.EncodeOutput(out, output, st); encoded {
 		return err

@@ -1,6 +1,9 @@
 package terminal
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // columnGap is the number of spaces between two columns.
 const columnGap = 2
@@ -27,7 +30,18 @@ func (t *Table) wrapLastCell(row []Cell, widths []int) {
 	for _, width := range widths[:last] {
 		start += width + columnGap
 	}
-	row[last].Text = HangingIndent(Wrap(row[last].Text, "", max(t.Width-start, minTextWidth)), start)
+	width := max(t.Width-start, minTextWidth)
+	var lines []string
+	for line := range strings.SplitSeq(Wrap(row[last].Text, "", width), "\n") {
+		if strings.Contains(line, " ") { // only a command can be too long
+			lines = append(lines, line)
+			continue
+		}
+		for part := range slices.Chunk([]rune(line), width) {
+			lines = append(lines, string(part))
+		}
+	}
+	row[last].Text = HangingIndent(strings.Join(lines, "\n"), start)
 }
 
 // fits reports whether the columns with the given indexes fit side by side.

@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"regexp"
@@ -45,8 +46,28 @@ func Wrap(line, indent string, width int) string {
 	return b.String()
 }
 
-// trailingCommand matches a line that ends with a command.
-var trailingCommand = regexp.MustCompile(`^(.*? runs?(?: this)?(?: first| in a clone)?:) (.*)$`)
+// Println prints a text, and wraps its lines on a terminal. The later lines of the text get the indent, as do the
+// continuation lines. A line is printed whole if it is a command, or if the text itself indents it, as it does for YAML.
+func Println(out io.Writer, text, indent string) {
+	width := Columns(out)
+	for i, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
+		isVerbatim := i > 0 && verbatimLine.MatchString(line)
+		if i > 0 {
+			line = indent + line
+		}
+		if !isVerbatim {
+			line = Wrap(line, indent, width)
+		}
+		fmt.Fprintln(out, line)
+	}
+}
+
+var (
+	// trailingCommand matches a line that ends with a command, or with an entry for trust.yaml.
+	trailingCommand = regexp.MustCompile(`^(.*?\b(?:[Rr]uns?(?: this)?(?: first| there| in a clone)?|as in|entry in trust\.yaml):) (.*)$`)
+	// verbatimLine matches an indented line, or a line that starts with a command.
+	verbatimLine = regexp.MustCompile(`^(\s|(?:git|jaco|docker|sops|sudo|sh) )`)
+)
 
 func unbreakableWords(line string) (words []string) {
 	prose, command := line, ""

@@ -2498,7 +2498,9 @@ type SetSync struct {
 	// The missing approvals, if they are the only reason why the sync is stalled.
 	Awaits *Pending `protobuf:"bytes,4,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	// The changes of the unsigned commits at the head, which are not accepted yet.
-	Unsigned      []*Pending `protobuf:"bytes,5,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
+	Unsigned []*Pending `protobuf:"bytes,5,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
+	// The releases that have an approval, but have not reached the branch.
+	Releases      []*Pending `protobuf:"bytes,6,rep,name=releases,proto3" json:"releases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2564,6 +2566,13 @@ func (x *SetSync) GetAwaits() *Pending {
 func (x *SetSync) GetUnsigned() []*Pending {
 	if x != nil {
 		return x.Unsigned
+	}
+	return nil
+}
+
+func (x *SetSync) GetReleases() []*Pending {
+	if x != nil {
+		return x.Releases
 	}
 	return nil
 }
@@ -5281,6 +5290,7 @@ type Sync struct {
 	ModifyIndex   uint64                 `protobuf:"varint,5,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	Awaits        *Pending               `protobuf:"bytes,6,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	Unsigned      []*Pending             `protobuf:"bytes,7,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
+	Releases      []*Pending             `protobuf:"bytes,8,rep,name=releases,proto3" json:"releases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5360,6 +5370,13 @@ func (x *Sync) GetAwaits() *Pending {
 func (x *Sync) GetUnsigned() []*Pending {
 	if x != nil {
 		return x.Unsigned
+	}
+	return nil
+}
+
+func (x *Sync) GetReleases() []*Pending {
+	if x != nil {
+		return x.Releases
 	}
 	return nil
 }
@@ -9489,13 +9506,14 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0fAdvanceRevision\x12$\n" +
 	"\x05claim\x18\x01 \x01(\v2\x0e.jaco.v1.ClaimR\x05claim\";\n" +
 	"\rRecordRefusal\x12*\n" +
-	"\arefusal\x18\x01 \x01(\v2\x10.jaco.v1.RefusalR\arefusal\"\xa3\x01\n" +
+	"\arefusal\x18\x01 \x01(\v2\x10.jaco.v1.RefusalR\arefusal\"\xd1\x01\n" +
 	"\aSetSync\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x12(\n" +
 	"\x06awaits\x18\x04 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
-	"\bunsigned\x18\x05 \x03(\v2\x10.jaco.v1.PendingR\bunsigned\"\xcc\x04\n" +
+	"\bunsigned\x18\x05 \x03(\v2\x10.jaco.v1.PendingR\bunsigned\x12,\n" +
+	"\breleases\x18\x06 \x03(\v2\x10.jaco.v1.PendingR\breleases\"\xcc\x04\n" +
 	"\tApplyPlan\x12,\n" +
 	"\x06expect\x18\x01 \x03(\v2\x14.jaco.v1.ExpectationR\x06expect\x12(\n" +
 	"\x06create\x18\x02 \x03(\v2\x10.jaco.v1.ReplicaR\x06create\x12\x12\n" +
@@ -9753,7 +9771,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x16\n" +
 	"\x06advice\x18\x05 \x01(\tR\x06advice\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12!\n" +
-	"\fcreate_index\x18\a \x01(\x04R\vcreateIndex\"\xf5\x01\n" +
+	"\fcreate_index\x18\a \x01(\x04R\vcreateIndex\"\xa3\x02\n" +
 	"\x04Sync\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
@@ -9761,7 +9779,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12(\n" +
 	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
-	"\bunsigned\x18\a \x03(\v2\x10.jaco.v1.PendingR\bunsigned\"\xef\b\n" +
+	"\bunsigned\x18\a \x03(\v2\x10.jaco.v1.PendingR\bunsigned\x12,\n" +
+	"\breleases\x18\b \x03(\v2\x10.jaco.v1.PendingR\breleases\"\xef\b\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -10380,127 +10399,129 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	59,  // 58: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	58,  // 59: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
 	58,  // 60: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	86,  // 61: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	61,  // 62: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	77,  // 63: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	82,  // 64: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	83,  // 65: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	31,  // 66: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	51,  // 67: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	32,  // 68: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	52,  // 69: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	97,  // 70: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
-	87,  // 71: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	88,  // 72: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	91,  // 73: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	37,  // 74: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 75: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 76: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	48,  // 77: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	101, // 78: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	40,  // 79: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	101, // 80: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	41,  // 81: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	41,  // 82: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	42,  // 83: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	43,  // 84: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	41,  // 85: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	91,  // 86: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	42,  // 87: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	91,  // 88: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	101, // 89: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	101, // 90: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	101, // 91: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	101, // 92: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	101, // 93: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	101, // 94: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	101, // 95: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	53,  // 96: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
-	55,  // 97: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
-	101, // 98: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
-	101, // 99: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
-	54,  // 100: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
-	101, // 101: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	101, // 102: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	101, // 103: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	101, // 104: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	101, // 105: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	101, // 106: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	58,  // 107: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	58,  // 108: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	101, // 109: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 110: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	101, // 111: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	101, // 112: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	101, // 113: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	101, // 114: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	63,  // 115: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	62,  // 116: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	101, // 117: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	101, // 118: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	101, // 119: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	101, // 120: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	101, // 121: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	101, // 122: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 123: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	101, // 124: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	67,  // 125: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	101, // 126: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	101, // 127: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	69,  // 128: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	101, // 129: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	101, // 130: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	101, // 131: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	101, // 132: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	101, // 133: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	76,  // 134: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	75,  // 135: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	70,  // 136: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	101, // 137: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	101, // 138: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	76,  // 139: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	70,  // 140: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	73,  // 141: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
-	73,  // 142: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
-	101, // 143: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
-	101, // 144: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	101, // 145: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	101, // 146: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	101, // 147: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	80,  // 148: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	101, // 149: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	79,  // 150: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	78,  // 151: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	101, // 152: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	101, // 153: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	81,  // 154: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	101, // 155: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	85,  // 156: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	101, // 157: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	84,  // 158: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	2,   // 159: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 160: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	101, // 161: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	62,  // 162: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	89,  // 163: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	90,  // 164: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	101, // 165: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	93,  // 166: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	101, // 167: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	101, // 168: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	101, // 169: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	101, // 170: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	101, // 171: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	101, // 172: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	98,  // 173: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	54,  // 174: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	101, // 175: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	101, // 176: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	177, // [177:177] is the sub-list for method output_type
-	177, // [177:177] is the sub-list for method input_type
-	177, // [177:177] is the sub-list for extension type_name
-	177, // [177:177] is the sub-list for extension extendee
-	0,   // [0:177] is the sub-list for field type_name
+	58,  // 61: jaco.v1.SetSync.releases:type_name -> jaco.v1.Pending
+	86,  // 62: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	61,  // 63: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	77,  // 64: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	82,  // 65: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	83,  // 66: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	31,  // 67: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	51,  // 68: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	32,  // 69: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	52,  // 70: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	97,  // 71: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	87,  // 72: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	88,  // 73: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	91,  // 74: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	37,  // 75: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 76: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 77: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	48,  // 78: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	101, // 79: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	40,  // 80: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	101, // 81: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	41,  // 82: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	41,  // 83: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	42,  // 84: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	43,  // 85: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	41,  // 86: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	91,  // 87: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	42,  // 88: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	91,  // 89: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	101, // 90: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	101, // 91: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	101, // 92: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	101, // 93: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	101, // 94: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	101, // 95: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	101, // 96: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	53,  // 97: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
+	55,  // 98: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
+	101, // 99: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	101, // 100: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	54,  // 101: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
+	101, // 102: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	101, // 103: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	101, // 104: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	101, // 105: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	101, // 106: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	101, // 107: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	58,  // 108: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	58,  // 109: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	58,  // 110: jaco.v1.Sync.releases:type_name -> jaco.v1.Pending
+	101, // 111: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 112: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	101, // 113: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	101, // 114: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	101, // 115: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	101, // 116: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	63,  // 117: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	62,  // 118: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	101, // 119: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	101, // 120: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	101, // 121: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	101, // 122: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	101, // 123: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	101, // 124: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 125: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	101, // 126: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	67,  // 127: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	101, // 128: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	101, // 129: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	69,  // 130: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	101, // 131: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	101, // 132: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	101, // 133: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	101, // 134: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	101, // 135: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	76,  // 136: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	75,  // 137: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	70,  // 138: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	101, // 139: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	101, // 140: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	76,  // 141: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	70,  // 142: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	73,  // 143: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
+	73,  // 144: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
+	101, // 145: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
+	101, // 146: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	101, // 147: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	101, // 148: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	101, // 149: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	80,  // 150: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	101, // 151: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	79,  // 152: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	78,  // 153: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	101, // 154: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	101, // 155: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	81,  // 156: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	101, // 157: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	85,  // 158: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	101, // 159: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	84,  // 160: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	2,   // 161: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 162: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	101, // 163: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	62,  // 164: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	89,  // 165: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	90,  // 166: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	101, // 167: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	93,  // 168: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	101, // 169: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	101, // 170: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	101, // 171: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	101, // 172: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	101, // 173: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	101, // 174: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	98,  // 175: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	54,  // 176: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	101, // 177: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	101, // 178: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	179, // [179:179] is the sub-list for method output_type
+	179, // [179:179] is the sub-list for method input_type
+	179, // [179:179] is the sub-list for extension type_name
+	179, // [179:179] is the sub-list for extension extendee
+	0,   // [0:179] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }

@@ -55,7 +55,10 @@ func signRelease(tm *team) (out string) {
 			tm.t().Fatal("the release has reached the branch before its last approval")
 		}
 		if i > 0 {
-			listed := approver.run("jaco audit review")
+			approver.Run("jaco audit review") // makes the cluster poll
+			shown := approver.Run("jaco status shop@prod")
+			wantText(tm.T, shown, "shop@prod: a release is approved by bob, but has not reached the branch")
+			listed := approver.run(regexp.MustCompile(`jaco audit review .*`).FindString(shown))
 			match := regexp.MustCompile(`waits for you. To review it, run: (.*)`).FindStringSubmatch(listed)
 			if match == nil {
 				tm.t().Fatal("the review does not list the release:\n" + listed)
@@ -71,6 +74,9 @@ func signRelease(tm *team) (out string) {
 func releaseStaging(tm *team) {
 	signRelease(tm)
 	tm.alice.Run("jaco status shop@prod --wait")
+	if shown := tm.alice.Run("jaco status"); strings.Contains(shown, "has not reached the branch") {
+		tm.t().Fatal("status still lists the release:\n" + shown)
+	}
 	tm.expectInProduction()
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/gitsync"
@@ -68,6 +69,15 @@ func (j Evaluator) Evaluate(ctx context.Context, src signing.Source, tip signing
 		Refusal: refusal, Unsigned: unsigned, WaitsFor: awaits, Token: e,
 		Evidence: slices.Concat(recorder.IDs(), computed), Source: e.Verdict.Computed.Over(src),
 	}, nil
+}
+
+// ProposedReleases implements gitsync.Judge.
+func (j Evaluator) ProposedReleases(src signing.Source, e *gitsync.Evaluation, head signing.Hash, tags []signing.Hash) []signing.Pending {
+	evaluation, ok := e.Token.(*verifier.Evaluation)
+	if !ok {
+		return nil
+	}
+	return review.ProposedReleases(src, evaluation.Verdict.Position, head, tags)
 }
 
 // Policies implements gitsync.Judge.

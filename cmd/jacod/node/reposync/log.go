@@ -140,6 +140,9 @@ func (l *syncLog) Refuse(ctx context.Context, r gitsync.Refusal) error {
 func (l *syncLog) Transition(ctx context.Context, t gitsync.Transition) error {
 	recorded := l.State.Read().Sync()
 	command := &cluster.SetSync{State: cluster.SyncState(t.State), Reason: t.Reason, Head: t.Head, WaitsFor: t.WaitsFor, Unsigned: t.Unsigned}
+	if l.State.Read().Format() >= cluster.FormatRelease7 {
+		command.Releases = t.Releases
+	}
 	if command.Repeats(recorded) {
 		return nil
 	}
