@@ -60,6 +60,63 @@ func Diff(old, new *Deployment) []Change {
 	return out
 }
 
+// DiffWithVolumeNodes is like Diff, but also lists the services whose volumes have another x-jaco-home or x-jaco-node.
+// Use it for display. Diff defines which revisions a rollback treats as equal.
+func DiffWithVolumeNodes(old, new *Deployment) []Change {
+	changes := Diff(old, new)
+	if old == nil || new == nil {
+		return changes
+	}
+	for i := range new.Services {
+		before, after := old.Service(new.Services[i].Name), &new.Services[i]
+		if before == nil {
+			continue
+		}
+		var fields []string
+		for _, field := range []string{"x-jaco-home", "x-jaco-node"} {
+			if !maps.Equal(volumeNodes(old, &before.Container, field), volumeNodes(new, &after.Container, field)) {
+				fields = append(fields, field)
+			}
+		}
+		if len(fields) > 0 {
+			changes = append(changes, Change{after.Name, Moved, fields})
+		}
+	}
+	slices.SortStableFunc(changes, func(a, b Change) int { return strings.Compare(a.Service, b.Service) })
+	return changes
+}
+
+// volumeNodes returns the values of the field x-jaco-home or x-jaco-node for a container's volumes, or nil if none has it.
+func volumeNodes(d *Deployment, c *Container, field string) map[string]string {
+	nodes := map[string]string{}
+	for _, m := range c.Mounts {
+		switch v := d.Volume(m.Volume); {
+		case v == nil:
+		case field == "x-jaco-home" && v.Home != "":
+			nodes[v.Name] = v.Home
+		case field == "x-jaco-node" && v.Node != "":
+			nodes[v.Name] = v.Node
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	return nodes
+}
+
+// SameContainer reports whether two specs of a service result in the same container. Their hashes can still differ,
+// because the hash covers which volumes are external.
+func SameContainer(old, new *Deployment, a, b *Service) bool {
+	withoutExternal := func(d Deployment) *Deployment {
+		d.Volumes = slices.Clone(d.Volumes)
+		for i := range d.Volumes {
+			d.Volumes[i].External = false
+		}
+		return &d
+	}
+	return len(replacedFields(withoutExternal(*old), withoutExternal(*new), a, b)) == 0
+}
+
 func diffService(old, new *Deployment, a, b *Service) []Change {
 	var out []Change
 	add := func(kind ChangeKind, fields []string) {

@@ -161,7 +161,7 @@ func fieldValues(d *Deployment, s *Service) map[string]any {
 		"update_config": s.Update, "rollback_config": s.Rollback, "restart_policy": s.Restart, "depends_on": s.DependsOn, "x-jaco-drain": s.Drain,
 		"x-jaco-timeout": s.Timeout, "x-jaco-backup": backupsOf(d, c), "rebalance": strconv.FormatBool(!s.NoRebalance), "triggers": s.Schedules,
 		replaceUnhealthyField: s.ReplaceUnhealthy.text(), LeaveDataField: s.LeaveData, ShareWritesField: s.ShareWrites, CanaryField: s.Canary,
-		NodeCheckField: c.NodeCheck,
+		NodeCheckField: c.NodeCheck, "x-jaco-home": volumeNodes(d, c, "x-jaco-home"), "x-jaco-node": volumeNodes(d, c, "x-jaco-node"),
 	}
 }
 

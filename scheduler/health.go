@@ -226,7 +226,7 @@ func (p *pass) degradedReason(s *service) (status.Code, string) {
 		return "", ""
 	}
 	p.addWaitReasons(s)
-	if r := s.topReason(); r.text != "" {
+	if r := s.topReason(); r.text != "" && r.code != cluster.ServiceAwaitingNode {
 		return status.Code(r.code), r.text
 	}
 	for i := range s.slots {

@@ -68,12 +68,23 @@ func (s *service) classify(sl *slot, nodes *nodeSet) {
 			}
 		case r.Stop:
 			sl.stopping++
-		case r.SpecHash == s.spec.SpecHash && !s.outdated(r) && !s.isMoveSource(sl, r) && !s.misplaced(sl, r, nodes):
+		case needsNoUpdate(s, r) && !s.outdated(r) && !s.isMoveSource(sl, r) && !s.misplaced(sl, r, nodes):
 			sl.current = s.keepBetter(sl, sl.current, r, nodes)
 		default:
 			sl.old = s.keepBetter(sl, sl.old, r, nodes)
 		}
 	}
+}
+
+// needsNoUpdate reports whether r has the current spec. It is also true if the spec only stops declaring volumes as
+// external in order to move them. The move replaces r anyway, so an update would be a second outage.
+func needsNoUpdate(s *service, r *cluster.Replica) bool {
+	if r.SpecHash == s.spec.SpecHash {
+		return true
+	}
+	spec := s.specOf(r)
+	movesAway := slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Node != "" && u.Node != r.Node })
+	return movesAway && spec != nil && desired.SameContainer(s.deploymentOf(spec), s.accepted.Desired, spec, s.spec)
 }
 
 // keepBetter chooses between two replicas of a slot, and adds the rejected replica to sl.extra. It

@@ -315,3 +315,44 @@ func TestFullDiskKeepsTheOldReplica(t *testing.T) {
 		t.Errorf("the update did not continue: %v", err)
 	}
 }
+
+// TestFirstMoveOfImportedVolume checks how often a service starts when its volume stops being external and moves.
+func TestFirstMoveOfImportedVolume(t *testing.T) {
+	for name, c := range map[string]struct {
+		image, node string
+		want        []string // the nodes of the new replicas
+	}{
+		"move":               {"v1", "n2", []string{"n2"}},
+		"move and new image": {"v2", "n2", []string{"n1", "n2"}},
+		"no move":            {"v1", "n1", []string{"n1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newSim(t, "n1", "n2")
+			m.volumes.format = cluster.FormatNewest
+			m.found("n1", "old_data", "db", 1)
+			m.accept("shop", svc("db", "v1", 1, volume("data")))
+			m.options("shop", desired.Volume{Name: "data", Engine: "old_data", External: true, Home: "n1"})
+			m.settled(t)
+			seen := map[string]bool{m.get(t, "shop", "db", 1).ID: true}
+
+			managed := svc("db", c.image, 1, volume("data"))
+			managed.SpecHash += "-managed"
+			m.accept("shop", managed)
+			m.options("shop", desired.Volume{Name: "data", Engine: "old_data", Node: c.node})
+			var started []string
+			data := &simData{holds: map[string]int{}, acked: map[string]int{}}
+			for round := range 100 {
+				m.round()
+				if round > 20 { // the copy takes a while
+					data.copy(m, never)
+				}
+				if r := m.get(t, "shop", "db", 1); !seen[r.ID] {
+					seen[r.ID], started = true, append(started, r.Node)
+				}
+			}
+			if r := m.get(t, "shop", "db", 1); !slices.Equal(started, c.want) || r.SpecHash != managed.SpecHash || !r.Phase.Live() {
+				t.Errorf("started on %v, want %v; the last replica is %+v", started, c.want, r)
+			}
+		})
+	}
+}

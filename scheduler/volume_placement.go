@@ -65,10 +65,29 @@ func (p *pass) pinSlotsToData(s *service) {
 			sl.pin = p.namedNode(uses)
 		}
 		if sl.why.text == "" {
-			sl.why = volumeReason(cmp.Or(missing, p.awaitFence(sl, uses)))
+			sl.why = cmp.Or(p.volumes.reportWait(s, uses, p.nodes, p.out), volumeReason(cmp.Or(missing, p.awaitFence(sl, uses))))
 		}
 		sl.waits = sl.why.text != ""
 	}
+}
+
+// reportTimeout is how long a Ready node may take to report an external volume before that counts as a fault.
+const reportTimeout = 30 * time.Second
+
+// reportWait returns the reason to wait for a node that has just accepted the revision, and has not yet reported an
+// external volume that x-jaco-home expects there. Otherwise it returns the zero reason.
+func (vp *volumePass) reportWait(s *service, uses []volumeUse, nodes *nodeSet, out *builder) reason {
+	since := out.now
+	if s.rec.Rollout.SpecHash == s.spec.SpecHash {
+		since = s.rec.Rollout.StartedAt
+	}
+	for _, u := range uses {
+		isUnreported := u.External && vp.hasRecords && len(vp.copies[u.DockerName]) == 0
+		if isUnreported && nodes.isReady(u.Home) && out.waitUntil(since.Add(reportTimeout)) {
+			return reasonf(cluster.ServiceAwaitingNode, "waiting for node %s to report volume %s", u.Home, u.DockerName)
+		}
+	}
+	return reason{}
 }
 
 // namedNode returns the node that x-jaco-node names for creating new volumes, or "". While a volume

@@ -117,7 +117,7 @@ func waits() map[string]dataWaitCase {
 				m.volumes.wipe("n2")
 				m.volumes.reportAll(m, "n2")
 			},
-			"volume jaco_shop_data is missing from node n2; restore the volume on that node; to start empty, give up the data",
+			"volume jaco_shop_data is missing from node n2; if you have its files, restore the volume on that node; to start empty, give up the data",
 			func(m *sim) { m.giveUp("n2", "jaco_shop_data") }, []string{"shop/db.1@n1"},
 		},
 		"a node has not reported its volumes": {
@@ -504,4 +504,26 @@ func TestFewerReplicasKeepTheFirst(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestUnreportedExternalVolume checks that an import is not Degraded before its node had time to report the volume.
+func TestUnreportedExternalVolume(t *testing.T) {
+	m := newSim(t, "n1", "n2")
+	m.volumes.format = cluster.FormatNewest
+	m.accept("shop", svc("db", "v1", 1, volume("data")))
+	m.options("shop", desired.Volume{Name: "data", Engine: "old_data", External: true, Home: "n2"})
+	want := func(state status.HealthAxis, reason string) {
+		t.Helper()
+		if h := Health(m.input())[0]; h.State != state || !strings.Contains(h.Reason, reason) {
+			t.Fatalf("the deployment is %s (%s), want %s (%s)", h.State, h.Reason, state, reason)
+		}
+	}
+	m.plan()
+	m.now = m.now.Add(reportTimeout / 2)
+	m.plan()
+	want(status.HealthProgressing, "waiting for node n2 to report volume old_data")
+	m.settled(t)
+	want(status.HealthMissing, "has not reported volume old_data")
+	m.found("n2", "old_data", "", 0)
+	m.wantPlacement(t, "db@n2")
 }

@@ -68,7 +68,7 @@ func TestStatusVolumes(t *testing.T) {
 		"node-1 jaco_shop_api.1_y missing : given up by commit 020000000000",
 		"node-1 jaco_shop_data held shop/api.1: ",
 		"node-2 jaco_shop_data planned : ",
-		`node-1 jaco_shop_gone missing : the volume is missing from its node: restore the volume on that node; to start empty, give up the data with a commit from a root signer that has the trailer "Give-Up: node-1/jaco_shop_gone"`,
+		`node-1 jaco_shop_gone missing : the volume is missing from its node: if you have its files, restore the volume on that node; to start empty, give up the data with a commit from a root signer that has the trailer "Give-Up: node-1/jaco_shop_gone"`,
 		"node-1 jaco_shop_old.1_x held  orphan: no accepted revision declares this volume" + unused("set `x-jaco-from: shop/old.1_x` on a volume in a compose file", "node-1/jaco_shop_old.1_x"),
 		"node-1 jaco_shop_spare held  orphan: given up by commit 020000000000; to remove it, run `docker volume rm jaco_shop_spare` on node node-1",
 		"node-2 jaco_shop_wal held : the running revision does not use this volume" + unused("declare volume wal in deployments/shop/ again, or set `x-jaco-from: shop/wal` on another volume", "node-2/jaco_shop_wal"),

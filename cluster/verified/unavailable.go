@@ -193,12 +193,9 @@ func (w *Witness) lostRemedies(lost *cluster.Volume) []Remedy {
 		later.Node = node
 		remedies = slices.Insert(remedies, 0, w.homeRemedy("use the later copy", &later))
 	}
-	bringBack := "let the node join again"
+	bringBack := "if the node still exists, let it join again"
 	if w.IsMember(lost.Node) {
-		bringBack = "restore the volume on that node"
-	}
-	if len(remedies) > 0 {
-		bringBack = "or " + bringBack
+		bringBack = "if you have its files, restore the volume on that node"
 	}
 	remedies = append(remedies, Remedy{Purpose: bringBack})
 	if len(restore.Remedies) == 0 { // with backups, the service would still wait after a Give-Up

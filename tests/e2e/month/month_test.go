@@ -57,6 +57,7 @@ var steps = []step{
 	{"convert", convertFolder, after{"back-up", "third-node"}},
 	{"restore", restoreDatabase, after{"convert"}},
 	{"undo-restore", undoRestoreOfImportedVolume, after{"back-up"}},
+	{"move-imported", moveImportedVolume, after{"undo-restore", "second-node"}},
 	{"migration", failMigration, after{"convert"}},
 	{"password", rotatePassword, after{"convert"}},
 	{"split", splitStack, after{"migration", "api-key", "password"}},

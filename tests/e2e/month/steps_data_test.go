@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -165,6 +166,32 @@ func undoRestoreOfImportedVolume(m *month) {
 
 	m.alice.Run("git restore --source " + before + " deployments/shop")
 	m.shop.pushApproved("Stop backing up the receipts")
+	m.shop.waitForRollout()
+}
+
+// moveImportedVolume moves the shop's imported volume as the guide describes, which must start the shop only once. It
+// then moves the volume back, and makes it external again.
+func moveImportedVolume(m *month) {
+	m.alice.Run("git pull -q --ff-only")
+	before, home := m.Head(), m.shop.node().Name()
+	production := m.openYAML(m.shop.file("compose.jaco.yaml"))
+	production.cut("volumes.receipts.external")
+	production.cut("volumes.receipts.x-jaco-home")
+	m.edit(m.shop.ownFile("jaco.yaml"), `  - name: web\n(    .*\n)*`, "")
+	for _, node := range []string{m.Member(1).Name(), home} {
+		since := time.Now().Format(time.RFC3339Nano)
+		production.set("volumes.receipts.x-jaco-node", node)
+		m.mustPrint("jaco status plan", `x-jaco-node: .* → \{receipts: `+node)
+		m.shop.pushApproved("Move the receipts")
+		m.shop.waitForRollout()
+		started := regexp.MustCompile(`web\.1 on [\w-]+`).FindAllString(m.alice.Run("jaco audit --type plan-applied -o wide --since "+since), -1)
+		if on := m.shop.node().Name(); on != node || len(started) != 1 {
+			m.t.Fatalf("the shop has started the replicas %v, and runs on %s; want one replica on %s", started, on, node)
+		}
+		checkOrders(m)
+	}
+	m.alice.Run("git restore --source " + before + " deployments/shop")
+	m.shop.pushApproved("Make the receipts external again")
 	m.shop.waitForRollout()
 }
 
