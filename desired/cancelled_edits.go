@@ -22,6 +22,11 @@ func CancelledEdits(before, after fs.FS, name, prefix string, options Options) [
 		return nil
 	}
 	oldContent, nextContent := old.contents(), next.contents()
+	oldIDs := map[string]bool{}
+	for key := range oldContent {
+		oldIDs[key.id] = true
+	}
+	isFirstEnvironment := name == path.Base(prefix)
 	var notes []Note
 	for _, o := range next.overrides {
 		was, existed := oldContent[o.loser.key()]
@@ -30,11 +35,13 @@ func CancelledEdits(before, after fs.FS, name, prefix string, options Options) [
 			data, err := readFile(before, name)
 			isChanged = err != nil || fileContent(data) != o.loser.content
 		}
+		service := o.loser.serviceID()
+		isAddedWithOverride := service != "" && !oldIDs[service] && !isFirstEnvironment
 		if note, _ := o.extensionNote(); note.Warning {
 			notes = append(notes, note)
-		} else if o.changesValue() && isChanged {
+		} else if o.changesValue() && isChanged && !isAddedWithOverride {
 			advice := "make the change in that file"
-			if name != path.Base(prefix) { // the first environment may still need the change
+			if !isFirstEnvironment { // the first environment may still need the change
 				advice = "if " + options.Environment + " needs the change, repeat it in that file"
 			}
 			notes = append(notes, o.loser.notef(true, "this change has no effect, because %s overrides it; %s", o.winner.position(), advice))
@@ -56,6 +63,16 @@ func CancelledEdits(before, after fs.FS, name, prefix string, options Options) [
 type definitionKey struct{ file, id string }
 
 func (d *definition) key() definitionKey { return definitionKey{d.file, d.id} }
+
+// serviceID returns the id of the compose service that contains d, or "".
+func (d *definition) serviceID() string {
+	for ; d.parent != nil; d = d.parent {
+		if d.parent.id == definitionID("services") {
+			return d.id
+		}
+	}
+	return ""
+}
 
 // contents returns the content of each definition.
 func (t *overrideTrace) contents() map[definitionKey]string {

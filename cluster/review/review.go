@@ -201,7 +201,7 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 	if before != nil && after != nil {
 		r.addCancelledEdits(c)
 	}
-	for _, change := range desired.Diff(before, after) {
+	for _, change := range desired.DiffWithVolumeNodes(before, after) {
 		for _, value := range change.Values(before, after) {
 			r.Changes = append(r.Changes, Change{Service: change.Service, Kind: change.Kind, FieldChange: value})
 		}

@@ -73,6 +73,9 @@ func (r *Review) addNewSecret(name string, file *sops.File, trust *signing.Trust
 	}
 	slices.Sort(names)
 	r.Summary = append(r.Summary, fmt.Sprintf("%s can read the new file %s", joinWithAnd(slices.Compact(names)), name))
+	if ageKeys > 0 {
+		r.Summary = append(r.Summary, "`jaco status recipient DEPLOYMENT` shows whether an age key is the deployment's own")
+	}
 	deployments := 1
 	if trust != nil && !strings.Contains(name, "/env/") {
 		deployments = max(1, len(trust.Environments))

@@ -252,3 +252,21 @@ func fateOf(planned []Volume, engine string) string {
 	}
 	return "kept"
 }
+
+// afterReturns moves the replicas of the changed deployments to the nodes whose copies x-jaco-home selects. The simulation
+// leaves a replica in place while that node is not Ready, but the replica moves without another commit.
+func (p *planner) afterReturns(running map[slot]cluster.Replica) map[slot]cluster.Replica {
+	for at, r := range running {
+		d := p.next[at.Deployment]
+		if d == nil || d.Service(at.Service) == nil {
+			continue
+		}
+		for _, u := range verified.VolumesOf(d, d.Service(at.Service)) {
+			if u.Home != "" && u.Home != r.Node && p.isMember(u.Home) && p.hasCopy(u.Home, u.DockerName) {
+				r.ID, r.Node = "", u.Home
+				running[at] = r
+			}
+		}
+	}
+	return running
+}

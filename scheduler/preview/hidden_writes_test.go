@@ -515,3 +515,29 @@ func TestPlanWarnsOfAnEarlierImageOnNewerData(t *testing.T) {
 		t.Errorf("the downgrade does not warn: %q", p.Warnings)
 	}
 }
+
+// TestReturnToNodeThatIsNotReady checks that the plan lists a move that happens as soon as a node is back.
+func TestReturnToNodeThatIsNotReady(t *testing.T) {
+	const file = "services:\n  db: {image: db:1, volumes: [data:/data]}\nvolumes:\n  data: {%s}\n"
+	for _, state := range []cluster.NodeState{cluster.NodeReady, cluster.NodeSuspect, cluster.NodeDown} {
+		t.Run(string(state), func(t *testing.T) {
+			h := newHistory(t, fmt.Sprintf(file, "x-jaco-node: node-1"))
+			h.apply(fmt.Sprintf(file, "x-jaco-node: node-2"))
+			h.world.fixed.Nodes[0].State, h.world.ready["node-1"] = state, state == cluster.NodeReady
+			p := h.push(fmt.Sprintf(file, "x-jaco-home: node-1"))
+			want := []Replica{{Deployment: "shop", Service: "db", Slot: 1, Action: ActionMove, From: "node-2", To: "node-1"}}
+			if diff := cmp.Diff(want, p.Replicas); diff != "" {
+				t.Errorf("replicas (-want +got):\n%s", diff)
+			}
+			const values = "[x-jaco-home: (none) → {data: node-1} x-jaco-node: {data: node-2} → (none)]"
+			if services := p.Deployments[0].Services; len(services) != 1 || fmt.Sprint(services[0].Values) != values {
+				t.Errorf("services = %v, want the values %s", services, values)
+			}
+			h.world.fixed.Nodes[0].State, h.world.ready["node-1"] = cluster.NodeReady, true
+			h.world.run(t.Context(), h.view)
+			if got := h.world.running()[slot{cluster.ServiceKey{Deployment: "shop", Service: "db"}, 1}].Node; got != "node-1" {
+				t.Errorf("the service runs on %q once the node is back, want node-1", got)
+			}
+		})
+	}
+}

@@ -101,6 +101,7 @@ func (c fleetChange) addWarnings(plan *Plan) {
 		if production := c.after.productionOf(d); production != nil && c.before[name] != nil {
 			settings = append(settings, newlyInherited(c.before[name], d, production, c.rules)...)
 		}
+		settings = append(settings, unlimitedServiceRisks(c.before[name], d)...)
 		if d.IsPreview() && d.Preview.Reach == nil && c.rules >= signing.RulesRelease7 {
 			settings = append(settings, risk{problem: status.UnlimitedReach, subject: d.Reference(), fix: status.ReachAdvice(d.Path())})
 		}
@@ -109,6 +110,33 @@ func (c fleetChange) addWarnings(plan *Plan) {
 	if c.rules >= signing.RulesRelease7 {
 		plan.Warn(status.CodeCostlyHealthcheck, nodeCheckSuggestions(c.before, c.after)...)
 	}
+}
+
+// unlimitedServiceRisks finds the new services of a preview that lack the limits that "jaco bootstrap environment" has
+// given to its other services.
+func unlimitedServiceRisks(before, after *desired.Deployment) (risks []risk) {
+	hasLimit := func(s desired.Service) bool { return s.Container.Resources.MemoryLimit > 0 }
+	if !before.IsPreview() || !after.IsPreview() || !slices.ContainsFunc(before.Services, hasLimit) {
+		return nil
+	}
+	for _, s := range after.Services {
+		if before.Service(s.Name) != nil {
+			continue
+		}
+		if !hasLimit(s) {
+			risks = append(risks, risk{
+				problem: "the new service " + s.Name + " has no memory limit in", subject: after.Reference(),
+				fix: "Give the service `mem_limit: 512m` in each preview's override file.",
+			})
+		}
+		if s.Replicas > 1 {
+			risks = append(risks, risk{
+				problem: fmt.Sprintf("the new service %s runs %d replicas in", s.Name, s.Replicas), subject: after.Reference(),
+				fix: "Add `{name: " + s.Name + ", replicas: 1}` to the services in each preview's jaco.yaml.",
+			})
+		}
+	}
+	return risks
 }
 
 // sharedPortRisks finds the ports that would keep a free preview from opening.

@@ -29,12 +29,23 @@ func TestPlanWarnsAboutNewRisks(t *testing.T) {
 	}
 	mailHost := web("environment: {SMTP_HOST: '${MAIL:-mail.test}'}")
 	clash := fleet{amber: guest + routes("amber.test"), "deployments/blog/env/amber/jaco.yaml": guest + routes("amber.test")}
+	const override = "deployments/wiki/env/amber/compose.override.yaml"
+	const withOverride = "files: [compose.yaml, compose.override.yaml]\n"
+	limited := fleet{amber: guest + withOverride, override: "services: {web: {mem_limit: 512m}}"}
+	worker := func(fields string) string {
+		return "services: {web: {image: web}, worker: {image: worker, " + fields + "}}\n"
+	}
+	threeWorkers := worker("mem_limit: 1g, deploy: {replicas: 3}")
 	for name, test := range map[string]struct {
 		before, change fleet
 		want           string // in the only warning, or "" for none
 	}{
 		"new job":            {nil, fleet{compose: web("") + job}, "job mail also runs in wiki@amber, wiki@staging\n"},
 		"new job, one off":   {fleet{staging: "schedules: false"}, fleet{compose: web("") + job}, "job mail also runs in wiki@amber\n"},
+		"unlimited service":  {limited, fleet{compose: worker("")}, "worker has no memory limit in wiki@amber\nGive the service `mem_limit: 512m`"},
+		"limited service":    {limited, fleet{compose: worker(""), override: "services: {web: {mem_limit: 512m}, worker: {mem_limit: 512m}}"}, ""},
+		"replicated service": {limited, fleet{compose: threeWorkers}, "worker runs 3 replicas in wiki@amber\nAdd `{name: worker, replicas: 1}`"},
+		"single replica":     {limited, fleet{compose: threeWorkers, amber: guest + withOverride + "services: [{name: worker, replicas: 1}]"}, ""},
 		"old job":            {fleet{compose: web("") + job}, fleet{compose: web("init: true") + job}, ""},
 		"new variable":       {nil, fleet{compose: mailHost}, "SMTP_HOST=mail.test may point at production, and is inherited by wiki@amber, wiki@staging\n"},
 		"own variable":       {fleet{compose: mailHost}, fleet{"deployments/wiki/env/staging/.env": "MAIL=trap.test"}, ""},

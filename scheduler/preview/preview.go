@@ -583,7 +583,7 @@ func (p *planner) addDeployments() {
 			continue
 		}
 		running, base := p.inForce(name)
-		for _, c := range desired.Diff(running, after) {
+		for _, c := range desired.DiffWithVolumeNodes(running, after) {
 			values := c.Values(running, after)
 			for i := range values {
 				if values[i].Private && values[i].Old != "" && p.State != nil {
@@ -650,7 +650,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.drains(w, view)
 	p.plan.Warn(status.CodeDataRisk, hostPathWarnings(unchanged, w.input(view), w.filled, p.plan.Volumes)...)
 	p.upgrades(view)
-	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
+	p.plan.Replicas = append(p.plan.Replicas, changes(before, p.afterReturns(w.running()))...)
 	p.plan.Warn(status.CodeNodeUnsuitable, checkNewNodes(ctx, p.CheckRequirements, view, p.plan.Replicas, unchanged.Volumes)...)
 	for key, reason := range w.reasons() {
 		record, _ := w.state.Service(key.Deployment, key.Service)

@@ -63,6 +63,7 @@ func (p *planner) warnOfHold(name string) (held bool) {
 	if a == nil || p.next[name] == nil {
 		return false
 	}
+	running, _ := p.inForce(name)
 	switch s, next := p.statusOf(name), p.nextRevision(name); {
 	case next.AwaitsPerson(s):
 		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, because this change alters nothing that would run. "+
@@ -75,6 +76,7 @@ func (p *planner) warnOfHold(name string) (held bool) {
 	case next.State(s) == verified.Withdrawn:
 		p.plan.Warnf(status.CodeRolledBack, "%s stays rolled back to %s, so this change is not deployed yet. %s", p.displayName(name), s.Converged.Short(), next.HoldAdvice(s))
 		return true
+	case running != nil && verified.RunsTheSame(running, p.next[name]): // a revert brings nothing back
 	case s.RollbackHold && a.HasRequestedRollback(s):
 		p.plan.Warnf(status.CodeRolledBackOnRequest, "if a person signs this change, it ends the requested rollback of %s, "+
 			"and the changes of revision %s return unless you have undone them. "+

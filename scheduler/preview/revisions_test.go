@@ -36,6 +36,22 @@ func TestPlanDuringRequestedRollback(t *testing.T) {
 	}
 }
 
+func TestPlanOfRevertDuringRollback(t *testing.T) {
+	const good, bad = "services: {web: {image: 'web:1'}}\n", "services: {web: {image: 'web:2'}}\n"
+	h := newHistory(t, good)
+	h.view.Rules = signing.RulesRelease7
+	h.apply(bad)
+	recorded, _ := h.world.state.DeploymentStatus("shop")
+	back, err := (&verified.Rollbacks{View: h.view, Status: recorded}).To(recorded.Releases[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.world.store(cluster.Records{Deployments: []cluster.DeploymentStatus{back}})
+	if p := h.push(good); len(p.Replicas)+len(p.Warnings) > 0 {
+		t.Errorf("the plan of the revert has the replicas %v, and the warnings %q", p.Replicas, p.Warnings)
+	}
+}
+
 func TestPlanDuringRollbackWithHold(t *testing.T) {
 	web := func(tag int) string { return fmt.Sprintf("services: {web: {image: 'web:%d'}}\n", tag) }
 	h := newHistory(t, web(1))
