@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -81,6 +82,7 @@ type logPrinter struct {
 	replica        string // the only replica to print; "" means all
 	merge          bool   // write both of a container's streams to stdout
 	noPrefix       bool
+	replicas       map[string][]string // the replicas whose lines were printed, by prefix
 }
 
 // printLine prints a log line. In text formats, a container's stderr is written to stderr unless
@@ -104,9 +106,26 @@ func (p *logPrinter) printLine(line rpc.LogLine) (err error) {
 	case p.output == "wide":
 		_, err = fmt.Fprintf(out, "%s  %s.%d  %s  %s\n", line.Time.Local().Format("2006-01-02 15:04:05.000"), line.Service, line.Slot, line.Replica, line.Text)
 	default:
-		_, err = fmt.Fprintf(out, "%s.%d  %s\n", line.Service, line.Slot, line.Text)
+		prefix := fmt.Sprintf("%s.%d", line.Service, line.Slot)
+		p.announceReplica(prefix, line.Replica)
+		_, err = fmt.Fprintf(out, "%s  %s\n", prefix, line.Text)
 	}
 	return err
+}
+
+// announceReplica prints a notice before the first line of a replica whose prefix another replica has used.
+func (p *logPrinter) announceReplica(prefix, replica string) {
+	earlier := p.replicas[prefix]
+	if slices.Contains(earlier, replica) {
+		return
+	}
+	if len(earlier) > 0 {
+		fmt.Fprintf(p.stderr, "jaco: %s: replica %s replaces %s here\n", prefix, replica, earlier[len(earlier)-1])
+	}
+	if p.replicas == nil {
+		p.replicas = map[string][]string{}
+	}
+	p.replicas[prefix] = append(earlier, replica)
 }
 
 // printJSON prints a log line as one line of JSON, which is also a YAML document.
