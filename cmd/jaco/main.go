@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -62,7 +63,7 @@ func run(ctx context.Context, args []string) int {
 		return 128 + int(syscall.SIGINT)
 	}
 	if !errors.Is(err, cli.ErrAlreadyPrinted) {
-		fmt.Fprintf(root.ErrOrStderr(), "jaco: %v\n", err)
+		printError(root.ErrOrStderr(), err)
 	}
 	if errors.Is(err, cluster.ErrTokenRevoked) {
 		return cli.ExitRevoked
@@ -72,6 +73,8 @@ func run(ctx context.Context, args []string) int {
 	}
 	return cli.ExitError
 }
+
+func printError(out io.Writer, err error) { terminal.Println(out, "jaco: "+err.Error(), "") }
 
 func newRoot() *cobra.Command {
 	var global cli.Flags

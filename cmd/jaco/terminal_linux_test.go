@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/show"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -76,10 +77,30 @@ func TestPlanAndStatusFitTerminal(t *testing.T) {
 	}
 }
 
+func TestRefusalsAndErrorsFitTerminal(t *testing.T) {
+	m := newTeam(t, teamRules(1))
+	m.as("alice").serve()
+	mount := "/srv/" + strings.Repeat("a-long-directory-name/", 3) + "data:/data"
+	const command = "git revert --no-edit 71ba8e6741ce ab8b64d60bfc 0123456789ab && git push origin"
+	text := printNarrow(t, func(out io.Writer) {
+		check(t, m.Write(map[string]string{"deployments/blog/compose.yaml": "services: {web: {image: web:1, volumes: ['/srv/blog:/data']}}\n"}))
+		err := m.execute(t, nil, out, []string{"status", "plan", "--offline"})
+		printError(out, fmt.Errorf("%w%s\n%s\nTo undo it, run: %[3]s", err, strings.Repeat(", and more", 10), command))
+		table := terminal.NewTable(out, "SERVICE", "FIELDS")
+		table.WrapLast()
+		table.Add(terminal.TextCell("web"), terminal.TextCell("mounts: ["+mount+"]"))
+		check(t, table.Flush())
+	})
+	wantParts(t, text, "Refused:", `- {deployment: blog, privileges: ["bind:/srv/blog"]}`, "and more", "a-long-directory-name")
+	if strings.Count(text, command) != 2 {
+		t.Error("want both commands on lines of their own")
+	}
+}
+
 func TestOutputFitsTerminal(t *testing.T) {
 	text := printNarrow(t, func(out io.Writer) { printWideRecords(t, out) })
 	wantParts(t, text, "failed", "the target is full", "-o wide", "!ADDED", "ab8b64d60bfc")
-	if strings.Count(text, "VOLUME") != 1 || strings.Count(text, "NUMBER") != 1 || strings.Count(text, "note.") != 20 {
+	if strings.Count(text, "VOLUME ") != 1 || strings.Count(text, "NUMBER") != 1 || strings.Count(text, "note.") != 20 {
 		t.Error("want each table in one part, and the whole note")
 	}
 }
@@ -89,6 +110,7 @@ func printWideRecords(t *testing.T, out io.Writer) {
 	check(t, show.RenderBackups(out, &status.Status{Backups: []status.Backup{{
 		Deployment: "wordpress", Volume: "database", Node: "server-1", Target: "offsite", Size: 1 << 30, Added: 1 << 20,
 		State: status.BackupFailed, Reason: "the target is full",
+		Entries: []status.BackupEntry{{At: *at}},
 		SavedAt: at, BeganAt: at, EndedAt: at, ProvedAt: at, Next: at,
 	}}}, false))
 	approve.RenderOutcome(out, review.Outcome{Notes: []string{strings.Repeat("A long note. ", 20)}}, "")

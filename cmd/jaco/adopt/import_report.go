@@ -67,7 +67,7 @@ func (l *summaryList) print(out io.Writer, limit int) {
 	}
 	fmt.Fprintln(out, "\n"+l.title)
 	for _, item := range l.items[:min(len(l.items), limit)] {
-		fmt.Fprintln(out, l.marker+terminal.HangingIndent(item, 4))
+		terminal.Println(out, l.marker+item, "    ")
 	}
 	if more := len(l.items) - limit; more > 0 {
 		fmt.Fprintf(out, "  and %d more, listed above\n", more)

@@ -115,7 +115,7 @@ func renderOutcomes(out io.Writer, b *branchForecaster, tags []reviewTag, key st
 func renderReleases(out io.Writer, tag reviewTag) {
 	switch t := tag.outcome; {
 	case t.unlisted != nil:
-		fmt.Fprintf(out, "! The new policy may release waiting changes, which cannot be listed: %s\n\n", review.Printable(t.unlisted.Error()))
+		fmt.Fprint(out, wrapLine(out, "", "! The new policy may release waiting changes, which cannot be listed: "+t.unlisted.Error()), "\n\n")
 	case len(t.releases) == 0 && tag.scope == signing.TrustUnit && t.outcomes[0].State != review.Refused:
 		fmt.Fprint(out, "The new policy releases no waiting or refused change.\n\n")
 	}

@@ -233,19 +233,7 @@ func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
 	return steps, nil
 }
 
-// printWrapped prints untrusted text in lines of 100 columns. It indents the later lines.
+// printWrapped prints untrusted text as one paragraph. It indents the later lines.
 func printWrapped(out io.Writer, prefix, text string) {
-	line, margin := prefix, strings.Repeat(" ", max(len(prefix), 2))
-	for i, word := range strings.Fields(terminal.Sanitize(text)) {
-		switch {
-		case i == 0:
-			line += word
-		case len(line)+1+len(word) > 100:
-			fmt.Fprintln(out, line)
-			line = margin + word
-		default:
-			line += " " + word
-		}
-	}
-	fmt.Fprintln(out, line)
+	terminal.Println(out, prefix+strings.Join(strings.Fields(terminal.Sanitize(text)), " "), strings.Repeat(" ", max(len(prefix), 2)))
 }

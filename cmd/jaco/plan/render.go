@@ -19,20 +19,17 @@ import (
 // renderPlan prints a plan: first the reasons why the commit would be refused, then the required
 // signatures, then the changes.
 func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
-	width := terminal.Columns(out)
-	fmt.Fprintln(out, terminal.Wrap(planTitle(p), "  ", width))
+	terminal.Println(out, planTitle(p), "  ")
 	for _, w := range p.Warnings {
-		for line := range strings.SplitSeq("! "+terminal.HangingIndent(w, 2), "\n") {
-			fmt.Fprintln(out, terminal.Wrap(line, "  ", width))
-		}
+		terminal.Println(out, "! "+w, "  ")
 	}
 	for _, s := range p.Secrets {
-		fmt.Fprintln(out, terminal.Sanitize("Readers of "+s.File+": "+strings.Join(s.Readers, ", ")))
+		terminal.Println(out, terminal.Sanitize("Readers of "+s.File+": "+strings.Join(s.Readers, ", ")), "  ")
 	}
 	if len(p.Refused) > 0 {
 		fmt.Fprintln(out, "\nRefused:")
 		for _, r := range p.Refused {
-			fmt.Fprintln(out, "  "+terminal.HangingIndent(cli.EnvironmentPrefix(r.Environment)+RefusalLine(r), 4))
+			terminal.Println(out, "  "+cli.EnvironmentPrefix(r.Environment)+RefusalLine(r), "    ")
 		}
 	}
 	if p.RefusedWhole {
@@ -225,9 +222,8 @@ func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
 			if n.Warning {
 				continue
 			}
-			if _, err := fmt.Fprintf(out, "%s  %s\n", prefix, cli.EnvironmentPrefix(d.Environment)+terminal.IgnoredLine(n.File, n.Line, n.Field, n.Message)); err != nil {
-				return err
-			}
+			fmt.Fprint(out, prefix)
+			terminal.Println(out, "  "+cli.EnvironmentPrefix(d.Environment)+terminal.IgnoredLine(n.File, n.Line, n.Field, n.Message), "    ")
 			prefix = ""
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -137,5 +138,5 @@ var ErrUnchanged = errors.New("nothing was changed")
 
 // Refuse returns an error that states that no file was written, followed by the fix.
 func Refuse(problem, fix string) error {
-	return cli.WithHint(fmt.Errorf("%s; %w", problem, ErrUnchanged), fix)
+	return cli.WithHint(fmt.Errorf("%s; %w", strings.TrimSuffix(problem, "."), ErrUnchanged), fix)
 }

@@ -111,7 +111,7 @@ func printPasswordWarnings(out io.Writer, result *worktree.Result) {
 	}
 	slices.Sort(warnings)
 	for _, warning := range slices.Compact(warnings) {
-		fmt.Fprintln(out, terminal.Wrap("Warning: "+terminal.Sanitize(warning), "  ", terminal.Columns(out)))
+		terminal.Println(out, "Warning: "+terminal.Sanitize(warning), "  ")
 	}
 }
 

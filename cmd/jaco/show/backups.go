@@ -151,7 +151,7 @@ func ListBackups(out io.Writer, st *status.Status, deployment, format string) er
 // printRestoreCommand prints the command that restores a volume, if the volume has backups.
 func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 	if b.Lost != nil && !b.Lost.Listed {
-		fmt.Fprintln(out, terminal.Sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", c.DisplayName(b.Deployment), b.Volume, b.Lost.Advice)))
+		terminal.Println(out, terminal.Sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", c.DisplayName(b.Deployment), b.Volume, b.Lost.Advice)), "  ")
 	}
 	if b.Deployment != cluster.StateBackup && len(b.Entries) > 0 {
 		fmt.Fprintf(out, "\nTo restore %s, run this in a clone, with the time of any backup:\n  %s\n",
@@ -167,7 +167,7 @@ func RenderBackups(out io.Writer, st *status.Status, wide bool) error {
 	}
 	if !wide {
 		if slices.ContainsFunc(st.Backups, func(b status.Backup) bool { return b.Deployment != cluster.StateBackup && len(b.Entries) > 0 }) {
-			fmt.Fprintln(out, "To restore a backup, run this in a clone: jaco bootstrap restore volume DEPLOYMENT/VOLUME")
+			terminal.Println(out, "To restore a backup, run this in a clone: jaco bootstrap restore volume DEPLOYMENT/VOLUME", "  ")
 		}
 		return nil
 	}

@@ -99,7 +99,7 @@ func (r *Result) Print(out io.Writer) {
 	}
 	unknown := r.Unknown()
 	if len(r.Restarts) > 0 {
-		fmt.Fprintln(out, "Once you push it, these services restart:", terminal.Sanitize(strings.Join(r.Restarts, ", ")))
+		terminal.Println(out, "Once you push it, these services restart: "+terminal.Sanitize(strings.Join(r.Restarts, ", ")), "  ")
 	} else if len(unknown) == 0 {
 		fmt.Fprintln(out, "No service restarts.")
 	}
