@@ -116,7 +116,7 @@ func printTokenOwner(out io.Writer, issued *rpc.IssuedToken) {
 	if issued.Owner == "" {
 		fmt.Fprintln(out, "Warning: this token has no owner, so it stays valid when a signer is removed. Use --owner SIGNER to set one.")
 	} else {
-		fmt.Fprintf(out, "Owner: %s. Removing this signer from trust.yaml revokes the token.\n", issued.Owner)
+		fmt.Fprintf(out, "Owner: %s. The token is valid only while trust.yaml lists its owner.\n", issued.Owner)
 	}
 	fmt.Fprintf(out, "To revoke it: jaco bootstrap token --revoke %s\n", cmp.Or(issued.Name, issued.Token.ID))
 }

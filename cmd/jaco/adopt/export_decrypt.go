@@ -59,7 +59,7 @@ func (d *decrypter) decryptFor(ctx context.Context, deployment string, file desi
 }
 
 func (d *decrypter) decryptWithSOPS(ctx context.Context, file desired.EncryptedFile) (*sops.Plaintext, error) {
-	const advice = "set SOPS_AGE_KEY_FILE to your key, or ask a colleague who has a key to export; if no person has one, see docs/operate/leave.md"
+	const advice = "set SOPS_AGE_KEY_FILE to your key, or export on a machine that has a key of the file; without any key, see docs/operate/leave.md"
 	copied, err := d.addRecipient(ctx, file)
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, fmt.Errorf("cannot decrypt %s: for an OpenPGP or cloud key, install sops; otherwise %s", file.Path, advice)

@@ -79,7 +79,7 @@ func poolLines(pool netip.Prefix) []string {
 		fmt.Sprintf("Other machines in %s become unreachable for the nodes and their containers.", reserved),
 	}
 	if reserved != pool {
-		lines = append(lines, "That range grows within the pool from about the ninth node on.")
+		lines = append(lines, "That range grows within the pool if the cluster needs more addresses.")
 	}
 	return lines
 }
