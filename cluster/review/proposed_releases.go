@@ -2,9 +2,11 @@ package review
 
 import (
 	"cmp"
+	"fmt"
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -23,7 +25,7 @@ func ProposedReleases(src signing.Source, at signing.Position, head signing.Hash
 	if err != nil {
 		return nil
 	}
-	finder := releaseFinder{source: src, trust: trust, position: at, ages: commitAges(src, head)}
+	finder := releaseFinder{source: src, trust: trust, position: at, head: head}
 	images := map[string]string{} // of the newest release, by unit
 	for _, id := range tags {
 		a, found := finder.approval(id)
@@ -53,7 +55,7 @@ type releaseFinder struct {
 	source   signing.Source
 	trust    *signing.Trust
 	position signing.Position
-	ages     map[signing.Hash]int // see commitAges
+	head     signing.Hash
 }
 
 // approval returns the release that a tag approves, unless the deployment has changed on the branch since the tag's commit was made.
@@ -63,18 +65,22 @@ func (f releaseFinder) approval(id signing.Hash) (_ releaseApproval, found bool)
 	if err != nil || len(signing.ApprovalsOf(tag)) != 1 {
 		return releaseApproval{}, false
 	}
-	folder, environment := signing.SplitQualifiedName(signing.ApprovalsOf(tag)[0].Scope)
+	stated := signing.ApprovalsOf(tag)[0]
+	folder, environment := signing.SplitQualifiedName(stated.Scope)
 	unit := signing.UnitName(f.position.Environments, folder, environment)
-	if environment == "" || unit == "" {
+	state := f.position.Units[unit]
+	// This check spares a partial mirror from fetching the old commits of used tags.
+	approved := signing.Content{Tree: state.Tree, Environment: state.Environment}
+	if environment == "" || unit == "" || !strings.Contains(stated.Message, fmt.Sprintf("%s: %s ", signing.ReviewedTrailer, approved)) {
 		return releaseApproval{}, false
 	}
 	commit, err := signing.ReadCommit(f.source, tag.Object)
-	if err != nil || len(commit.Parents) != 1 || !f.isUnchangedSince(unit, commit.Parents[0]) {
+	if err != nil || len(commit.Parents) != 1 {
 		return releaseApproval{}, false
 	}
 	file := path.Join("deployments", folder, desired.EnvironmentPath(environment, desired.ImagesFile))
 	images := textAt(f.source, tag.Object, file)
-	if images == textAt(f.source, commit.Parents[0], file) {
+	if images == textAt(f.source, commit.Parents[0], file) || !f.isSince(cmp.Or(state.Changed, state.Revision), commit.Parents[0]) {
 		return releaseApproval{}, false
 	}
 	signer, errTag := f.trust.TagSigner(tag, tag.Tagger.Time)
@@ -84,26 +90,17 @@ func (f releaseFinder) approval(id signing.Hash) (_ releaseApproval, found bool)
 	return releaseApproval{unit: unit, signer: signer, commit: tag.Object, images: images}, isOwnCommit && mayApprove
 }
 
-// isUnchangedSince reports whether a commit is a recent commit of the branch, and no later commit has changed a unit.
-func (f releaseFinder) isUnchangedSince(unit string, commit signing.Hash) bool {
-	age, isRecent := f.ages[commit]
-	state := f.position.Units[unit]
-	changeAge, isRecentChange := f.ages[cmp.Or(state.Changed, state.Revision)]
-	return isRecent && (!isRecentChange || age <= changeAge)
-}
-
-// commitAges numbers the head and its recent first-parent ancestors, starting with 0 for the head.
-func commitAges(src signing.Source, head signing.Hash) map[signing.Hash]int {
-	ages := map[signing.Hash]int{}
-	for id := head; len(ages) < maxReleaseAge; {
-		ages[id] = len(ages)
-		commit, err := signing.ReadCommit(src, id)
-		if err != nil || len(commit.Parents) == 0 {
-			break
+// isSince reports whether a commit is a recent commit of the branch, and is not older than the commit "change".
+func (f releaseFinder) isSince(change, commit signing.Hash) bool {
+	id := f.head
+	for age := 0; id != commit && id != change && age < maxReleaseAge; age++ {
+		c, err := signing.ReadCommit(f.source, id)
+		if err != nil || len(c.Parents) == 0 {
+			return false
 		}
-		id = commit.Parents[0]
+		id = c.Parents[0]
 	}
-	return ages
+	return id == commit
 }
 
 // textAt returns a file of a commit, or "" if it cannot be read.

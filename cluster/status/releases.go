@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -28,6 +29,9 @@ func ProposedReleases(view *verified.View, recorded []signing.Pending) (releases
 		return nil
 	}
 	for _, r := range recorded {
+		if folder, _ := signing.SplitUnitName(view.Environments, r.Unit); desired.CheckName(folder) != nil {
+			continue // another node has written the name, which becomes part of a command
+		}
 		releases = append(releases, ProposedRelease{
 			Deployment: r.Unit, Revision: hashText(r.Revision), Have: emptyNotNil(r.Have), Review: "jaco audit review " + view.DisplayName(r.Unit),
 		})
