@@ -168,7 +168,7 @@ func (r *report) textOrTexts(v *value, name string) bool {
 func (o *overlay) readServices(v *value, name string, rep *report) {
 	rep.expect(name, yamlschema.Of(yamlschema.Array))
 	if v.shape != list {
-		rep.addf(v.line, name, "must be a list")
+		rep.addf(v.line, name, "must be a list; if it has no entries, remove the line")
 		return
 	}
 	for i, item := range v.items {

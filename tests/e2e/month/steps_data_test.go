@@ -170,7 +170,7 @@ func undoRestoreOfImportedVolume(m *month) {
 }
 
 // moveImportedVolume moves the shop's imported volume as the guide describes, which must start the shop only once. It
-// then moves the volume back, and makes it external again.
+// then moves the volume back, plans a return to the other copy, and makes the volume external again.
 func moveImportedVolume(m *month) {
 	m.alice.Run("git pull -q --ff-only")
 	before, home := m.Head(), m.shop.node().Name()
@@ -178,6 +178,10 @@ func moveImportedVolume(m *month) {
 	production.cut("volumes.receipts.external")
 	production.cut("volumes.receipts.x-jaco-home")
 	m.edit(m.shop.ownFile("jaco.yaml"), `  - name: web\n(    .*\n)*`, "")
+	if plan, code := m.alice.Try("jaco status plan"); code != 0 { // web was the last pinned service
+		m.wantText(plan, "services: must be a list; if it has no entries, remove the line")
+		m.edit(m.shop.ownFile("jaco.yaml"), `(?m)^services:\n`, "")
+	}
 	for _, node := range []string{m.Member(1).Name(), home} {
 		since := time.Now().Format(time.RFC3339Nano)
 		production.set("volumes.receipts.x-jaco-node", node)
@@ -190,6 +194,12 @@ func moveImportedVolume(m *month) {
 		}
 		checkOrders(m)
 	}
+	m.mustPrint("jaco status logs shop@prod/web --tail 1 2>&1", `web\.1: replica \S+ replaces \S+ here`)
+
+	production.cut("volumes.receipts.x-jaco-node")
+	production.set("volumes.receipts.x-jaco-home", m.Member(1).Name())
+	m.mustPrint("jaco status plan", `(?s)web +moved +x-jaco-home: .*shop@prod/web +0 +0 +1 +0`)
+
 	m.alice.Run("git restore --source " + before + " deployments/shop")
 	m.shop.pushApproved("Make the receipts external again")
 	m.shop.waitForRollout()

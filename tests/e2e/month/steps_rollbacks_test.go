@@ -11,12 +11,16 @@ import (
 // rollBackSetting withdraws a release that is healthy but wrong. The rollback skips a revision that differs
 // only in notes. It lasts through builds and notes, and ends with an approved change of a setting.
 func rollBackSetting(m *month) {
-	good := m.shop.expected
+	m.alice.Run("git pull -q --ff-only")
+	good, goodCommit := m.shop.expected, m.Head()
 	m.shop.deploy("wrong-prices")
 	m.shop.pushNotes()
 	m.shop.waitForRollout()
 
 	running := rollBack(m.shop, "", good)
+	if plan := m.alice.Run("git restore --source " + goodCommit + " deployments && jaco status plan && git restore deployments"); strings.Contains(plan, "return unless") {
+		m.t.Errorf("the plan of the exact revert warns that changes return:\n%s", plan)
+	}
 	for range rounds(2, 5) {
 		m.shop.pushBuild()
 		checkRollbackLasts(m.shop, running)

@@ -104,6 +104,17 @@ func followEnvironmentSteps(m *month, command string) (count int) {
 	return 1 + count
 }
 
+// planNewService checks that the plan asks for a preview's limit on a new service, and that its advice ends the warning.
+func planNewService(m *month, preview *site) {
+	m.openYAML(m.shop.file("compose.yaml")).set("services.worker", "image: postgres:test")
+	limit := m.mustPrint("jaco status plan", "worker has no memory limit in shop@pr1\\s+Give the service `(.*?)`")[1]
+	m.openYAML(preview.ownFile("override.yaml")).set("services.worker", limit)
+	if plan := m.alice.Run("jaco status plan"); strings.Contains(plan, "no memory limit") {
+		m.t.Errorf("the plan still warns:\n%s", plan)
+	}
+	m.alice.Run("git restore deployments")
+}
+
 // previewPullRequest adds a preview environment, takes two pull requests through it, and removes it.
 func previewPullRequest(m *month) {
 	running := m.Started(m.shop.name)
@@ -112,6 +123,7 @@ func previewPullRequest(m *month) {
 	m.runPrinted(m.alice, m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@pr1"), "git ")
 	m.alice.Run("jaco status shop@pr1 --wait")
 	m.mustPrint("jaco status", `1 preview environment is free`)
+	planNewService(m, preview)
 	for _, number := range []int{7, 8} {
 		preview.committed = release{build: m.buildImage(), message: m.shop.committed.message}
 		m.runBot(fmt.Sprintf("--preview %d --set shop/WEB_TAG=%s --order %d", number, preview.committed.build, m.builds))

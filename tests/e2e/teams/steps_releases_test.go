@@ -57,8 +57,11 @@ func signRelease(tm *team) (out string) {
 		if i > 0 {
 			approver.Run("jaco audit review") // makes the cluster poll
 			shown := approver.Run("jaco status shop@prod")
-			wantText(tm.T, shown, "shop@prod: a release is approved by bob, but has not reached the branch")
-			listed := approver.run(regexp.MustCompile(`jaco audit review .*`).FindString(shown))
+			review := regexp.MustCompile(`shop@prod: a release is approved by bob.*\s+To review it, run: (.*)`).FindStringSubmatch(shown)
+			if review == nil {
+				tm.t().Fatal("status does not list the release:\n" + shown)
+			}
+			listed := approver.run(review[1])
 			match := regexp.MustCompile(`waits for you. To review it, run: (.*)`).FindStringSubmatch(listed)
 			if match == nil {
 				tm.t().Fatal("the review does not list the release:\n" + listed)

@@ -48,6 +48,7 @@ func serve(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the host name: %w", err)
 	}
+	fmt.Println("starting build", os.Getenv("BUILD"))
 	var hung atomic.Bool
 	hung.Store(os.Getenv("FAULT") == "unhealthy")
 	process, failed := rand.Text(), make(chan error, 2)
