@@ -156,7 +156,7 @@ func keyWarnings(in Input) causes {
 	backup := in.View.Cluster.Backup
 	if meta.Keys.Secret.BackupKeyUnread && backup != nil && slices.ContainsFunc(backup.Targets, func(t desired.BackupTarget) bool { return t.Password == "" }) {
 		out.add(CodeKeyRotation, "the rotation of the cluster secret changed the password of new backups\n"+
-			"Run `jaco bootstrap backup key` on a voter, and store the output outside the cluster.")
+			"Run `jaco bootstrap backup key` on a node, and store the output outside the cluster.")
 	}
 	return out
 }

@@ -57,8 +57,9 @@ func newBackupKey(global *cli.Flags) *cobra.Command {
 		Use:   "key [TARGET]",
 		Short: "Print the passwords of the backup targets",
 		Long: `Print each backup target with its password, or only the password of TARGET. Run
-it on a voter. On a worker, it names the voters. The backups of a lost cluster
-can be read only with these passwords, or with a key in backup.recovery_keys.
+it on a node. A node that lacks the passwords names the nodes that have them.
+The backups of a lost cluster can be read only with these passwords, or with a
+key in backup.recovery_keys.
 
 With --target-from, print the --target file of "jaco bootstrap restore".
 

@@ -29,7 +29,7 @@ Without --list and --to, the command lists the backups. The default backup is th
 newest good one. Name a host path as DEPLOYMENT:/PATH.
 
 FILE has the target's credentials and password. The first example writes it, on a
-voter, for the target nas. With --recovery-key, FILE has no password.`,
+node, for the target nas. With --recovery-key, FILE has no password.`,
 		Example: `  (umask 077; jaco bootstrap backup key nas --target-from cluster.yaml > ~/nas.yaml)
   jaco bootstrap restore files shop/data --target ~/nas.yaml --to ~/out
   jaco bootstrap restore files shop/uploads --target ~/nas.yaml --list
@@ -52,7 +52,7 @@ voter, for the target nas. With --recovery-key, FILE has no password.`,
 				return cli.Usagef("add --to DIR to extract the backup, or --list to list its files")
 			case target == "":
 				return cli.WithHint(cli.Usagef("--target is required"),
-					"To write that file, run this on a voter:\n  jaco bootstrap backup key TARGET --target-from cluster.yaml")
+					"To write that file, run this on a node:\n  jaco bootstrap backup key TARGET --target-from cluster.yaml")
 			}
 			file, err := readTarget(target, cmd.InOrStdin())
 			if err != nil {
