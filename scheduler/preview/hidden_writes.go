@@ -262,7 +262,8 @@ func (p *planner) afterReturns(running map[slot]cluster.Replica) map[slot]cluste
 			continue
 		}
 		for _, u := range verified.VolumesOf(d, d.Service(at.Service)) {
-			if u.Home != "" && u.Home != r.Node && p.isMember(u.Home) && p.hasCopy(u.Home, u.DockerName) {
+			namesOtherNode := u.Home != "" && u.Home != r.Node
+			if namesOtherNode && p.isMember(u.Home) && p.hasCopy(u.Home, u.DockerName) {
 				r.ID, r.Node = "", u.Home
 				running[at] = r
 			}
