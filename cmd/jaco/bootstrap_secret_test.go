@@ -143,7 +143,9 @@ func TestSecretReaders(t *testing.T) {
 	wantParts(t, m.setSecret("1", prodFolder+"few.sops.txt --readers bob"), "Readers: shop@prod, bob\n")
 	wantParts(t, m.run("", "status plan --offline"), "Readers of "+prodFolder+"few.sops.txt: bob, the key age1")
 	m.pushAll("alice")
-	wantParts(t, m.run("", "audit review shop@prod --head HEAD --base HEAD~1"), "can read the new file "+file, "neither a signer's nor the deployment's")
+	own := strings.TrimSpace(m.run("", "status recipient shop@prod"))
+	wantParts(t, m.run("", "audit review shop@prod --head HEAD --base HEAD~1"), "can read the new file "+file,
+		"neither a signer's nor the deployment's", "`jaco status recipient DEPLOYMENT`", "the key "+own)
 	wantParts(t, m.setSecret("2", prodFolder+"few.sops.txt"), "Readers: shop@prod, bob\n")
 
 	for _, signer := range []string{"erin", "bob"} { // bob's signature approves the entry, which still does not decrypt

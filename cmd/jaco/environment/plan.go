@@ -115,7 +115,7 @@ func (p *plan) checkDomains(existing map[string]fleet.Draft) error {
 		}
 	}
 	if clashes := preview.DomainClashes(all, added); len(clashes) > 0 {
-		return policyedit.Refuse(strings.TrimSuffix(strings.Join(clashes, "\n"), "."), "Choose another domain, as in "+p.exampleDomain()+".")
+		return policyedit.Refuse(strings.Join(clashes, "\n"), "Choose another domain, as in "+p.exampleDomain()+".")
 	}
 	return nil
 }
