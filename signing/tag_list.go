@@ -20,6 +20,12 @@ type TagApproval struct {
 	Scope, Message string
 }
 
+// StartsFrom reports whether the approval's Reviewed trailer names c as the old content.
+func (a TagApproval) StartsFrom(c Content) bool {
+	from, _, _ := reviewedChange(&tagOffer{tag: &Tag{Message: a.Message}})
+	return from == c.String()
+}
+
 // ListMessage returns the message of a tag that lists approvals. Each message must consist of trailers; see
 // Comparison.TagTrailers.
 func ListMessage(subject string, approvals []TagApproval) string {

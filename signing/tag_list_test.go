@@ -52,3 +52,23 @@ func FuzzList(f *testing.F) {
 		}
 	})
 }
+
+func TestApprovalStartsFrom(t *testing.T) {
+	old, next := Content{Tree: Hash{1}, Environment: "prod"}, Content{Tree: Hash{2}, Environment: "prod"}
+	trailer := fmt.Sprintf("Reviewed: %s %s\n", old, next)
+	for name, test := range map[string]struct {
+		message string
+		want    bool
+	}{
+		"same start":       {"Approve\n\n" + trailer, true},
+		"lower case":       {strings.ToLower(trailer), true},
+		"reverse change":   {fmt.Sprintf("Reviewed: %s %s\n", next, old), false},
+		"no trailer":       {"Approve\n", false},
+		"inside a line":    {"Not " + trailer, false},
+		"repeated trailer": {trailer + trailer, false},
+	} {
+		if got := (TagApproval{Message: test.message}).StartsFrom(old); got != test.want {
+			t.Errorf("%s: StartsFrom = %t, want %t", name, got, test.want)
+		}
+	}
+}

@@ -2,11 +2,9 @@ package review
 
 import (
 	"cmp"
-	"fmt"
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -71,7 +69,7 @@ func (f releaseFinder) approval(id signing.Hash) (_ releaseApproval, found bool)
 	state := f.position.Units[unit]
 	// This check spares a partial mirror from fetching the old commits of used tags.
 	approved := signing.Content{Tree: state.Tree, Environment: state.Environment}
-	if environment == "" || unit == "" || !strings.Contains(stated.Message, fmt.Sprintf("%s: %s ", signing.ReviewedTrailer, approved)) {
+	if environment == "" || unit == "" || !stated.StartsFrom(approved) {
 		return releaseApproval{}, false
 	}
 	commit, err := signing.ReadCommit(f.source, tag.Object)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -22,8 +21,7 @@ type openRelease struct {
 // openReleases returns the approvals of changes that start from the same content as a draft.
 func (r *releaser) openReleases(d *releaseDraft) (open []openRelease) {
 	own := d.group.tags[0]
-	reviewed := fmt.Sprintf("%s: %s ", signing.ReviewedTrailer, own.change[0])
-	hasSameStart := func(a signing.TagApproval) bool { return a.Scope == own.scope && strings.Contains(a.Message, reviewed) }
+	hasSameStart := func(a signing.TagApproval) bool { return a.Scope == own.scope && a.StartsFrom(own.change[0]) }
 	for _, id := range d.branch.Tags {
 		data, _ := signing.ReadObject(r.repo, id, signing.TagObject) // DecodeTag refuses an empty result
 		tag, err := signing.DecodeTag(data)
