@@ -23,8 +23,6 @@ const gitattributes = "* text=auto eol=lf\n"
 // recommendedSettings holds the settings of a new trust.yaml that differ from the defaults, which older policies rely on.
 const recommendedSettings = `# Recommended settings. You do not need to change them.
 unsigned_commits: wait
-rollback_approvals: 1
-combine_approvals: true
 cloud_metadata: restricted
 service_names: environment
 `
@@ -50,7 +48,9 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 		fmt.Fprintf(&b, "environments: [\"%s\"]\n", strings.Join(request.Environments, `", "`))
 	}
 	fmt.Fprintf(&b, "root: {threshold: 1, signers: [%s]}\nsigners:\n", strings.Join(names, ", "))
+	var classes []signing.Class
 	for _, name := range names {
+		classes = append(classes, signing.Person)
 		fmt.Fprintf(&b, "  %s: {keys: [%s]}\n", name, strings.Join(keys[name], ", "))
 	}
 	if request.Merges == rpc.MergeButton {
@@ -60,11 +60,15 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 		}
 		path := "keys/" + forgeSigner + keySuffix(key)
 		files[path] = key
+		classes = append(classes, signing.Forge)
 		fmt.Fprintf(&b, "  # This key signs the commits of the forge's merge button. It cannot approve changes.\n  %s: {class: forge, keys: [%s]}\n",
 			forgeSigner, path)
 	}
 	fmt.Fprintf(&b, "rules:\n  - {paths: [\"deployments/**\"], approvals: 1}\n")
 	b.WriteString(recommendedSettings)
+	for _, setting := range ApprovalSettings(classes) {
+		fmt.Fprintf(&b, "%s: %s\n", setting.Name, setting.Value)
+	}
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}

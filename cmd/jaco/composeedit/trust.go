@@ -33,6 +33,16 @@ func AddEntries(text []byte, key string, lines []string) ([]byte, error) {
 	})
 }
 
+// AddSetting adds a top-level field to a trust.yaml, unless the file has that field.
+func AddSetting(text []byte, name, value string) (edited []byte, isAdded bool, err error) {
+	edited, err = edit(text, func(d *document) {
+		if isAdded = indexOf(d.root, name) < 0; isAdded {
+			d.set(d.root, name, scalar(value))
+		}
+	})
+	return edited, isAdded, err
+}
+
 // TrustVersion returns the version in a trust.yaml.
 func TrustVersion(text []byte) (int, error) {
 	_, version, err := findVersion(text)

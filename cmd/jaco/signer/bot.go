@@ -52,6 +52,7 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	report := policyedit.Report{Out: out, Policy: policy.Edit}
 	report.PrintChanges(nil)
 	fmt.Fprintf(out, "\n%s may set the image tags of %s without an approval.\n", name, strings.Join(findSigner(policy.After, name).Images, ", "))
+	printSettings(out, policy.addedSettings)
 	if !slices.ContainsFunc(policy.Before.Signers, func(s signing.Signer) bool { return len(s.Images) > 0 }) {
 		fmt.Fprintln(out, "Releases of jaco before 0.7 cannot read this policy, so first update jaco in your pipelines and on your colleagues' computers.")
 	}

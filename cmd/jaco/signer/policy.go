@@ -14,15 +14,19 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // policyEdit adds and removes signers in the trust policy of a clone.
-type policyEdit struct{ *policyedit.Edit }
+type policyEdit struct {
+	*policyedit.Edit
+	addedSettings []scaffold.Setting
+}
 
 func openPolicyEdit(ctx context.Context, global *cli.Flags, dir string) (*policyEdit, error) {
 	edit, err := policyedit.Open(ctx, global, dir)
-	return &policyEdit{edit}, err
+	return &policyEdit{Edit: edit}, err
 }
 
 func findSigner(trust *signing.Trust, name string) *signing.Signer {
@@ -73,7 +77,7 @@ func (p *policyEdit) checkOwner(name string, key signerKey) error {
 	return nil
 }
 
-// addEntry adds the key file of a new signer, and returns trust.yaml with the signer's entry.
+// addEntry adds the key file of a new signer, and returns trust.yaml with the signer's entry and the settings that it needs.
 func (p *policyEdit) addEntry(name string, key signerKey, class signing.Class) ([]byte, error) {
 	file := cli.FileChange{Path: key.fileName(name), Data: key.material, IsNew: true}
 	if old, err := p.ReadFile(file.Path); err == nil {
@@ -87,6 +91,9 @@ func (p *policyEdit) addEntry(name string, key signerKey, class signing.Class) (
 	}
 	p.Changes = append(p.Changes, file)
 	text, err := composeedit.AddSigner(p.Text, name, file.Path, class)
+	if err == nil {
+		text, p.addedSettings, err = addSettings(text, p.Before, class)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("edit trust.yaml: %w", err)
 	}

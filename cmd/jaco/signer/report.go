@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -22,9 +23,10 @@ import (
 // signerReport prints what a signer command has written, and the numbered steps that remain.
 type signerReport struct {
 	policyedit.Report
-	name    string
-	secrets *secretsEdit
-	result  *worktree.Result
+	name     string
+	settings []scaffold.Setting // added to trust.yaml
+	secrets  *secretsEdit
+	result   *worktree.Result
 }
 
 func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
@@ -36,6 +38,7 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 	} else {
 		fmt.Fprintf(r.Out, "%s is a signer, but cannot approve changes of trust.yaml without --root.\n", name)
 	}
+	printSettings(r.Out, r.settings)
 	r.List("These rules list their signers, and do not include "+name+":", r.rulesWithout())
 	switch n := len(r.secrets.edited); {
 	case len(r.secrets.files) == 0:

@@ -221,5 +221,6 @@ func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *p
 	if err != nil {
 		return nil, err
 	}
-	return &signerReport{Report: policyedit.Report{Out: out, Policy: policy.Edit}, name: name, secrets: secrets, result: result}, nil
+	report := policyedit.Report{Out: out, Policy: policy.Edit}
+	return &signerReport{Report: report, name: name, settings: policy.addedSettings, secrets: secrets, result: result}, nil
 }

@@ -8,9 +8,9 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 # Recommended settings. You do not need to change them.
 unsigned_commits: wait
-rollback_approvals: 1
-combine_approvals: true
 cloud_metadata: restricted
 service_names: environment
+rollback_approvals: 1
+combine_approvals: true
 # The signature on a merge commit approves all commits that it merges.
 history: first-parent

@@ -225,8 +225,9 @@ func createImportedThenEnvironments(f *fleet) {
 
 func createWithTwoApprovals(f *fleet) {
 	bob := f.NewKey("bob")
-	f.write("keys/bob.pub", bob.Public)
-	f.edit("trust.yaml", `(?m)^signers:$`, "$0\n  bob: {keys: [keys/bob.pub]}")
+	f.alice.Write(map[string]string{"bob.pub": bob.Public})
+	f.alice.Run("jaco bootstrap signer add bob ~/bob.pub")
+	f.pushPolicy()
 	f.edit("trust.yaml", `approvals: 1}`, "approvals: 2}")
 	f.addBot("deployments/*/images.env")
 	f.pushPolicy()

@@ -157,6 +157,9 @@ func importHost(m *month) {
 	if overview := m.alice.Run("jaco status"); regexp.MustCompile(`voter|leader`).MatchString(overview) {
 		m.t.Errorf("the status of a single server mentions raft:\n%s", overview)
 	}
+	if policy := m.alice.Run("cat trust.yaml"); strings.Contains(policy, "_approvals") {
+		m.t.Errorf("the policy of a single signer has a team's settings:\n%s", policy)
+	}
 	m.mustPrint(m.mustPrint("jaco status", `No data is backed up.* run: (.*)`)[1], `shop.* no backup`)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Legacy has no optional setting. Every release can parse it, and it refuses unsigned commits.
@@ -23,14 +24,17 @@ rules:
 
 var throughRules = regexp.MustCompile(`(?s)^.*\nrules:\n(  [^\n]*\n)+`)
 
-// Default returns the policy that "jaco bootstrap init" writes. It moves the settings after the rules to
-// the top, so that a test can append rules.
+// Default returns the policy that "jaco bootstrap init" writes, with the settings that a colleague brings. It moves the
+// settings after the rules to the top, so that a test can append rules.
 func Default() string {
 	files, err := scaffold.TrustFiles(&rpc.InitRequest{Signers: []rpc.Signer{{Name: "alice"}}})
 	if err != nil {
 		panic(err) //nolint:forbidigo // the request is constant
 	}
 	text := string(files["trust.yaml"])
+	for _, setting := range scaffold.ApprovalSettings([]signing.Class{signing.Person, signing.Person}) {
+		text += setting.Name + ": " + setting.Value + "\n"
+	}
 	head := throughRules.FindString(text)
 	return text[len(head):] + head
 }

@@ -1,0 +1,45 @@
+package signer
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// addSettings adds the settings that init has left out, and that a new signer of the given class makes useful. It keeps a value that
+// trust.yaml already has, and returns the settings that it added.
+func addSettings(text []byte, before *signing.Trust, class signing.Class) (_ []byte, added []scaffold.Setting, err error) {
+	// The nodes of such a policy may run a release that refuses combine_approvals.
+	if isOldPolicy := signing.RulesChanges.Accepts(before); isOldPolicy {
+		return text, nil, nil
+	}
+	var classes []signing.Class
+	for _, s := range before.Signers {
+		classes = append(classes, s.Class)
+	}
+	earlier := scaffold.ApprovalSettings(classes)
+	for _, setting := range scaffold.ApprovalSettings(append(classes, class)) {
+		if slices.Contains(earlier, setting) {
+			continue
+		}
+		var isAdded bool
+		if text, isAdded, err = composeedit.AddSetting(text, setting.Name, setting.Value); err != nil {
+			return nil, nil, err
+		}
+		if isAdded {
+			added = append(added, setting)
+		}
+	}
+	return text, added, nil
+}
+
+// printSettings explains the settings that addSettings has added.
+func printSettings(out io.Writer, added []scaffold.Setting) {
+	for _, setting := range added {
+		fmt.Fprintf(out, "trust.yaml now has `%s: %s`:\n  %s\n", setting.Name, setting.Value, setting.Effect)
+	}
+}

@@ -1,0 +1,27 @@
+package scaffold
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Setting is a top-level field of trust.yaml.
+type Setting struct {
+	Name, Value string
+	Effect      string // a sentence for the person who signs the policy
+}
+
+// ApprovalSettings returns the recommended settings for a policy whose signers have the given classes. A single
+// signer needs none.
+func ApprovalSettings(signers []signing.Class) (settings []Setting) {
+	people := slices.DeleteFunc(slices.Clone(signers), func(class signing.Class) bool { return class != signing.Person })
+	if len(people) > 1 {
+		settings = append(settings, Setting{"rollback_approvals", "1", "One approver can roll a deployment back (docs/deploy/rollback.md)."})
+	}
+	if len(signers) > 1 {
+		settings = append(settings, Setting{"combine_approvals", "true",
+			"Separately approved changes run together without a new review (docs/approve/approvals.md)."})
+	}
+	return settings
+}
