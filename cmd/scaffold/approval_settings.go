@@ -9,11 +9,11 @@ import (
 // Setting is a top-level field of trust.yaml.
 type Setting struct {
 	Name, Value string
-	Effect      string // a sentence for the person who signs the policy
+	Effect      string // describes the setting in the output of "signer add"
 }
 
-// ApprovalSettings returns the recommended settings for a policy whose signers have the given classes. A single
-// signer needs none.
+// ApprovalSettings returns the recommended settings for a policy whose signers have the given classes. The result
+// is empty for a single signer.
 func ApprovalSettings(signers []signing.Class) (settings []Setting) {
 	people := slices.DeleteFunc(slices.Clone(signers), func(class signing.Class) bool { return class != signing.Person })
 	if len(people) > 1 {

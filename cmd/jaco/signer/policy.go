@@ -77,7 +77,7 @@ func (p *policyEdit) checkOwner(name string, key signerKey) error {
 	return nil
 }
 
-// addEntry adds the key file of a new signer, and returns trust.yaml with the signer's entry and the settings that it needs.
+// addEntry adds the key file of a new signer, and returns trust.yaml with the signer's entry and any new approval settings.
 func (p *policyEdit) addEntry(name string, key signerKey, class signing.Class) ([]byte, error) {
 	file := cli.FileChange{Path: key.fileName(name), Data: key.material, IsNew: true}
 	if old, err := p.ReadFile(file.Path); err == nil {

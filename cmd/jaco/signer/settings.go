@@ -10,10 +10,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// addSettings adds the settings that init has left out, and that a new signer of the given class makes useful. It keeps a value that
-// trust.yaml already has, and returns the settings that it added.
+// addSettings adds the approval settings that first apply with a new signer of the given class, such as combine_approvals for the
+// second signer. It does not overwrite existing values. It returns the edited trust.yaml and the added settings.
 func addSettings(text []byte, before *signing.Trust, class signing.Class) (_ []byte, added []scaffold.Setting, err error) {
-	// The nodes of such a policy may run a release that refuses combine_approvals.
+	// If the policy uses no field of a recent release, the nodes may still run an older release that rejects combine_approvals.
 	if isOldPolicy := signing.RulesChanges.Accepts(before); isOldPolicy {
 		return text, nil, nil
 	}
@@ -37,7 +37,7 @@ func addSettings(text []byte, before *signing.Trust, class signing.Class) (_ []b
 	return text, added, nil
 }
 
-// printSettings explains the settings that addSettings has added.
+// printSettings prints each added setting and its effect.
 func printSettings(out io.Writer, added []scaffold.Setting) {
 	for _, setting := range added {
 		fmt.Fprintf(out, "trust.yaml now has `%s: %s`:\n  %s\n", setting.Name, setting.Value, setting.Effect)

@@ -24,7 +24,7 @@ rules:
 
 var throughRules = regexp.MustCompile(`(?s)^.*\nrules:\n(  [^\n]*\n)+`)
 
-// Default returns the policy that "jaco bootstrap init" writes, with the settings that a colleague brings. It moves the
+// Default returns the policy that "jaco bootstrap init" writes, plus the approval settings for two people. It moves the
 // settings after the rules to the top, so that a test can append rules.
 func Default() string {
 	files, err := scaffold.TrustFiles(&rpc.InitRequest{Signers: []rpc.Signer{{Name: "alice"}}})
