@@ -67,6 +67,7 @@ var packingTimes = map[string]time.Time{
 	"ca5545e7": time.Date(2026, 12, 31, 3, 9, 0, 0, time.UTC),
 	"0cb93fdd": time.Date(2027, 1, 1, 3, 39, 0, 0, time.UTC),
 	"68b16c94": time.Date(2027, 1, 1, 22, 48, 0, 0, time.UTC),
+	"26f8cf41": time.Date(2027, 1, 4, 12, 45, 0, 0, time.UTC),
 }
 
 // compatTime returns the time at which the archive of 813dd17 was made.
@@ -227,6 +228,8 @@ func TestDataOf0cb93fdd(t *testing.T) { checkDataOfRelease(t, "0cb93fdd", 15) }
 
 func TestDataOf68b16c94(t *testing.T) { checkDataOfRelease(t, "68b16c94", 16) }
 
+func TestDataOf26f8cf41(t *testing.T) { checkDataOfRelease(t, "26f8cf41", 17) }
+
 // checkDataOfRelease opens the data directory of a release, raises the log format and opens it
 // again. Status, volumes, backup records and the audit log must be the same at every step.
 func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
@@ -292,7 +295,14 @@ func checkReleasedStatus(t *testing.T, m *member, dir string) {
 	t.Helper()
 	var want, got map[string]any
 	readJSON(t, filepath.Join(dir, "status.json"), &want)
-	text, err := json.Marshal(controlService{m}.Status())
+	current := controlService{m}.Status()
+	for i := range current.Deployments {
+		// No edge runs here, so a converged deployment with a route keeps waiting for it.
+		if outcome := &current.Deployments[i].Outcome; outcome.Code == status.CodeNodeLagging {
+			outcome.State = status.OutcomeDeployed
+		}
+	}
+	text, err := json.Marshal(current)
 	check(t, err)
 	text = bytes.ReplaceAll(text, []byte("--rollback --hold"), []byte("--rollback")) // the advice under the newest format
 	check(t, json.Unmarshal(text, &got))

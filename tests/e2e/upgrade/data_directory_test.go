@@ -23,7 +23,7 @@ exec unshare --mount --propagation slave sh -c 'mount -t tmpfs tmpfs /var/lib &&
 // format 14. The node must reach the newest format, start its deployments, roll back to a revision
 // that the release has deployed, and deploy a new commit.
 func TestReleasedDataDirectory(t *testing.T) {
-	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease} {
+	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease, rig.SeventhRelease} {
 		t.Run(commit, func(t *testing.T) {
 			skipOlderIfShort(t, commit)
 			checkReleasedDataDirectory(t, commit)

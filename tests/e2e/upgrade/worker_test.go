@@ -18,7 +18,7 @@ import (
 // under an upgraded leader. The worker must follow an update and both kinds of rollback. The requested
 // rollback must then last through the worker's upgrade.
 func TestReleasedWorker(t *testing.T) {
-	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease} {
+	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease, rig.SeventhRelease} {
 		t.Run(commit, func(t *testing.T) { checkReleasedWorker(t, buildRelease(t, commit), presentRelease(t)) })
 	}
 }
@@ -53,7 +53,11 @@ volumes:
 	f.Push()
 	f.waitForMessage(status.AxisHeld, content)
 	f.Deploy(shop("MESSAGE: wrong"))
-	f.rollBackAfterRefusedHold(leader)
+	if old.version == rig.SeventhRelease { // the first release that can hold a rollback
+		leader.Obey(f.Repo, stage.Deployment(leader.Status(), "shop").Rollback.Command)
+	} else {
+		f.rollBackAfterRefusedHold(leader)
+	}
 	f.waitForMessage(status.AxisHeld, content)
 	leader.Converge()
 

@@ -138,8 +138,11 @@ const FifthRelease = "0cb93fdd"
 // SixthRelease is the released commit with log format 16.
 const SixthRelease = "68b16c94"
 
+// SeventhRelease is the released commit with log format 17.
+const SeventhRelease = "26f8cf41"
+
 // NewestRelease is the only release that the short form of suite upgrade builds.
-const NewestRelease = SixthRelease
+const NewestRelease = SeventhRelease
 
 // BuildRelease builds jacod and jaco from a commit in this repository's history. It returns the
 // subdirectory of dir that contains the binaries. It uses the flags of BuildStatic, so the
