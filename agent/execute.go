@@ -380,10 +380,16 @@ func (x *executor) saveExitLogs(ctx context.Context, a action) (d actionResult) 
 
 // recheck inspects a container whose healthcheck result is overdue. If there is still no new
 // result, recheck makes the engine resume the healthcheck, which also unpauses the container.
+//
+// The loop plans no further recheck after a success, so a failed inspection is an error. For example, an engine
+// that restarted while it was starting a healthcheck does not respond about that container for 30 s.
 func (x *executor) recheck(ctx context.Context, a action) (d actionResult) {
 	d.touched = a.container.ID
 	d.err = x.others.do(ctx, a.container.Labels[engine.LabelDeployment], func() error {
 		x.inspectTouched(ctx, &d)
+		if d.touched != "" {
+			return errors.New("resume the healthcheck: Docker Engine did not return the container's state")
+		}
 		c := d.container
 		if c == nil || c.Status != a.container.Status || c.HealthDue.After(a.container.HealthDue) {
 			return nil

@@ -37,3 +37,21 @@ func TestOnlyOldEnginesNeedRecheck(t *testing.T) {
 		})
 	}
 }
+
+// An engine that restarted while it was starting a healthcheck does not respond about that container for a while.
+func TestRecheckOutlastsAHungContainer(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.engine.set("containers have a healthcheck", func() { w.engine.unchecked = false })
+		w.state.assign(assigned("a")...)
+		w.advance(2 * time.Second)
+		w.engine.set("engine is restarted, and hangs on a", func() {
+			w.engine.cutStreamsLocked()
+			w.engine.stuck["inspect a-c"] = true
+		})
+		w.advance(time.Minute)
+		w.expect("a=Running")
+		w.engine.set("engine responds again", func() { delete(w.engine.stuck, "inspect a-c") })
+		w.advance(2 * time.Minute)
+		w.expect("a=Healthy")
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -15,13 +17,28 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "crash") }
 
-// The number of rounds in each test. Every round interrupts a deploy at a random time.
-const (
-	daemonKills    = 50
-	engineRestarts = 50
-	// deployTime is the approximate duration of a deploy, and the upper bound of the random delay.
-	deployTime = 1500 * time.Millisecond
-)
+// deployTime is the approximate duration of a deploy, and the upper bound of the random delay.
+const deployTime = 1500 * time.Millisecond
+
+// rounds returns the number of rounds in a test. Every round interrupts a deploy.
+func rounds() int {
+	if testing.Short() {
+		return 4
+	}
+	return 50
+}
+
+// newRandom returns a generator with the seed in JACO_CRASH_SEED. By default the seed is random, or 1 with -short.
+func newRandom(t *testing.T) *rand.Rand {
+	seed := rand.Uint64()
+	if text := os.Getenv("JACO_CRASH_SEED"); text != "" {
+		seed = rig.Must[uint64](t)(strconv.ParseUint(text, 10, 64))
+	} else if testing.Short() {
+		seed = 1
+	}
+	t.Logf("JACO_CRASH_SEED=%d", seed)
+	return rand.New(rand.NewPCG(seed, 0))
+}
 
 const (
 	// replicas is the replica count of both deployments. "busy" changes in every round, and "calm"
@@ -37,11 +54,9 @@ const (
 
 func TestDaemonKilled(t *testing.T) {
 	s := newStage(t)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := newRandom(t)
 	calm := calmContainers(s)
-	for round := range daemonKills {
+	for round := range rounds() {
 		push(s, round)
 		pause(t, time.Duration(random.Int64N(int64(deployTime))))
 		s.Check(s.Daemon.Kill(t.Context()))
@@ -53,16 +68,14 @@ func TestDaemonKilled(t *testing.T) {
 		s.Check(s.Daemon.Start(t.Context()))
 		check(t, s, round, calm)
 	}
-	checkHistory(t, s, daemonKills)
+	checkHistory(t, s, rounds())
 }
 
 func TestEngineRestarted(t *testing.T) {
 	s := newStage(t)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := newRandom(t)
 	calm := calmContainers(s)
-	for round := range engineRestarts {
+	for round := range rounds() {
 		push(s, round)
 		pause(t, time.Duration(random.Int64N(int64(deployTime))))
 		if round%2 == 0 {
@@ -73,7 +86,34 @@ func TestEngineRestarted(t *testing.T) {
 		}
 		check(t, s, round, calm)
 	}
-	checkHistory(t, s, engineRestarts)
+	checkHistory(t, s, rounds())
+}
+
+// TestEngineKilledDuringHealthcheck aims at the first healthcheck of a new replica. If dockerd ends while containerd
+// starts that process, the next dockerd does not respond about the container for 30 s.
+func TestEngineKilledDuringHealthcheck(t *testing.T) {
+	stage.Full(t)
+	const attempts = 6 // a kill can come too early or too late
+	s := newStage(t)
+	random := newRandom(t)
+	calm := calmContainers(s)
+	for round := range attempts {
+		ctx, cancel := context.WithCancel(t.Context())
+		var started string
+		s.Check(s.Node.Engine.Events(ctx, func() { push(s, round+1) }, func(e rig.Event) {
+			switch {
+			case e.Action == "start":
+				started = e.Actor.ID
+			case e.Actor.ID == started && strings.HasPrefix(e.Action, "exec_start"):
+				cancel()
+			}
+		}))
+		cancel()
+		pause(t, time.Duration(random.Int64N(int64(20*time.Millisecond))))
+		s.Check(s.Node.Engine.Kill(t.Context()))
+		s.Check(s.Node.Engine.Start(t.Context()))
+		check(t, s, round, calm)
+	}
 }
 
 func newStage(t *testing.T) *stage.Stage {
