@@ -114,6 +114,11 @@ func (c *caddyStorage) Load(ctx context.Context, key string) ([]byte, error) {
 		if err != nil && ctx.Err() == nil { // if a reload canceled the read, Caddy reads the key again
 			c.server.certificateLoads.fail(key)
 		}
+		if errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(key, certificatesPath) {
+			// certmagic would retry the renewal of a deleted certificate for 30 days, and hold the domain's lock.
+			// Once that renewal has ended, the next periodic check orders a new certificate.
+			return nil, certmagic.ErrNoRetry{Err: err}
+		}
 		return value, err
 	}
 	name := strings.TrimSuffix(path.Base(token), ".json")
@@ -129,6 +134,28 @@ func (c *caddyStorage) Load(ctx context.Context, key string) ([]byte, error) {
 	}
 	c.mu.Unlock()
 	return r.read(ctx, func() ([]byte, error) { return c.Storage.Load(ctx, token) })
+}
+
+// List implements certmagic.Storage. It omits the certificates of the domains that have a route. Only Caddy's
+// cleanup lists certificates, and it deletes those that expired 14 days ago, even during their renewal.
+func (c *caddyStorage) List(ctx context.Context, prefix string, recursive bool) ([]string, error) {
+	keys, err := c.Storage.List(ctx, prefix, recursive)
+	if err != nil || !strings.HasPrefix(prefix, certificatesPath) {
+		return keys, err
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { return c.server.certifies(domainOfFolder(key)) }), nil
+}
+
+// domainOfFolder returns the domain whose certificate certmagic stores in a folder.
+func domainOfFolder(folder string) string {
+	return strings.Replace(path.Base(folder), "wildcard_", "*", 1)
+}
+
+// certifies reports whether a domain needs a certificate from the public or the internal CA.
+func (s *Server) certifies(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.plan.certifies(name)
 }
 
 // usesACME reports whether the certificate for a domain comes from the public CA.

@@ -61,7 +61,7 @@ func (l *certificateLoads) end(domain string) {
 // handshakes for that domain stop waiting.
 func (l *certificateLoads) fail(key string) {
 	if strings.HasPrefix(key, certificatesPath) {
-		l.end(strings.Replace(path.Base(path.Dir(key)), "wildcard_", "*", 1))
+		l.end(domainOfFolder(path.Dir(key)))
 	}
 }
 
