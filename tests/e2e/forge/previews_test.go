@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,10 +51,10 @@ func TestPreviews(t *testing.T) {
 	s.Start()
 	rig.Eventually(t, 2*settleTime, "the previews to leave nothing behind", func(ctx context.Context) (bool, string) {
 		containers, err := s.TryContainers(ctx)
-		left := fmt.Sprint(containers, err)
+		left := slices.DeleteFunc(containers, func(p stage.Placed) bool { return !isPreview(p.Container) })
 		now := s.volumes()
 		maps.DeleteFunc(now, func(name string, _ bool) bool { return volumes[name] })
-		return err == nil && !strings.Contains(left, "shop--pr") && len(now) == 0, fmt.Sprint(left, now)
+		return err == nil && len(left) == 0 && len(now) == 0, fmt.Sprint(left, now, err)
 	})
 
 	s.alice.Run("git tag -s -m Approve approve/shop@prod/notes " + waiting + " && git push -q --tags && jaco status --wait")
@@ -103,11 +104,21 @@ func checkBrokenFirstBuild(s *shop) {
 	}
 }
 
+const deploymentLabel = "sh.jaco.deployment"
+
+func isProduction(c rig.Container) bool { return c.Labels[deploymentLabel] == "shop" }
+
+// isPreview reports whether a container belongs to a preview, whichever names the guide gives to the previews.
+func isPreview(c rig.Container) bool {
+	environment, found := strings.CutPrefix(c.Labels[deploymentLabel], "shop--")
+	return found && environment != "staging"
+}
+
 // nodeWithPreview returns a node that runs a preview, and neither production nor the shell.
 func (s *shop) nodeWithPreview() *rig.Node {
 	for _, m := range s.Members()[1:] {
-		containers := fmt.Sprint(m.Containers())
-		if strings.Contains(containers, "shop--pr") && !strings.Contains(containers, "sh.jaco.deployment:shop ") {
+		containers := m.Containers()
+		if slices.ContainsFunc(containers, isPreview) && !slices.ContainsFunc(containers, isProduction) {
 			return m.Node
 		}
 	}
