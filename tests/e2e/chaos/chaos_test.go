@@ -16,17 +16,26 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "chaos") }
 
-const (
-	defaultTime = 20 * time.Minute
-	shortTime   = 3 * time.Minute
-)
+const defaultTime = 20 * time.Minute
+
+// shortFaults are the rounds of the short form. It leaves full disks and lost daemons to suite faults.
+const shortFaults = "power-cut-all,clone,hung-disk,one-way-partition+flipped-bit,failing-requests"
+
+// namedFaults returns the rounds to run once each, or "" to draw rounds from the seed.
+func namedFaults(short bool) string {
+	names := os.Getenv("JACO_CHAOS_FAULTS")
+	if names == "" && short && os.Getenv("JACO_CHAOS_TIME") == "" {
+		return shortFaults
+	}
+	return names
+}
 
 // TestChaos runs rounds of faults against one cluster. It stops early only if the cluster does not
 // recover, because the next round needs a healthy cluster.
 func TestChaos(t *testing.T) {
 	seed, limit := readSeed(t), readTime(t)
 	rounds := drawRounds(seed)
-	if names := os.Getenv("JACO_CHAOS_FAULTS"); names != "" {
+	if names := namedFaults(testing.Short()); names != "" {
 		rounds, limit = slices.Values(rig.Must[[]round](t)(parseRounds(names))), 0
 	}
 	t.Logf("JACO_CHAOS_SEED=%d", seed)
@@ -72,10 +81,7 @@ func readSeed(t *testing.T) uint64 {
 
 func readTime(t *testing.T) time.Duration {
 	text := os.Getenv("JACO_CHAOS_TIME")
-	switch {
-	case text == "" && testing.Short():
-		return shortTime
-	case text == "":
+	if text == "" {
 		return defaultTime
 	}
 	limit, err := time.ParseDuration(text)

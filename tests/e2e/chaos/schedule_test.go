@@ -108,3 +108,16 @@ func TestSchedule(t *testing.T) {
 		t.Errorf("20 seeds gave only %d different orders with overlapping faults", len(orders))
 	}
 }
+
+// Only failing-requests lasts long enough for the observer to compare every surface with the clients.
+func TestShortFormHasFailingRequests(t *testing.T) {
+	t.Setenv("JACO_CHAOS_FAULTS", "")
+	t.Setenv("JACO_CHAOS_TIME", "")
+	rounds, err := parseRounds(namedFaults(true))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Contains(namesOf(slices.Concat(rounds...)), "failing-requests") {
+		t.Errorf("the short form has only the rounds %v", rounds)
+	}
+}

@@ -1,7 +1,9 @@
 package observer
 
 import (
+	"errors"
 	"io"
+	"math/rand/v2"
 	"net/netip"
 	"os/exec"
 	"slices"
@@ -80,13 +82,64 @@ func TestSurfacesAgreeWithClients(t *testing.T) {
 		counters, now := &traffic{}, time.Time{}
 		for i := range int(test.period / time.Second) {
 			now = now.Add(time.Second)
-			counters.recent.add(result{now, i%3 < test.servedOfThree})
+			counters.record(now, now, errorUnless(i%3 < test.servedOfThree))
 		}
 		d := Deployment{Name: Store, Health: test.health}
 		d.Outcome.Code = test.code
 		commands, violations := judge(&Status{Nodes: []Node{{Name: "n2", State: test.state}}}, d, map[route]*traffic{{"n2", Store}: counters}, now)
 		if len(commands) != test.commands || len(violations) != test.violations {
 			t.Errorf("%s: commands %q, violations %q", test.name, commands, violations)
+		}
+	}
+}
+
+func errorUnless(isServed bool) error {
+	if isServed {
+		return nil
+	}
+	return errors.New("500 Internal Server Error")
+}
+
+// A route that fails two thirds of its requests at random often serves several in a row. That does not end its failure.
+func TestRandomFailuresAreJudged(t *testing.T) {
+	const surfaceChecks = 10
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		start := time.Unix(0, 0)
+		counters := &traffic{recoveredAt: start}
+		isJudged := false
+		for at := time.Duration(0); at < AgreementPeriod+surfaceChecks*surfaceInterval; at += requestInterval {
+			now := start.Add(at)
+			counters.record(now, now, errorUnless(random.IntN(3) == 0))
+			if at%surfaceInterval == 0 && counters.hasLastingFailure(now) {
+				isJudged = true
+			}
+		}
+		if !isJudged {
+			t.Errorf("seed %d: the route was never judged", seed)
+		}
+	}
+}
+
+func TestFailureEnds(t *testing.T) {
+	start := time.Unix(0, 0)
+	end := start.Add(AgreementPeriod)
+	for name, test := range map[string]struct {
+		recoveredAt time.Time
+		isServedNow bool
+		want        bool
+	}{
+		"one fault":             {recoveredAt: start, want: true},
+		"two faults":            {recoveredAt: start.Add(time.Minute)},
+		"the route works again": {recoveredAt: start, isServedNow: true},
+	} {
+		counters := &traffic{recoveredAt: test.recoveredAt}
+		for now := start; now.Before(end); now = now.Add(requestInterval) {
+			counters.record(now, now, errorUnless(false))
+		}
+		counters.record(end, end, errorUnless(test.isServedNow))
+		if got := counters.hasLastingFailure(end); got != test.want {
+			t.Errorf("%s: hasLastingFailure = %t, want %t", name, got, test.want)
 		}
 	}
 }

@@ -49,6 +49,7 @@ func (o *Observer) CheckRecovered(ctx context.Context, head string, release int,
 			return err
 		}
 	}
+	o.recordRecovery()
 	return nil
 }
 

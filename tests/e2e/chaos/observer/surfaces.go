@@ -55,14 +55,20 @@ func mostFail(served, failed int) bool { return failed > served }
 func allFail(served, _ int) bool       { return served == 0 }
 func noneFails(_, failed int) bool     { return failed == 0 }
 
+// hasLastingFailure reports whether a route still fails, and has failed most requests in each minute of the last
+// AgreementPeriod. Failures before the cluster's last recovery belong to another fault, and do not count.
+func (t *traffic) hasLastingFailure(now time.Time) bool {
+	stillFails := len(t.streak) == 0
+	return stillFails && now.Sub(t.recoveredAt) >= AgreementPeriod && t.recent.inEachMinute(now, mostFail)
+}
+
 // judge returns the surfaces of a node that must not say "healthy", as arguments of the CLI, and the violations in its status.
 func judge(st *Status, d Deployment, routes map[route]*traffic, now time.Time) (mustFail [][]string, violations []string) {
 	isServed := len(st.Nodes) > 0
 	for _, n := range st.Nodes {
 		t := routes[route{n.Name, d.Name}]
 		isServed = isServed && t != nil && t.recent.inEachMinute(now, noneFails)
-		isFailing := t != nil && now.Sub(t.workedAt) >= AgreementPeriod && t.recent.inEachMinute(now, mostFail)
-		if !isFailing || !n.Alive() || mustFail != nil {
+		if t == nil || !t.hasLastingFailure(now) || !n.Alive() || mustFail != nil {
 			continue
 		}
 		mustFail = [][]string{{"status", d.Name, "--exit-code"}}

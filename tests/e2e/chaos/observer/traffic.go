@@ -25,9 +25,21 @@ type traffic struct {
 	streak    []time.Time
 	lastError error
 	recent    history
-	// workedAt is when the route last served recoveryStreak requests in a row, or else the time of its first request.
-	// Failures before that time belong to another fault.
-	workedAt time.Time
+	// recoveredAt is when CheckRecovered last succeeded, or else the time of the route's first request.
+	recoveredAt time.Time
+}
+
+// record adds the result of a request.
+func (t *traffic) record(start, end time.Time, err error) {
+	t.recent.add(result{end, err == nil})
+	if err != nil {
+		t.failed++
+		t.streak = nil
+		t.lastError = err
+		return
+	}
+	t.served++
+	t.streak = append(t.streak, start)
 }
 
 // send sends one request through a machine's ingress. It returns the rest of the response after
@@ -106,21 +118,24 @@ func (o *Observer) recordResult(r route, start time.Time, err error) {
 	defer o.mu.Unlock()
 	t := o.traffic[r]
 	if t == nil {
-		t = &traffic{workedAt: start}
+		t = &traffic{recoveredAt: start}
 		o.traffic[r] = t
 	}
-	t.recent.add(result{time.Now(), err == nil})
+	t.record(start, time.Now(), err)
 	if err != nil {
-		t.failed++
-		t.streak, t.lastError = nil, err
 		o.logChange(r.String(), err.Error())
 		return
 	}
-	t.served++
-	if t.streak = append(t.streak, start); len(t.streak) >= recoveryStreak {
-		t.workedAt = start
-	}
 	o.logChange(r.String(), "served")
+}
+
+// recordRecovery ends the failures of all routes.
+func (o *Observer) recordRecovery() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, t := range o.traffic {
+		t.recoveredAt = time.Now()
+	}
 }
 
 // CheckServed returns an error unless the latest n requests for a deployment through an ingress all
