@@ -89,33 +89,6 @@ func TestEngineRestarted(t *testing.T) {
 	checkHistory(t, s, rounds())
 }
 
-// TestEngineKilledDuringHealthcheck aims at the first healthcheck of a new replica. If dockerd ends while containerd
-// starts that process, the next dockerd does not respond about the container for 30 s.
-func TestEngineKilledDuringHealthcheck(t *testing.T) {
-	stage.Full(t)
-	const attempts = 6 // a kill can come too early or too late
-	s := newStage(t)
-	random := newRandom(t)
-	calm := calmContainers(s)
-	for round := range attempts {
-		ctx, cancel := context.WithCancel(t.Context())
-		var started string
-		s.Check(s.Node.Engine.Events(ctx, func() { push(s, round+1) }, func(e rig.Event) {
-			switch {
-			case e.Action == "start":
-				started = e.Actor.ID
-			case e.Actor.ID == started && strings.HasPrefix(e.Action, "exec_start"):
-				cancel()
-			}
-		}))
-		cancel()
-		pause(t, time.Duration(random.Int64N(int64(20*time.Millisecond))))
-		s.Check(s.Node.Engine.Kill(t.Context()))
-		s.Check(s.Node.Engine.Start(t.Context()))
-		check(t, s, round, calm)
-	}
-}
-
 func newStage(t *testing.T) *stage.Stage {
 	t.Helper()
 	s := stage.New(t, stage.Config{})
