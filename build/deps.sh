@@ -2,12 +2,11 @@
 # Installs missing dependencies with apt. Programs that are already installed are left alone.
 #
 #   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
-#   build/deps.sh test      for "make test"
+#   build/deps.sh test      for "make test" and .ci/run; with micromamba, it also installs oauth2-proxy,
+#                           Docker Compose, Traefik, sops, Gitea and act from conda-forge
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, debootstrap,
-#                           systemd-nspawn and QEMU, and with micromamba also oauth2-proxy, Docker
-#                           Compose, Traefik, sops, Gitea and act
-#   build/deps.sh bench     for "make bench"; adds the Docker CLI, restic, Nomad and the other
-#                           programs of conda-forge to "test"
+#                           systemd-nspawn and QEMU
+#   build/deps.sh bench     for "make bench"; adds restic and Nomad to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
 # engines. No package is removed, so an existing Docker installation stays as it is.
@@ -71,6 +70,7 @@ add_cli() {
 need_test() {
   need_demo
   need_engine
+  need_cli
   need nft nftables
   need gcc build-essential # for the race detector
   need mkfs.ext4 e2fsprogs
@@ -140,11 +140,8 @@ install_tools() {
   fi
   local packages=(oauth2-proxy docker-compose traefik go-sops gitea act "$@")
   say "installing from conda-forge: ${packages[*]}"
-  if micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "${packages[@]}"; then
-    ln -sf "$prefix/bin/oauth2-proxy" /usr/local/bin/oauth2-proxy
-  else
+  micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "${packages[@]}" ||
     say "cannot install them; see above"
-  fi
 }
 
 need_prometheus() {
@@ -237,6 +234,7 @@ case ${1:-} in
     ;;
   test)
     need_test
+    install_tools
     ;;
   test-all)
     need_test
@@ -246,12 +244,10 @@ case ${1:-} in
     need_etcd
     need_prometheus
     need_machines
-    need_cli
     install_tools
     ;;
   bench)
     need_test
-    need_cli
     need restic restic
     install_tools nomad=1.11.3
     ;;

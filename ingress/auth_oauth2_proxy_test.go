@@ -22,10 +22,7 @@ import (
 // startOAuth2Proxy runs oauth2-proxy with the flags from docs/network/forward-auth.md. It returns the replica and a
 // function that stops it.
 func startOAuth2Proxy(t *testing.T, provider *testissuer.Mock) (Backend, func()) {
-	program, err := exec.LookPath("oauth2-proxy")
-	if err != nil {
-		t.Skip("on purpose: oauth2-proxy is not on the PATH; build/deps.sh test-all installs it if micromamba exists")
-	}
+	program := rig.Tool(t, "oauth2-proxy")
 	root := filepath.Join(t.TempDir(), "root.pem")
 	if err := os.WriteFile(root, provider.Root, 0o600); err != nil {
 		t.Fatal(err)

@@ -309,7 +309,7 @@ func TestResponseTransparency(t *testing.T) {
 // The test waits for longer than Caddy's default limit for a stalled write.
 func TestPausedDownload(t *testing.T) {
 	if testing.Short() {
-		t.Skip("on purpose: it waits for over a minute")
+		t.Skip("on purpose: -short; waits for over a minute")
 	}
 	const size = 64 << 20 // more than the socket buffers hold
 	w := start(t, nil)

@@ -203,7 +203,7 @@ func TestOldFilesAreCompressedAfterTheUpgrade(t *testing.T) {
 
 func TestBackfillFollowsCatalogs(t *testing.T) {
 	if testing.Short() {
-		t.Skip("on purpose: applies 200,000 entries")
+		t.Skip("on purpose: -short; applies 200,000 entries")
 	}
 	o := newOrigin(t, cluster.FormatNewest, 192)
 	if catalogs := slices.DeleteFunc(slices.Clone(o.files), func(s cluster.Segment) bool { return !s.Catalog }); len(catalogs) != 2 {

@@ -12,7 +12,7 @@ import (
 
 func TestReadmeInstallsTheCLI(t *testing.T) {
 	if testing.Short() {
-		t.Skip("on purpose: links the CLI")
+		t.Skip("on purpose: -short; links the CLI")
 	}
 	line := regexp.MustCompile(`(?m)^go install .*$`).Find(rig.Must[[]byte](t)(os.ReadFile("../../README.md")))
 	bin := t.TempDir()

@@ -35,6 +35,7 @@ type Result struct {
 	Counts   gotest.Counts
 	Elapsed  time.Duration
 	Failures []string // one line each
+	Skips    []string // the reason of each skipped test
 }
 
 func (r Result) String() string {
@@ -54,7 +55,13 @@ func AllOK(results []Result) bool {
 
 // All runs unit tests and then suites, prints one summary, and reports whether everything passed. The
 // argument "--" ends each list of arguments for ParseUnit. The last arguments are for ParseSuites.
+// The arguments may start with -omits and a description of the tests that they do not select, for the summary.
 func All(ctx context.Context, args []string, out io.Writer) (bool, error) {
+	var omitted string
+	if len(args) > 1 && args[0] == "-omits" {
+		omitted = args[1]
+		args = args[2:]
+	}
 	var units []UnitOptions
 	for at := slices.Index(args, "--"); at >= 0; at = slices.Index(args, "--") {
 		options, err := ParseUnit(args[:at])
@@ -80,13 +87,14 @@ func All(ctx context.Context, args []string, out io.Writer) (bool, error) {
 	if err != nil {
 		results = append(results, Result{Name: "suites", Failures: []string{err.Error()}, Counts: gotest.Counts{Failed: 1}})
 	}
-	printSummary(out, results)
+	printSummary(out, results, omitted)
 	return AllOK(results), nil
 }
 
-func printSummary(out io.Writer, results []Result) {
+func printSummary(out io.Writer, results []Result, omitted string) {
 	_, _ = fmt.Fprintln(out, "\nSummary")
 	var total gotest.Counts
+	var skips []string
 	for _, r := range results {
 		verdict := "ok"
 		if !r.OK {
@@ -96,9 +104,15 @@ func printSummary(out io.Writer, results []Result) {
 		total.Passed += r.Counts.Passed
 		total.Failed += r.Counts.Failed
 		total.Skipped += r.Counts.Skipped
+		skips = append(skips, r.Skips...)
 	}
 	for _, r := range results {
 		r.printFailures(out)
 	}
+	_, _ = fmt.Fprintln(out, describeSkips(skips, omitted))
 	_, _ = fmt.Fprintf(out, "test: %s\n", total)
 }
+
+// shortTags is the flag with which the short form builds all tests and programs, so that they share one build cache.
+// With this tag, kopia creates repositories without scrypt, which otherwise runs in every backup operation.
+const shortTags = "-tags=testing"

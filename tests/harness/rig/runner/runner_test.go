@@ -37,7 +37,7 @@ func TestAllContinuesAfterAFailure(t *testing.T) {
 	t.Chdir(dir)
 	t.Setenv("GOFLAGS", "")
 	var out strings.Builder
-	if ok, err := All(t.Context(), []string{".", "--", "-quiet", "good", "bad"}, &out); ok || err != nil {
+	if ok, err := All(t.Context(), []string{"-omits", "other suites (make more)", "-except", "./tests/...", ".", "./tests/...", "--", "-quiet", "good", "bad"}, &out); ok || err != nil {
 		t.Errorf("All = %t, %v; want a failure without an error", ok, err)
 	}
 	_, summary, _ := strings.Cut(out.String(), "\nSummary\n")
@@ -46,6 +46,7 @@ ok    suite good: 1 passed, 0 failed, 0 skipped
 FAIL  suite bad: 0 passed, 1 failed, 0 skipped
 unit FAILED example.com/x TestX
 suite bad FAILED TestX: x_test.go:5: suite is wrong
+Skipped: other suites (make more)
 test: 1 passed, 2 failed, 0 skipped
 `
 	if got := regexp.MustCompile(` in \S+`).ReplaceAllString(summary, ""); got != want || strings.Contains(out.String(), "uninteresting") {

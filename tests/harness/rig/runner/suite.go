@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -69,6 +70,11 @@ func Suites(ctx context.Context, opts SuiteOptions, out io.Writer) (results []Re
 		}
 		opts.dirs = append(opts.dirs, dir)
 	}
+	if opts.short {
+		if err := addGoFlag(ctx, shortTags); err != nil {
+			return nil, err
+		}
+	}
 	bin, err := os.MkdirTemp("", "jaco-bin-")
 	if err != nil {
 		return nil, fmt.Errorf("create directory for programs: %w", err)
@@ -86,6 +92,18 @@ func Suites(ctx context.Context, opts SuiteOptions, out io.Writer) (results []Re
 		run()
 	}
 	return results, err
+}
+
+// addGoFlag passes a flag to every later go command, including the commands that a suite starts.
+func addGoFlag(ctx context.Context, flag string) error {
+	flags, err := exec.CommandContext(ctx, "go", "env", "GOFLAGS").Output()
+	if err != nil {
+		return fmt.Errorf("read GOFLAGS: %w", err)
+	}
+	if err := os.Setenv("GOFLAGS", strings.TrimSpace(string(flags))+" "+flag); err != nil {
+		return fmt.Errorf("set GOFLAGS: %w", err)
+	}
+	return nil
 }
 
 // runSuites runs the suites, and returns a result for each.
@@ -110,6 +128,7 @@ func runSuites(ctx context.Context, opts SuiteOptions, bin string, p *progress) 
 			var log bytes.Buffer
 			if results[i], err = runSuite(ctx, name, opts.dirs[i], opts, bin, &log); results[i].OK {
 				_, _ = fmt.Fprintln(p, results[i])
+				results[i].printSkips(p)
 			} else {
 				_, _ = p.Write(log.Bytes())
 			}
@@ -160,6 +179,7 @@ func runSuite(ctx context.Context, name, dir string, opts SuiteOptions, bin stri
 	result.OK = t.finish(name, result.Elapsed, runErr == nil, rig.Required())
 	result.Counts = t.counts
 	result.Failures = t.failures
+	result.Skips = t.skips
 	return result, nil
 }
 

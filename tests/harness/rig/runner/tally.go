@@ -15,6 +15,7 @@ type tally struct {
 	out             io.Writer
 	counts          gotest.Counts
 	output          map[string][]string // output of each running test
+	skips           []string            // the reason of each skipped test
 	unexpectedSkips []string            // tests that were skipped without gotest.OnPurpose, with their reasons
 	failures        []string            // last messages of the failed tests
 }
@@ -38,7 +39,11 @@ func (t *tally) handleEvent(ev gotest.Event) {
 			t.reportFailure(ev.Test)
 		}
 		delete(t.output, ev.Test)
-		if ev.Action == "skip" && ev.Test != "" && !strings.HasPrefix(reason, gotest.OnPurpose) {
+		if ev.Action != "skip" || ev.Test == "" {
+			return
+		}
+		t.skips = append(t.skips, reason)
+		if !strings.HasPrefix(reason, gotest.OnPurpose) {
 			t.unexpectedSkips = append(t.unexpectedSkips, ev.Test+": "+cmp.Or(reason, "no reason given"))
 		}
 	}

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
 )
 
-// packagesPerCPU is the number of packages tested in parallel per CPU. It is above 1 because the
+// packagesPerCPU is the default number of packages tested in parallel per CPU. It is above 1 because the
 // slowest packages mostly wait, for certificates or to confirm that a packet does not arrive.
 const packagesPerCPU = 3
 
@@ -23,6 +25,8 @@ const packagesPerCPU = 3
 type UnitOptions struct {
 	name        string
 	run, skip   string
+	except      string
+	perCPU      int
 	timeout     time.Duration
 	race, short bool
 	packages    []string
@@ -39,6 +43,8 @@ func ParseUnit(args []string) (UnitOptions, error) {
 	fs.BoolVar(&o.race, "race", false, "build the tests with the race detector")
 	fs.StringVar(&o.run, "run", "", "only the tests whose name matches")
 	fs.StringVar(&o.skip, "skip", "", "omit the tests whose name matches")
+	fs.StringVar(&o.except, "except", "", "omit these packages, separated by spaces")
+	fs.IntVar(&o.perCPU, "per-cpu", packagesPerCPU, "number of packages to test in parallel per CPU")
 	fs.BoolVar(&o.short, "short", false, "fewer random cases, and nothing that takes long")
 	if err := fs.Parse(args); err != nil {
 		return o, fmt.Errorf("read arguments: %w", err)
@@ -55,7 +61,7 @@ func (o UnitOptions) command() gotest.Command {
 		fmt.Sprintf("-timeout=%s", o.timeout),
 		fmt.Sprintf("-race=%t", o.race),
 		fmt.Sprintf("-short=%t", o.short),
-		fmt.Sprintf("-p=%d", packagesPerCPU*runtime.NumCPU()),
+		fmt.Sprintf("-p=%d", cmp.Or(o.perCPU, packagesPerCPU)*runtime.NumCPU()),
 		"-run=" + o.run,
 		"-skip=" + o.skip,
 	}}
@@ -66,21 +72,40 @@ func (o UnitOptions) command() gotest.Command {
 	}
 	if o.short {
 		c.Env = append(c.Env, "RAPID_SEED=1") // with few cases, a fixed seed keeps the results repeatable
-		// With this tag, kopia creates repositories without scrypt, which otherwise runs in every
-		// backup operation. The suites and the full tests use scrypt.
-		c.Args = append(c.Args, "-tags=testing")
+		c.Env = append(c.Env, "GOGC=400")     // most tests have a small heap, and would spend a fifth of their time collecting it
+		c.Args = append(c.Args, shortTags)
 	}
 	c.Args = append(c.Args, o.packages...)
 	return c
 }
 
+// listPackages returns the import paths of the packages that match the patterns, in the order of the patterns.
+func listPackages(ctx context.Context, patterns []string) ([]string, error) {
+	if len(patterns) == 0 {
+		return nil, nil
+	}
+	listed, err := exec.CommandContext(ctx, "go", append([]string{"list", "-e", "-find"}, patterns...)...).Output()
+	if err != nil {
+		return nil, fmt.Errorf("list packages: %w", err)
+	}
+	return strings.Fields(string(listed)), nil
+}
+
 // Unit runs unit tests in the current module.
 func Unit(ctx context.Context, o UnitOptions, out io.Writer) (Result, error) {
-	listed, err := exec.CommandContext(ctx, "go", append([]string{"list", "-e", "-find"}, o.packages...)...).Output()
+	named, err := listPackages(ctx, o.packages)
 	if err != nil {
-		return Result{}, fmt.Errorf("list packages: %w", err)
+		return Result{}, err
 	}
-	p := newProgress(out, "packages", len(strings.Fields(string(listed))))
+	omitted, err := listPackages(ctx, strings.Fields(o.except))
+	if err != nil {
+		return Result{}, err
+	}
+	o.packages = slices.DeleteFunc(named, func(path string) bool { return slices.Contains(omitted, path) })
+	if len(o.packages) == 0 {
+		return Result{}, errors.New("-except omits every package")
+	}
+	p := newProgress(out, "packages", len(o.packages))
 	r := newReport(p)
 	p.during(ctx, func() {
 		err = o.command().Run(ctx, p, func(ev gotest.Event) {
@@ -93,5 +118,9 @@ func Unit(ctx context.Context, o UnitOptions, out io.Writer) (Result, error) {
 		return Result{}, fmt.Errorf("run tests: %w", err)
 	}
 	ok := r.finish(err == nil, o.strict)
-	return Result{Name: o.name, OK: ok, Counts: r.counts, Elapsed: p.elapsed(), Failures: r.failures()}, nil
+	result := Result{Name: o.name, OK: ok, Counts: r.counts, Elapsed: p.elapsed(), Failures: r.failures()}
+	for _, s := range r.skipped {
+		result.Skips = append(result.Skips, s.reason)
+	}
+	return result, nil
 }

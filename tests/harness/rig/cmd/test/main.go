@@ -4,7 +4,8 @@
 //	test: N passed, N failed, N skipped
 //
 // Each "--" ends the arguments for one run of the command unit. The last arguments are those of the
-// command suite.
+// command suite. The first arguments may be -omits and a text that names the tests that this run does not
+// select. The summary prints that text in its line about skipped tests.
 //
 //	go run ./tests/harness/rig/cmd/test -short ./... -- -short push dns
 package main
