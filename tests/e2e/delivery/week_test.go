@@ -34,12 +34,10 @@ func TestWeek(t *testing.T) {
 		play func(*team, *testing.T)
 	}{
 		{"production gains environments", (*team).gainEnvironments},
-		{"CI deploys to staging", (*team).deployToStaging},
 		{"twenty builds push at once", (*team).pushConcurrently},
 		{"squash merges", (*team).squashMerges},
 		{"Renovate", (*team).renovate},
 		{"promotion", (*team).promote},
-		{"rollback", (*team).rollBack},
 		{"one-off command", (*team).runCommand},
 		{"audit", (*team).audit},
 	} {
@@ -116,20 +114,10 @@ func (w *team) wantProductionUntouched(t *testing.T, replicas string) {
 	}
 }
 
-func (w *team) deployToStaging(t *testing.T) {
-	replicas := w.productionReplicas()
-	revision := rig.Must[string](t)(w.build(t.Context(), "3", 1))
-	w.staging.Jaco("status", "shop", "--wait", "--revision", revision, "--timeout", deployTime.String())
-	if body, err := w.get(t.Context(), w.staging, stagingHost); err != nil || !strings.Contains(body, "version 3\n") {
-		t.Errorf("after --wait, staging answered %q, %v; want version 3", body, err)
-	}
-	w.wantProductionUntouched(t, replicas)
-	w.await(w.prod, "shop", status.AxisSynced)
-}
-
 // pushConcurrently starts twenty builds at once. Only the newest has the tag 2.
 func (w *team) pushConcurrently(t *testing.T) {
 	const builds = 20
+	replicas := w.productionReplicas()
 	failures := make([]error, builds)
 	var running sync.WaitGroup
 	for i := range builds {
@@ -148,6 +136,7 @@ func (w *team) pushConcurrently(t *testing.T) {
 	}
 	w.staging.Jaco("status", "shop", "--wait", "--timeout", deployTime.String())
 	w.serves(w.staging, stagingHost, "hello staging", "2")
+	w.wantProductionUntouched(t, replicas)
 }
 
 // squash merges a pull request with the given files, as the forge's squash button does. If approval
@@ -259,19 +248,6 @@ func (w *team) promote(t *testing.T) {
 	w.await(w.follower, "shop", status.AxisSynced)
 	w.prod.Jaco("status", "shop", "--wait", "--timeout", deployTime.String())
 	w.serves(w.follower, prodHost, "welcome prod", "2")
-}
-
-// rollBack breaks only production's settings, which needs no receipt.
-func (w *team) rollBack(*testing.T) {
-	w.push(w.Alice, map[string]string{shop + "env/prod/web.env": "EXIT_AFTER=0\n"})
-	w.await(w.prod, "shop", status.AxisHeld)
-	w.serves(w.prod, prodHost, "welcome prod", "2")
-	w.await(w.staging, "shop", status.AxisSynced)
-
-	w.git("revert", "--no-edit", "-S", "HEAD")
-	w.Push()
-	w.synced()
-	w.await(w.prod, "shop", status.AxisSynced)
 }
 
 // runCommand requests a command that connects to the service. Only production may run it, and only

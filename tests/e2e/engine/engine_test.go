@@ -6,11 +6,12 @@ import (
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
 func TestMain(m *testing.M) { rig.Main(m, "engine") }
 
-// TestAgentDocker runs the tests of agent/docker with an engine. All must pass, and only skips
+// TestAgentDocker runs the live tests of agent/docker with an engine. All must pass, and only skips
 // marked with gotest.OnPurpose are allowed.
 func TestAgentDocker(t *testing.T) {
 	node := rig.Start(t, rig.Config{}).Nodes[0]
@@ -22,13 +23,16 @@ func TestAgentDocker(t *testing.T) {
 func TestMeshBridge(t *testing.T) {
 	for name, legacy := range map[string]bool{"iptables-nft": false, "iptables-legacy": true} {
 		t.Run(name, func(t *testing.T) {
+			if legacy {
+				stage.Full(t)
+			}
 			node := rig.Start(t, rig.Config{Engine: rig.EngineConfig{LegacyTables: legacy}}).Nodes[0]
 			play(t, node, "-exec", "nsenter --net=/var/run/netns/"+string(node.NetNS), "./mesh/bridge")
 		})
 	}
 }
 
-// play runs go test with the node's engine.
+// play runs the live tests of a package with the node's engine.
 func play(t *testing.T, node *rig.Node, args ...string) {
 	t.Helper()
 	root := rig.Must[string](t)(rig.ModuleRoot())
@@ -38,7 +42,7 @@ func play(t *testing.T, node *rig.Node, args ...string) {
 	var out strings.Builder
 	err := gotest.Command{
 		Dir: root, Env: []string{"JACO_TEST_ENGINE=" + node.Engine.Host(), node.Engine.PathVariable()},
-		Args: append([]string{"-count=1", "-timeout=10m"}, args...),
+		Args: append([]string{"-count=1", "-timeout=10m", "-run=^TestLive"}, args...),
 	}.Run(t.Context(), &out, func(ev gotest.Event) {
 		counts.Take(ev)
 		switch {

@@ -232,7 +232,6 @@ func (f forgery) wanted(a answer, w *witness, nodes []string) []func(verifier.Jo
 
 // TestForgedLeader lets a compromised leader forge log entries, and then snapshots.
 func TestForgedLeader(t *testing.T) {
-	stage.Full(t)
 	s := newTrial(t)
 	t.Run("log", func(t *testing.T) {
 		s.on(t)
@@ -240,6 +239,7 @@ func TestForgedLeader(t *testing.T) {
 	})
 	if !t.Failed() {
 		t.Run("snapshot", func(t *testing.T) {
+			stage.Full(t)
 			s.on(t)
 			s.bySnapshot(t)
 		})

@@ -25,7 +25,7 @@ var steps = []step{
 	{"import", importHost, nil},
 	{"team", addTeam, after{"import"}},
 	{"staging", addStaging, after{"team"}},
-	{"previews", previewPullRequest, after{"staging"}},
+	{"previews", playedByTeams(previewPullRequest), after{"staging"}},
 	{"colleague", addAndRemoveColleague, after{"staging"}},
 	{"api-key", changeAPIKey, after{"staging"}},
 	{"expiring-signer", renewExpiringSigner, after{"team"}},
@@ -38,7 +38,7 @@ var steps = []step{
 	{"bad-releases", pushBadReleases, after{"staging"}},
 	{"floor", failAfterUnrelatedFloor, after{"staging"}},
 	{"rollback-setting", rollBackSetting, after{"bad-releases"}},
-	{"rollback-image", rollBackImage, after{"staging"}},
+	{"rollback-image", playedByTeams(rollBackImage), after{"staging"}},
 	{"revert-image", revertImageWithData, after{"staging"}},
 	{"rollback-hold", holdRollback, after{"staging"}},
 	{"rollback-to", rollBackThreeReleases, after{"staging"}},
@@ -64,6 +64,14 @@ var steps = []step{
 	{"moved-mount", moveMount, after{"staging"}},
 	{"replace-server", replaceServer, after{"convert"}},
 	{leaveStep, leave, after{"staging"}},
+}
+
+// playedByTeams wraps a step that suite teams also plays, so that -short skips it. No step may depend on such a step.
+func playedByTeams(run func(*month)) func(*month) {
+	return func(m *month) {
+		stage.Full(m.t)
+		run(m)
+	}
 }
 
 // month is the state that the steps share.

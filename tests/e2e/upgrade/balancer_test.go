@@ -21,9 +21,10 @@ const (
 	routesFile = "deployments/shop/jaco.yaml"
 	routes     = "routes:\n  - {domain: " + domain + ", tls: off, service: web, port: 8080}\n"
 	// clients is the number of concurrent clients, and clientPace is the interval between each
-	// client's requests.
+	// client's requests. shortPace replaces it under -short.
 	clients    = 4
 	clientPace = 20 * time.Millisecond
+	shortPace  = 100 * time.Millisecond
 	// requestTime is the timeout for one request, with a margin for busy machines.
 	requestTime = 20 * time.Second
 )
@@ -50,9 +51,13 @@ func startBalancer(t *testing.T, lan rig.NetNS, members []stage.Member) *balance
 	for _, m := range members {
 		b.join(m)
 	}
+	pace := clientPace
+	if testing.Short() {
+		pace = shortPace
+	}
 	for range clients {
 		b.running.Go(func() {
-			tick := time.NewTicker(clientPace)
+			tick := time.NewTicker(pace)
 			defer tick.Stop()
 			for ctx.Err() == nil {
 				b.ask(context.WithoutCancel(ctx))
