@@ -12,6 +12,7 @@ import (
 // TestRaftConnectionFollowsTheServer dials a server at an address that it has left, and then gives that address to
 // another server.
 func TestRaftConnectionFollowsTheServer(t *testing.T) {
+	t.Parallel()
 	const old = "127.0.0.1:1" // never dialed
 	m := newSignedFleet(t, onlyAlice).member()
 	owner := m.info.Node

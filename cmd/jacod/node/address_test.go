@@ -68,6 +68,7 @@ func TestAddressChange(t *testing.T) {
 
 // TestCloneDoesNotTakeTheAddress sends the report of a copy of the running node.
 func TestCloneDoesNotTakeTheAddress(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	m := f.member()
 	before, _ := m.state.Read().Node(m.info.Node)

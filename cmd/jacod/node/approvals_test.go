@@ -16,6 +16,7 @@ import (
 // TestPullRequestTagCountsOnce lets the forge merge the head of a pull request that was
 // already squashed.
 func TestPullRequestTagCountsOnce(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	base := f.commit("alice", files{shopFile: webCompose("web:1")})
 	f.push()
@@ -44,6 +45,7 @@ func TestPullRequestTagCountsOnce(t *testing.T) {
 
 // TestPullRequestTagLeavesEarlierEditWaiting tags a pull request that forked after a web edit.
 func TestPullRequestTagLeavesEarlierEditWaiting(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	f.commit("alice", files{shopFile: webCompose("web:1", "env_file: app.env"), "deployments/shop/app.env": "UPSTREAM=good\n"})
 	f.push()
@@ -66,6 +68,7 @@ func TestPullRequestTagLeavesEarlierEditWaiting(t *testing.T) {
 
 // TestPullRequestTagLeavesGuardedSectionWaiting does the same for a section of cluster.yaml.
 func TestPullRequestTagLeavesGuardedSectionWaiting(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	settings := func(backup, zone string) files {
 		return files{"cluster.yaml": backup + strings.Repeat("# other settings\n", 10) + "nodes: {n1: {labels: {zone: " + zone + "}}}\n"}
@@ -91,6 +94,7 @@ func TestPullRequestTagLeavesGuardedSectionWaiting(t *testing.T) {
 // TestEditDoesNotPromoteStagingLines lets a production signer edit a shared file in which a
 // staging signer's line waits.
 func TestEditDoesNotPromoteStagingLines(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, twoEnvironments, "prod")
 	f.commit("alice", files{shopFile: webCompose("web:1"), shopProd + ".env": "A=1\n", shopStaging + ".env": "A=2\n"})
 	f.push()
@@ -108,6 +112,7 @@ func TestEditDoesNotPromoteStagingLines(t *testing.T) {
 
 // TestPartOfACommitDoesNotRun lets someone without approval rights drop one file of a signed commit.
 func TestPartOfACommitDoesNotRun(t *testing.T) {
+	t.Parallel()
 	const route = "routes: [{domain: admin.example.com, service: web, port: 80, tls: internal}]\n"
 	const password = "environment: {REQUIRE_LOGIN: 'true'}"
 	want := func(t *testing.T, f *signedFleet, who string) {
@@ -144,6 +149,7 @@ func TestPartOfACommitDoesNotRun(t *testing.T) {
 
 // TestUnsignedCommitsStayOutOfTheLog pushes unsigned commits on top of a signed commit.
 func TestUnsignedCommitsStayOutOfTheLog(t *testing.T) {
+	t.Parallel()
 	const blogFile = "deployments/blog/compose.yaml"
 	f := newSignedFleet(t, onlyAlice+"unsigned_commits: wait\n")
 	signed := f.commit("alice", files{shopFile: webCompose("web:1"), blogFile: webCompose("web:1")})
@@ -178,6 +184,7 @@ func TestUnsignedCommitsStayOutOfTheLog(t *testing.T) {
 // TestMistakeInTrustFileStopsNothing forgets to raise the version while it removes bob. The node
 // restarts and issues a checkpoint while the branch has that file.
 func TestMistakeInTrustFileStopsNothing(t *testing.T) {
+	t.Parallel()
 	const rules = "rules:\n  - {paths: [\"deployments/**\"]}\n"
 	f := newSignedFleet(t, rules)
 	f.commit("bob", files{shopFile: webCompose("web:1")})

@@ -27,6 +27,7 @@ func (f *signedFleet) newestClaim() cluster.Claim {
 }
 
 func TestReportCannotHideOverride(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, verifiedIn, "prod")
 	deploy := func(digit string) string {
 		return f.commit("alice", files{shopFile: webCompose("web:1@" + testDigest(digit)), shopProd + ".env": "A=1\n", shopStaging + ".env": "A=2\n"})
@@ -57,6 +58,7 @@ func TestReportCannotHideOverride(t *testing.T) {
 }
 
 func TestReportCannotFailAuditVerify(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	all := files{}
 	for _, name := range []string{"a", "b", "c"} {

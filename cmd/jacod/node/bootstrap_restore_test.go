@@ -1,7 +1,7 @@
-//go:build !race
+//go:build !race || testing
 
 // These tests run kopia, whose key derivation takes ten times as long under the race detector.
-// They run only without it.
+// They run with it only in the short form, whose build tag "testing" turns that derivation off.
 
 package node
 

@@ -11,6 +11,7 @@ const (
 )
 
 func TestStagingCannotTakeReservedNames(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, verifiedIn+reservedForProd, "prod", "staging")
 	head := f.commit("alice", files{shopFile: webCompose("web:1@" + testDigest("1")), shopProd + "jaco.yaml": shopRoute, shopStaging + ".env": "A=2\n"})
 	f.push()
@@ -30,6 +31,7 @@ func TestStagingCannotTakeReservedNames(t *testing.T) {
 }
 
 func TestRunningRevisionKeepsANameThatIsReservedLater(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, twoEnvironments, "prod", "staging")
 	f.commit("alice", files{shopFile: webCompose("web:1"), shopProd + ".env": "A=1\n", shopStaging + "jaco.yaml": shopRoute})
 	f.push()
@@ -48,6 +50,7 @@ func TestRunningRevisionKeepsANameThatIsReservedLater(t *testing.T) {
 }
 
 func TestPortsConflictAcrossEnvironmentsWithLimitedIngress(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, twoEnvironments, "prod", "staging")
 	f.commit("root", files{"cluster.yaml": "nodes: {n1: {ingress: true}}\n"})
 	f.commit("alice", files{shopFile: webCompose("web:1", `ports: ["5432:5432"]`), shopProd + "jaco.yaml": shopRoute})

@@ -24,6 +24,7 @@ func wantIgnored(t *testing.T, tags []status.IgnoredTag, want ...string) {
 }
 
 func TestUsedTagsOfFormerSignerCauseNoWarning(t *testing.T) {
+	t.Parallel()
 	const rules = "rules:\n  - {paths: [\"deployments/**\"], signers: [alice%s]}\n"
 	f := newSignedFleet(t, fmt.Sprintf(rules, ", bob"))
 	first := f.commit("hub", files{shopFile: webCompose("web:1", "scale: 0") + manualJob})
@@ -58,6 +59,7 @@ func TestUsedTagsOfFormerSignerCauseNoWarning(t *testing.T) {
 }
 
 func TestInvalidTagsAreAssignedToWaitingChanges(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, twoEnvironments, "staging", "prod")
 	f.keys["stranger"] = rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "stranger", "ed25519"))
 	f.commit("alice", files{shopFile: webCompose("web:1"), shopStaging + "a.env": "A=1\n", shopProd + "a.env": "A=1\n"})
@@ -84,6 +86,7 @@ func (f *signedFleet) squashBehind(tagger, squasher string, meanwhile files, res
 }
 
 func TestStatusNamesIgnoredApproval(t *testing.T) {
+	t.Parallel()
 	const combine = "combine_approvals: true\n"
 	notes, image := files{"deployments/shop/notes.md": "notes\n"}, files{shopFile: webCompose("web:other")}
 	for _, test := range []struct {

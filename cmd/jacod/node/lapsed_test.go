@@ -92,6 +92,7 @@ func TestRefusedRevisionNeedsTheCurrentApprovals(t *testing.T) {
 
 // TestWeakEditDoesNotRenewApprovals lets erin, who may approve only a note, edit it after bob's approvals have lapsed.
 func TestWeakEditDoesNotRenewApprovals(t *testing.T) {
+	t.Parallel()
 	policy := everyoneOwnsAll + rule("blog/*.yaml", signedByAlice)
 	note := files{"deployments/blog/notes": "unrelated"}
 	t.Run("refused revision", func(t *testing.T) {
@@ -131,6 +132,7 @@ func TestWeakEditDoesNotRenewApprovals(t *testing.T) {
 }
 
 func TestInvalidClusterFileOfStolenKeyDoesNotStart(t *testing.T) {
+	t.Parallel()
 	const labels = "nodes: {n9: {labels: {thief: here}}}\n"
 	policy := everyoneOwnsAll + "  - {paths: [cluster.yaml], approvals: 1}\n"
 	f := newSignedFleet(t, policy)

@@ -113,6 +113,7 @@ func TestPrintedCommandConfirmsOnlyListedRemovals(t *testing.T) {
 }
 
 func TestPrintedCommandConfirmsANumericName(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	f.commit("alice", files{"deployments/7/compose.yaml": webCompose("web:1")})
 	f.push()

@@ -1,6 +1,6 @@
-//go:build !race
+//go:build !race || testing
 
-// This test uses testNode.admit, which is not built with the race detector.
+// This test uses testNode.admit, which has this build constraint too.
 
 package node
 
@@ -16,6 +16,7 @@ import (
 // TestPreviewsSendNothingFromAnyLeader moves the leadership away from the node that has the repository. The applications
 // whose names start with "preview" use the environment staging for previews.
 func TestPreviewsSendNothingFromAnyLeader(t *testing.T) {
+	t.Parallel()
 	const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 	const preview, permanent = "preview: {reach: []}\n", "routes: []\n"
 	server := newHookServer(t, secret)

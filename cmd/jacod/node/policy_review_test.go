@@ -10,6 +10,7 @@ import (
 )
 
 func TestReviewExplainsCombineApprovals(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	f.commit("alice", files{"trust.yaml": "version: 2\n" + f.header + onlyAlice + "combine_approvals: true\n"})
 	f.push()

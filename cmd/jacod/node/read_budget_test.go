@@ -63,6 +63,7 @@ func TestReadingUnapprovedImagesIsBounded(t *testing.T) {
 }
 
 func TestExpensiveStagingRevisionDoesNotDelayProduction(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, twoEnvironments, "prod", "staging")
 	f.commit("alice", files{shopFile: webCompose("web:1"), shopProd + ".env": "A=1\n", shopStaging + ".env": "A=2\n"})
 	f.push()

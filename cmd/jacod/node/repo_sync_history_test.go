@@ -114,6 +114,7 @@ func (f *oldFleet) syncFromEmptyMirror(maxObjects int64) (state cluster.SyncStat
 }
 
 func TestEmptyMirrorOfLongHistory(t *testing.T) {
+	t.Parallel()
 	f := newOldFleet(t)
 	f.eventually(t, "the newest log format", func() bool { return f.daemon.member.Load().state.Read().Format() == cluster.FormatNewest })
 	wantSynced := func(what string) {

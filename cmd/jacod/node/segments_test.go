@@ -1,4 +1,4 @@
-//go:build !race
+//go:build !race || testing
 
 // This test runs kopia; see bootstrap_restore_test.go.
 

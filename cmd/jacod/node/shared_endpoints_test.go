@@ -18,6 +18,7 @@ func (e endpoint) in(folder string) files {
 
 // TestWeakerDeploymentDoesNotShareTraffic checks that blog needs a privilege to overlap shop's port or domain.
 func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
+	t.Parallel()
 	published, routed := endpoint{ports: "'9001:80'"}, endpoint{route: "listen: 9001/tcp"}
 	for name, test := range map[string]struct {
 		shop, blog       endpoint
@@ -65,6 +66,7 @@ func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
 
 // TestDroppedPortIsProtectedInTheSamePush checks that a port is as safe in the push that drops it as in a later push.
 func TestDroppedPortIsProtectedInTheSamePush(t *testing.T) {
+	t.Parallel()
 	for _, e := range []endpoint{{ports: "'9001:80'"}, {route: "listen: 9001/tcp"}} {
 		f := newSignedFleet(t, aliceOwnsShop)
 		f.commit("alice", e.in("shop"))
@@ -76,6 +78,7 @@ func TestDroppedPortIsProtectedInTheSamePush(t *testing.T) {
 }
 
 func TestRefusedNameDoesNotOutliveTheWildcard(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, aliceOwnsShop)
 	f.commit("alice", endpoint{route: "domain: '*.example.com', tls: internal"}.in("shop"))
 	f.push()
@@ -87,6 +90,7 @@ func TestRefusedNameDoesNotOutliveTheWildcard(t *testing.T) {
 
 // TestReleasedEndpointStaysProtected drops an endpoint that a rollback or a waiting deployment may still need.
 func TestReleasedEndpointStaysProtected(t *testing.T) {
+	t.Parallel()
 	for privilege, e := range map[string]endpoint{"domain:example.com": {route: "domain: example.com"}, "port:9001": {route: "listen: 9001/tcp"}} {
 		policy, entry := aliceOwnsShop+rule("store/**", signedByAlice), `{deployment: blog, privileges: ["`+privilege+`"]}`
 		f := newSignedFleet(t, policy)

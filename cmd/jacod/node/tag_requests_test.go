@@ -82,6 +82,7 @@ func TestUnsignedTagsOnlyWarn(t *testing.T) {
 }
 
 func TestManyUnsignedTagsDoNotStopSignedTags(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, onlyAlice)
 	first := f.commit("alice", files{shopFile: webCompose("web:1") + manualJob})
 	f.tag("", "junk", first, "junk")
@@ -103,6 +104,7 @@ func TestManyUnsignedTagsDoNotStopSignedTags(t *testing.T) {
 }
 
 func TestApprovalTagOfNewKeyCounts(t *testing.T) {
+	t.Parallel()
 	const byCarol = "rules:\n  - {paths: [\"deployments/**\"], signers: [carol]}\n"
 	prepare := func(t *testing.T) (f *signedFleet, withCarol string) {
 		f = newSignedFleet(t, onlyAlice)
@@ -201,6 +203,7 @@ func TestSignerWithoutRightsDisturbsNoOtherTag(t *testing.T) {
 }
 
 func TestAllTagsNeedRightsForEnvironmentFile(t *testing.T) {
+	t.Parallel()
 	f := newSignedFleet(t, "rules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/*/env/prod/**\"], environments: [prod], signers: [alice]}\n", "prod")
 	head := f.commit("alice", files{shopProd + "jaco.yaml": "files: [compose.yaml]\n", shopProd + "compose.yaml": webCompose("web:1") + manualJob})
 	f.push()
@@ -215,6 +218,7 @@ func TestAllTagsNeedRightsForEnvironmentFile(t *testing.T) {
 }
 
 func TestTagsFromBeforeTheClusterHaveNoEffect(t *testing.T) {
+	t.Parallel()
 	f := prepareSignedFleet(t, onlyAlice)
 	head := f.commit("alice", files{shopFile: webCompose("web:1") + manualJob})
 	for _, name := range requestNames {
@@ -243,6 +247,7 @@ func TestTagsFromBeforeARecoveryHaveNoEffect(t *testing.T) {
 }
 
 func TestRemovedKeyDoesNotCount(t *testing.T) {
+	t.Parallel()
 	const rules = "rules:\n  - {paths: [\"deployments/**\"], approvals: 2}\n"
 	for name, edit := range map[string]func(f *signedFleet) string{
 		"removed": func(f *signedFleet) string { return strings.Replace(f.header, "  bob:", "  # bob:", 1) },

@@ -25,6 +25,7 @@ func (f *signedFleet) setPolicy(version int, policy string) {
 
 // TestDataStaysUnderEqualRules moves a volume of shop to blog. An earlier comment keeps the line from being consent.
 func TestDataStaysUnderEqualRules(t *testing.T) {
+	t.Parallel()
 	takesOver := volumeCompose("web:2", "copy", takeOverOfShop)
 	both := aliceOwnsShop + rule("blog/**", signedByAlice)
 	for name, test := range map[string]struct {

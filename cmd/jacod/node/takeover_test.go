@@ -82,6 +82,7 @@ func (f *signedFleet) addBackupTarget() {
 }
 
 func TestVolumeNameDoesNotAllowRestore(t *testing.T) {
+	t.Parallel()
 	try := func(f *signedFleet, deployment, file, clusterID, refusal string) {
 		sum := sha256.Sum256([]byte(clusterID + "/shop/data"))
 		f.commit("erin", files{file: volumeCompose("web:1", fmt.Sprintf("loot.latest-%x", sum[:4]), "")})
@@ -133,6 +134,7 @@ func (f *signedFleet) changeBlog(by, image, settings string) string {
 }
 
 func TestOldNameDoesNotReclaimVolume(t *testing.T) {
+	t.Parallel()
 	const shopFile, pilotFile = "deployments/shop/compose.yaml", "deployments/pilot/compose.yaml"
 	f := newSignedFleet(t, aliceOwnsShop)
 	f.commit("alice", files{pilotFile: volumeCompose("db:1", "data", "")})
@@ -263,6 +265,7 @@ func TestRevertOfMoveBetweenEqualFolders(t *testing.T) {
 }
 
 func TestRefusedRouteDoesNotTakeTheDomain(t *testing.T) {
+	t.Parallel()
 	const route = "routes: [{domain: shop.example.com, service: web, port: 80}]\n"
 	for name, samePoll := range map[string]bool{"waiting": false, "in the same poll": true} {
 		t.Run(name, func(t *testing.T) {
@@ -304,6 +307,7 @@ func TestRefusedRouteDoesNotTakeTheDomain(t *testing.T) {
 }
 
 func TestEnvironmentGuardsItsData(t *testing.T) {
+	t.Parallel()
 	const blogStaging = "deployments/blog/env/staging/compose.yaml"
 	t.Run("with a rule for its own compose file", func(t *testing.T) {
 		f := newSignedFleet(t, "# environments\nrules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/shop/env/prod/**\"], signers: [alice]}\n", "prod")
