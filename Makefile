@@ -1,12 +1,13 @@
 # JACO, GitOps edition.
 
-# "make test" runs the FIRST suites with -short, and "make test-more" the SECOND; both lists are
+# "make test" runs the FIRST suites with -short, and "make test-suites" the SECOND; both lists are
 # ordered longest first. "make test-all" runs these and MORE in full. Tests that -short skips call
 # stage.Full.
-FIRST    := push dns rollouts refusals
-SECOND   := month teams data upgrade chaos recover delivery mesh isolation updates cluster faults backups secrets ingress folders forged-leader approvals attacks
+FIRST    := push rollouts dns refusals
+SECOND   := month chaos upgrade recover data teams isolation mesh engine delivery updates backups forged-leader \
+	cluster idle faults crash secrets ingress folders plan approvals attacks
 SUITES   := $(FIRST) $(SECOND)
-MORE     := dashboard everyday rig engine stage rotation crash idle badinput idle-cluster balancer plan drift certificates swarm postgres-ha monitoring host adoption reference forge commands
+MORE     := dashboard everyday rig stage rotation badinput idle-cluster balancer drift certificates swarm postgres-ha monitoring host adoption reference forge commands
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER, which has a newer engine and Docker Compose 2. It repeats them again in Debian
 # testing, with the containerd image store and the userland proxy.
@@ -58,13 +59,14 @@ image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushe
 quick: ## Run the unit tests of the changed packages, then of their dependants; needs no root (BASE=commit)
 	build/quick.sh $(BASE)
 
-# UNITS lists the packages with unit tests. The slowest come first, so that they start early.
-UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consensus ./mesh/firewall \
+# UNITS lists the packages with unit tests, except for ./tests, which "make check" runs. The slowest come first, so
+# that they start early.
+UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consensus ./mesh/firewall ./signing ./scheduler/preview \
 	./agent/... ./cluster/... ./cmd/... ./desired/... ./examples/... ./gitsync/... ./ingress/... ./mesh/... ./proto/... ./scheduler/... ./signing/... \
-	./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/outcomes \
+	./tests/bench ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/outcomes \
 	$(addprefix ./tests/harness/rig/,cost gotest load packet runner sandbox stopwatch)
 
-# "make test" leaves the SLOW tests to "make test-more". They fill a limit, try every case, or need a
+# "make test" leaves the SLOW tests to "make test-slow". They fill a limit, try every case, or need a
 # server that must be compiled first. It leaves all simulations but FIRST_SIMS to "make test-sims".
 SLOW := BudgetStopsExpensiveInput StateIsBounded LimitsHoldThroughRollouts EveryShortHistory RenameKeepsDataInAnyOrder \
 	ProofOfAnOldEntryIsBounded TablesAreBounded CheckpointIsBounded OversizedFileAffectsOnlyItsUnit EvidenceDoesNotGrowWithAge \
@@ -75,8 +77,8 @@ SLOW_UNITS := ./agent/archive ./agent/transfer ./cmd/jacod/node ./ingress ./mesh
 	./cluster ./cluster/verifier ./gitsync ./gitsync/images ./tests/harness/rig/runner
 FIRST_SIMS := Simulation DataSafety WayBack
 
-# "make test-more" runs the race detector on the packages whose concurrent code no other of these
-# packages covers. "make test-all" runs it on all packages.
+# "make test" leaves the RACE packages to "make test-race", which runs them with the race detector. They have concurrent
+# code that no other of these packages covers. "make test-all" runs the detector on all packages.
 RACE := ./cmd/jacod/node ./ingress ./cluster/consensus ./cluster/verifier ./gitsync ./cluster/rpc ./mesh/wireguard ./mesh/firewall \
 	./agent ./agent/docker ./agent/images ./agent/transfer ./cluster/notify ./cmd/jacod/dashboard ./cmd/jacod/edge ./cmd/jacod/upgrade \
 	$(addprefix ./cmd/jacod/node/,certstore edgefeed logs reposync secrets) ./ingress/oidc ./ingress/storage ./mesh ./mesh/bridge ./mesh/dns
@@ -86,20 +88,31 @@ space := $(subst ,, )
 tests = '^Test($(subst $(space),|,$(strip $1)))$$'
 
 .PHONY: test
-test: ## Run the unit tests and four end-to-end suites in their short form
+test: ## Run the unit tests that need no race detector, and four end-to-end suites, in their short form
 	$(SUDO) build/deps.sh test
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
-		-short -timeout 40m -skip $(call tests,$(SLOW)) $(UNITS) -- \
+		-omits '$(words $(RACE)) packages with concurrent code, the slow tests and $(words $(SECOND)) suites (make test-more)' \
+		-short -timeout 40m -per-cpu 2 -skip $(call tests,$(SLOW)) -except '$(RACE)' $(UNITS) -- \
 		-name simulations -short -run $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
-		-short -quiet -timeout 40m -at-once 3 $(FIRST)
+		-short -quiet -timeout 40m -at-once 4 $(FIRST)
 
 .PHONY: test-more
-test-more: ## Run the race detector, the slow unit tests and more suites in their short form
+test-more: test-race test-slow test-suites test-sims ## Run the rest of the tests of CI, with the next four targets
+
+.PHONY: test-race
+test-race: ## Run the unit tests of the packages with concurrent code under the race detector, in their short form
+	$(SUDO) build/deps.sh test
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/unit -race -short -timeout 40m -skip $(call tests,$(SLOW)) $(RACE)
+
+.PHONY: test-slow
+test-slow: ## Run the slow unit tests that "make test" and "make test-race" omit, in their short form
+	$(SUDO) build/deps.sh test
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/unit -short -timeout 40m -run $(call tests,$(SLOW)) $(SLOW_UNITS)
+
+.PHONY: test-suites
+test-suites: ## Run the end-to-end suites of CI that "make test" omits, in their short form (SUITE=name selects one)
 	$(SUDO) build/deps.sh test-all
-	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
-		-name race -race -short -timeout 40m -skip $(call tests,$(SLOW)) $(RACE) -- \
-		-name slow -short -run $(call tests,$(SLOW)) $(SLOW_UNITS) -- \
-		-short -quiet -timeout 60m -at-once 3 $(SECOND)
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test -short -quiet -timeout 60m -at-once 3 $(or $(SUITE),$(SECOND))
 
 .PHONY: test-sims
 test-sims: ## Run the simulations that "make test" omits, in their short form
@@ -127,7 +140,7 @@ test-kernel: ## Run the tests of kernel WireGuard in QEMU, if this machine's ker
 
 .PHONY: unit
 unit: ## Run all unit tests and simulations (SHORT=-short for fewer random cases)
-	$(GO) run ./tests/harness/rig/cmd/unit -timeout 1h $(SHORT) ./tests/sim $(UNITS)
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 1h $(SHORT) ./tests/sim ./tests $(UNITS)
 
 # -count=1 disables the test cache, for which go test reads a log of every opened file. With 10,000
 # seeds that needed more than 24 GB.

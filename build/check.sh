@@ -27,10 +27,12 @@ if command -v shellcheck >/dev/null; then
 fi
 
 go mod tidy -diff
-go test -vet=off ./tests
+# With the build tag of the short tests, these commands find most packages in the build cache.
+go test -vet=off -tags=testing ./tests
 # golangci-lint includes all checks of go vet.
-GOGC=${GOGC:-200} go tool -modfile=build/tools/lint/go.mod golangci-lint run --allow-parallel-runners ./...
+GOGC=${GOGC:-200} go tool -modfile=build/tools/lint/go.mod golangci-lint run --allow-parallel-runners --build-tags=testing ./...
 for platform in darwin/arm64 windows/amd64; do
-	GOOS=${platform%/*} GOARCH=${platform#*/} go build -o /dev/null ./cmd/jaco
+	# The binary is discarded, so skip the optimizations, which take 40% of the time.
+	GOOS=${platform%/*} GOARCH=${platform#*/} go build -gcflags='all=-N -l' -o /dev/null ./cmd/jaco
 done
 echo "check: passed"

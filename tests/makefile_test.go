@@ -2,12 +2,16 @@ package tests
 
 import (
 	"go/ast"
+	"go/build"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // makeList returns the words of a variable in the Makefile.
@@ -21,8 +25,8 @@ func makeList(t *testing.T, variable string) []string {
 	return strings.Fields(string(out))
 }
 
-// TestMakefileRunsEveryTest checks that "make test" covers the product's packages, and that "make test-more" runs
-// the tests that "make test" omits.
+// TestMakefileRunsEveryTest checks that UNITS covers the product's packages, and that "make test-slow" runs
+// the tests that "make test" and "make test-race" omit.
 func TestMakefileRunsEveryTest(t *testing.T) {
 	units, slow, slowUnits := makeList(t, "UNITS"), makeList(t, "SLOW"), makeList(t, "SLOW_UNITS")
 	unused := slices.Clone(slow)
@@ -49,6 +53,80 @@ func TestMakefileRunsEveryTest(t *testing.T) {
 	}
 	if len(unused) > 0 {
 		t.Errorf("SLOW in the Makefile lists tests that do not exist: %v", unused)
+	}
+}
+
+// The packages in RACE run only with the race detector and the build tag "testing", so none of their files may need another build.
+func TestRacePackagesLoseNoTest(t *testing.T) {
+	config := build.Default
+	config.BuildTags = []string{"race", "testing"}
+	for _, directory := range makeList(t, "RACE") {
+		found, err := config.ImportDir(filepath.Join("..", directory), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range found.IgnoredGoFiles {
+			if strings.HasSuffix(file, "_test.go") {
+				t.Errorf("%s/%s is never built in CI: change its build constraint", directory, file)
+			}
+		}
+	}
+}
+
+func TestMakefileListsEverySuiteOnce(t *testing.T) {
+	listed := slices.Concat(makeList(t, "SUITES"), makeList(t, "MORE"))
+	slices.Sort(listed)
+	want := []string{"rig", "stage"} // in tests/harness
+	entries, err := os.ReadDir("e2e")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		want = append(want, entry.Name())
+	}
+	slices.Sort(want)
+	if diff := cmp.Diff(want, listed); diff != "" {
+		t.Errorf("suites in FIRST, SECOND and MORE (-want +got):\n%s", diff)
+	}
+}
+
+// TestGuaranteesRunInCI checks that the architecture page names a suite for each guarantee, and only suites that CI runs.
+func TestGuaranteesRunInCI(t *testing.T) {
+	page, err := os.ReadFile("../docs/develop/architecture.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	inCI := makeList(t, "SUITES")
+	rows := regexp.MustCompile(`(?m)^\| (G\d+) \|[^|]*\|[^|]*\|([^|]*)\|`).FindAllStringSubmatch(string(page), -1)
+	if len(rows) < 13 {
+		t.Fatalf("found only %d guarantees", len(rows))
+	}
+	for _, row := range rows {
+		for suite := range strings.SplitSeq(row[2], ",") {
+			if name := strings.Trim(suite, " `"); !slices.Contains(inCI, name) {
+				t.Errorf("%s: CI runs no suite %q", row[1], name)
+			}
+		}
+	}
+}
+
+func TestGitHubRunsWhatCIRuns(t *testing.T) {
+	targetsIn := func(file, pattern string) []string {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var targets []string
+		for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
+			targets = append(targets, strings.Fields(strings.ReplaceAll(string(match[1]), ",", " "))...)
+		}
+		slices.Sort(targets)
+		return targets
+	}
+	script := targetsIn("../.ci/run", `(?m)^(?:nice -n 19 )?make (?:-k )?([a-z -]+)`)
+	jobs := targetsIn("../.github/workflows/ci.yml", `targets: \[(.*)\]`)
+	if len(script) == 0 || !slices.Equal(script, jobs) {
+		t.Errorf(".ci/run makes the targets %v, and the workflow makes %v", script, jobs)
 	}
 }
 

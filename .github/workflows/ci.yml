@@ -1,4 +1,4 @@
-# What must hold of every commit, as .ci/run has it.
+# The targets of .ci/run, in parallel jobs.
 name: ci
 on:
   push:
@@ -9,7 +9,11 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        targets: [test, check test-sims, test-race test-slow, test-suites]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -22,5 +26,5 @@ jobs:
       - run: |
           "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/micromamba" --override-channels -c conda-forge micromamba
           sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
-      # Its suites make network namespaces and start container engines.
-      - run: build/sudo.sh .ci/run
+      # The tests make network namespaces and start container engines.
+      - run: JACO_REQUIRE_RIG=1 build/sudo.sh make -k ${{ matrix.targets }}
