@@ -261,7 +261,7 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 			d.wakeAt(calm)
 			return
 		}
-		d.addAction(action{kind: actRecheck, key: r.ID, container: c, why: "found paused"})
+		d.addAction(action{kind: actRecheck, key: r.ID, replica: r, container: c, why: "found paused"})
 	case engine.StatusRunning:
 		if d.planTimeout(r, c) {
 			return
@@ -309,7 +309,7 @@ func (d *differ) planRecheck(r cluster.Replica, c *engine.Container) {
 		d.wakeAt(due)
 		return
 	}
-	d.addAction(action{kind: actRecheck, key: r.ID, container: c})
+	d.addAction(action{kind: actRecheck, key: r.ID, replica: r, container: c})
 }
 
 // secondCheckDelay is the time from a container's start to the second healthcheck that the agent

@@ -401,6 +401,10 @@ func (x *executor) recheck(ctx context.Context, a action) (d actionResult) {
 		x.inspectTouched(ctx, &d)
 		return nil
 	})
+	if errors.Is(d.err, engine.ErrFrozen) {
+		d.err = nil
+		d.outcome = &outcome{phase: cluster.Failed, reason: engine.ErrFrozen.Error(), event: cluster.EventDriftCorrected}
+	}
 	return d
 }
 

@@ -165,7 +165,11 @@ func (e *Engine) Inspect(ctx context.Context, idOrName string) (engine.Container
 	if err != nil {
 		return engine.Container{}, translate(err)
 	}
-	return containerFromInspect(res.Container), nil
+	c := containerFromInspect(res.Container)
+	if c.Status == engine.StatusRunning && isFrozen(os.DirFS("/"), c.ID, c.PID) {
+		c.Status = engine.StatusPaused
+	}
+	return c, nil
 }
 
 // defaultGrace is the engine's default stop timeout.

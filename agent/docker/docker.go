@@ -197,14 +197,20 @@ func (e *Engine) Stop(ctx context.Context, id string) error {
 // Recheck implements engine.Engine. It pauses and unpauses the container, which makes the engine
 // resume its healthchecks. The container is frozen for a few tens of milliseconds.
 func (e *Engine) Recheck(ctx context.Context, id string) error {
-	if _, err := e.api().ContainerPause(ctx, id, client.ContainerPauseOptions{}); err != nil && ctx.Err() != nil {
-		return translate(err)
+	_, pauseErr := e.api().ContainerPause(ctx, id, client.ContainerPauseOptions{})
+	if pauseErr != nil && ctx.Err() != nil {
+		return translate(pauseErr)
 	}
 	// The container must not stay frozen, so unpause it even if ctx is done or the pause failed.
 	// The container may have been paused already, or the response to the pause may have been lost.
 	thaw, cancel := context.WithTimeout(context.WithoutCancel(ctx), unpauseTimeout)
 	defer cancel()
 	_, err := e.api().ContainerUnpause(thaw, id, client.ContainerUnpauseOptions{})
+	// The API has no error codes for these two refusals. The first comes from containerd, and the second from dockerd.
+	isPaused := pauseErr != nil && strings.Contains(pauseErr.Error(), "cannot pause a paused container")
+	if isPaused && err != nil && strings.Contains(err.Error(), "is not paused") {
+		return engine.ErrFrozen
+	}
 	return translate(err)
 }
 

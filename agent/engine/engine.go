@@ -30,6 +30,9 @@ var (
 	// ErrNoSpace is returned when a request fails for lack of disk space, inodes or quota. Smaller
 	// requests may still succeed, so only Images.Disk determines that the disk is full.
 	ErrNoSpace = errors.New("the engine's disk is full")
+	// ErrFrozen is returned by Recheck if a container is paused without the engine's knowledge. The engine can
+	// then stop the container, but cannot unpause it.
+	ErrFrozen = errors.New("the container stayed frozen, because Docker Engine stopped while pausing it")
 	// ErrNotProbed is returned by Probe if the failure says nothing about the container.
 	ErrNotProbed = errors.New("the node cannot make the check")
 )
