@@ -6,8 +6,8 @@ import "github.com/jaco-sh/jaco/tests/bench/nomad"
 // benchmark yields all of them.
 var nomadFigures = []figure{
 	versusNomad("idle-cpu", "%node", 0.4, "%orchestrator-jaco", "%orchestrator-nomad", "%node-docker-checks"),
-	versusNomad("deploy", "s/deploy", 0.8, "s-spread/deploy-jaco", "s-spread/deploy-nomad", "cpu-s/deploy-jaco", "cpu-s/deploy-nomad"),
-	versusNomad("update", "s/update", 0.25, "s-spread/update-jaco", "s-spread/update-nomad", "cpu-s/update-jaco", "cpu-s/update-nomad"),
+	versusNomad("deploy", "s/deploy", 0.95, "s-spread/deploy-jaco", "s-spread/deploy-nomad", "cpu-s/deploy-jaco", "cpu-s/deploy-nomad"),
+	versusNomad("update", "s/update", 0.3, "s-spread/update-jaco", "s-spread/update-nomad", "cpu-s/update-jaco", "cpu-s/update-nomad"),
 	versusNomad("memory", "MiB", 1, "processes-jaco", "processes-nomad"),
 	versusNomadWithoutLogs("idle-cpu", "%node", "%orchestrator-nologs"),
 	versusNomadWithoutLogs("deploy", "s/deploy", "s-spread/deploy-nologs", "cpu-s/deploy-nologs"),
