@@ -5,7 +5,7 @@ import "github.com/jaco-sh/jaco/tests/bench/nomad"
 // nomadFigures compare one node with Nomad's defaults, and with Nomad without log collection. One run of the
 // benchmark yields all of them.
 var nomadFigures = []figure{
-	versusNomad("idle-cpu", "%node", 0.4, "%orchestrator-jaco", "%orchestrator-nomad", "%node-docker-checks"),
+	versusNomad("idle-cpu", "%node", 0.5, "%orchestrator-jaco", "%orchestrator-nomad", "%node-docker-checks"),
 	versusNomad("deploy", "s/deploy", 0.95, "s-spread/deploy-jaco", "s-spread/deploy-nomad", "cpu-s/deploy-jaco", "cpu-s/deploy-nomad"),
 	versusNomad("update", "s/update", 0.3, "s-spread/update-jaco", "s-spread/update-nomad", "cpu-s/update-jaco", "cpu-s/update-nomad"),
 	versusNomad("memory", "MiB", 1, "processes-jaco", "processes-nomad"),

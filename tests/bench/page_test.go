@@ -55,7 +55,7 @@ func TestPageRatiosAreWithinBudget(t *testing.T) {
 			t.Errorf("the page has the unknown figure %s", name)
 			continue
 		}
-		ratio := highest(row["Ratio"] + " " + row["Range of the ratio"])
+		ratio := highest(row["Ratio"] + " " + row["Ratio on the Xeon"] + " " + row["Range of the ratio"])
 		if ratio == 0 {
 			continue
 		}
