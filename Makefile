@@ -66,13 +66,13 @@ UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consens
 	./tests/bench ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/outcomes \
 	$(addprefix ./tests/harness/rig/,cost gotest load packet runner sandbox stopwatch)
 
-# "make test" leaves the SLOW tests to "make test-slow". They fill a limit, try every case, or need a
-# server that must be compiled first. It leaves all simulations but FIRST_SIMS to "make test-sims".
+# "make test" leaves the SLOW tests to "make test-slow". They fill a limit, try every case, restore a whole cluster,
+# or need a server that must be compiled first. It leaves all simulations but FIRST_SIMS to "make test-sims".
 SLOW := BudgetStopsExpensiveInput StateIsBounded LimitsHoldThroughRollouts EveryShortHistory RenameKeepsDataInAnyOrder \
 	ProofOfAnOldEntryIsBounded TablesAreBounded CheckpointIsBounded OversizedFileAffectsOnlyItsUnit EvidenceDoesNotGrowWithAge \
 	PartialMirrorStaysSmall OversizedBlobBecomesSizeProof OrderSurvivesSquashAndLongHistory PromoteInLongHistory ConcurrentPushers \
 	ThousandPeers MemoryComesBack ManualChanges NodesShareCertificates HistoryOfReleases AddressChange SuiteSkippedWithoutRunner \
-	S3 Folders NetworkFaults RestoreRetries RecoverFromVersions DocumentedDeletionTest MappedWrites Stall
+	RestoreAfterRotation RestoreRefuses S3 Folders NetworkFaults RestoreRetries RecoverFromVersions DocumentedDeletionTest MappedWrites Stall
 SLOW_UNITS := ./agent/archive ./agent/transfer ./cmd/jacod/node ./ingress ./mesh/firewall ./mesh/wireguard ./desired ./scheduler ./scheduler/preview \
 	./cluster ./cluster/verifier ./gitsync ./gitsync/images ./tests/harness/rig/runner
 FIRST_SIMS := Simulation DataSafety WayBack
@@ -87,12 +87,14 @@ RACE := ./cmd/jacod/node ./ingress ./cluster/consensus ./cluster/verifier ./gits
 space := $(subst ,, )
 tests = '^Test($(subst $(space),|,$(strip $1)))$$'
 
+# The tests of cmd/jaco run one after another, and take longest. With more packages beside them, they would get less
+# of a CPU, and end long after the others.
 .PHONY: test
 test: ## Run the unit tests that need no race detector, and four end-to-end suites, in their short form
 	$(SUDO) build/deps.sh test
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
 		-omits '$(words $(RACE)) packages with concurrent code, the slow tests and $(words $(SECOND)) suites (make test-more)' \
-		-short -timeout 40m -per-cpu 2 -skip $(call tests,$(SLOW)) -except '$(RACE)' $(UNITS) -- \
+		-short -timeout 40m -per-cpu 1.5 -skip $(call tests,$(SLOW)) -except '$(RACE)' $(UNITS) -- \
 		-name simulations -short -run $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
 		-short -quiet -timeout 40m -at-once 4 $(FIRST)
 

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -26,7 +27,7 @@ type UnitOptions struct {
 	name        string
 	run, skip   string
 	except      string
-	perCPU      int
+	perCPU      float64
 	timeout     time.Duration
 	race, short bool
 	packages    []string
@@ -44,7 +45,7 @@ func ParseUnit(args []string) (UnitOptions, error) {
 	fs.StringVar(&o.run, "run", "", "only the tests whose name matches")
 	fs.StringVar(&o.skip, "skip", "", "omit the tests whose name matches")
 	fs.StringVar(&o.except, "except", "", "omit these packages, separated by spaces")
-	fs.IntVar(&o.perCPU, "per-cpu", packagesPerCPU, "number of packages to test in parallel per CPU")
+	fs.Float64Var(&o.perCPU, "per-cpu", packagesPerCPU, "number of packages to test in parallel per CPU")
 	fs.BoolVar(&o.short, "short", false, "fewer random cases, and nothing that takes long")
 	if err := fs.Parse(args); err != nil {
 		return o, fmt.Errorf("read arguments: %w", err)
@@ -61,7 +62,7 @@ func (o UnitOptions) command() gotest.Command {
 		fmt.Sprintf("-timeout=%s", o.timeout),
 		fmt.Sprintf("-race=%t", o.race),
 		fmt.Sprintf("-short=%t", o.short),
-		fmt.Sprintf("-p=%d", cmp.Or(o.perCPU, packagesPerCPU)*runtime.NumCPU()),
+		fmt.Sprintf("-p=%.0f", math.Ceil(cmp.Or(o.perCPU, packagesPerCPU)*float64(runtime.NumCPU()))),
 		"-run=" + o.run,
 		"-skip=" + o.skip,
 	}}
