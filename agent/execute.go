@@ -383,6 +383,7 @@ func (x *executor) saveExitLogs(ctx context.Context, a action) (d actionResult) 
 //
 // The loop plans no further recheck after a success, so a failed inspection is an error. For example, an engine
 // that restarted while it was starting a healthcheck does not respond about that container for 30 s.
+// If the engine cannot unpause the container, the replica fails, so that the scheduler replaces it.
 func (x *executor) recheck(ctx context.Context, a action) (d actionResult) {
 	d.touched = a.container.ID
 	d.err = x.others.do(ctx, a.container.Labels[engine.LabelDeployment], func() error {
@@ -403,7 +404,11 @@ func (x *executor) recheck(ctx context.Context, a action) (d actionResult) {
 	})
 	if errors.Is(d.err, engine.ErrFrozen) {
 		d.err = nil
-		d.outcome = &outcome{phase: cluster.Failed, reason: engine.ErrFrozen.Error(), event: cluster.EventDriftCorrected}
+		d.outcome = &outcome{
+			phase:  cluster.Failed,
+			reason: engine.ErrFrozen.Error(),
+			event:  cluster.EventDriftCorrected,
+		}
 	}
 	return d
 }

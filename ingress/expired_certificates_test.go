@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,8 +32,12 @@ func storageWithExpired(t *testing.T, names ...string) *authorityStorage {
 		leaf.NotBefore = time.Now().AddDate(0, 0, -21)
 		leaf.NotAfter = time.Now().AddDate(0, 0, -20)
 		issuer := pair(authorityKey("intermediate.crt"), authorityKey("intermediate.key"))
-		der := rig.Must[[]byte](t)(x509.CreateCertificate(rand.Reader, leaf, issuer.Leaf, leaf.PublicKey, issuer.PrivateKey))
-		if err := s.Store(t.Context(), key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})); err != nil {
+		der, err := x509.CreateCertificate(rand.Reader, leaf, issuer.Leaf, leaf.PublicKey, issuer.PrivateKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		expired := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+		if err := s.Store(t.Context(), key, expired); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -49,10 +52,17 @@ type interruptedRenewal struct {
 }
 
 func (s *interruptedRenewal) Lock(ctx context.Context, name string) error {
-	if strings.HasPrefix(name, "issue_cert_") {
+	if IsOrder(name) {
 		s.once.Do(func() { s.interrupt(ctx) })
 	}
 	return s.Storage.Lock(ctx, name)
+}
+
+// deleteExpired runs Caddy's cleanup of a storage.
+func deleteExpired(ctx context.Context, t *testing.T, storage certmagic.Storage) {
+	if err := certmagic.CleanStorage(ctx, storage, certmagic.CleanStorageOptions{ExpiredCerts: true}); err != nil {
+		t.Error(err)
+	}
 }
 
 // A server that was off for weeks renews its certificates while Caddy's cleanup runs.
@@ -64,11 +74,7 @@ func TestCleanupKeepsCertificatesInUse(t *testing.T) {
 		o.Storage = storage
 		o.RenewInterval = time.Hour // the first renewal must succeed
 	})
-	storage.interrupt = func(ctx context.Context) {
-		if err := certmagic.CleanStorage(ctx, w.server.caddyStorage, certmagic.CleanStorageOptions{ExpiredCerts: true}); err != nil {
-			t.Error(err)
-		}
-	}
+	storage.interrupt = func(ctx context.Context) { deleteExpired(ctx, t, w.server.caddyStorage) }
 	s.waitSigned(w, used)
 	if s.Exists(t.Context(), certmagic.StorageKeys.SiteCert(authorityID, unused)) {
 		t.Error("the cleanup kept the expired certificate of a domain without a route")
@@ -80,11 +86,7 @@ func TestDeletedCertificateIsReplaced(t *testing.T) {
 	const name = "deleted.internal"
 	s := storageWithExpired(t, name)
 	storage := &interruptedRenewal{Storage: s}
-	storage.interrupt = func(ctx context.Context) {
-		if err := certmagic.CleanStorage(ctx, s, certmagic.CleanStorageOptions{ExpiredCerts: true}); err != nil {
-			t.Error(err)
-		}
-	}
+	storage.interrupt = func(ctx context.Context) { deleteExpired(ctx, t, s) }
 	s.waitSigned(start(t, func(o *Options) {
 		o.Storage = storage
 		o.RenewInterval = 100 * time.Millisecond

@@ -56,7 +56,8 @@ func TestMakefileRunsEveryTest(t *testing.T) {
 	}
 }
 
-// The packages in RACE run only with the race detector and the build tag "testing", so none of their files may need another build.
+// The packages in RACE run only with the race detector and the build tag "testing", so none of their files
+// may need another build.
 func TestRacePackagesLoseNoTest(t *testing.T) {
 	config := build.Default
 	config.BuildTags = []string{"race", "testing"}
@@ -90,7 +91,8 @@ func TestMakefileListsEverySuiteOnce(t *testing.T) {
 	}
 }
 
-// TestGuaranteesRunInCI checks that the architecture page names a suite for each guarantee, and only suites that CI runs.
+// TestGuaranteesRunInCI checks that the architecture page names a suite for each guarantee, and only suites that
+// CI runs.
 func TestGuaranteesRunInCI(t *testing.T) {
 	page, err := os.ReadFile("../docs/develop/architecture.md")
 	if err != nil {

@@ -21,7 +21,7 @@ func TestIsFrozen(t *testing.T) {
 		{"v2 frozen", v2 + "\n", v2State, "1\n", true},
 		{"v2 running", v2 + "\n", v2State, "0\n", false},
 		{"v2 frozen with a child group", v2 + "/init.scope\n", v2State, "1\n", true},
-		{"the process of another container", "0::/docker/def\n", "sys/fs/cgroup/docker/def/cgroup.freeze", "1\n", false},
+		{"another container", "0::/docker/def\n", "sys/fs/cgroup/docker/def/cgroup.freeze", "1\n", false},
 		{"no cgroup files", v2 + "\n", "other", "1\n", false},
 	} {
 		root := fstest.MapFS{"proc/42/cgroup": {Data: []byte(test.groups)}, test.file: {Data: []byte(test.content)}}

@@ -61,7 +61,8 @@ func TestPageRatiosAreWithinBudget(t *testing.T) {
 		}
 		checked++
 		if want := all[at].want; highest(row["Budget"]) != want || ratio > want {
-			t.Errorf("%s: the page has the ratio %g and the budget %s, but make bench allows %g", name, ratio, row["Budget"], want)
+			t.Errorf("%s: the page has the ratio %g and the budget %s, but make bench allows %g",
+				name, ratio, row["Budget"], want)
 		}
 	}
 	if checked < 20 {

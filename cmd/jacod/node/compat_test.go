@@ -298,7 +298,8 @@ func checkReleasedStatus(t *testing.T, m *member, dir string) {
 	current := controlService{m}.Status()
 	for i := range current.Deployments {
 		// No edge runs here, so a converged deployment with a route keeps waiting for it.
-		if outcome := &current.Deployments[i].Outcome; outcome.Code == status.CodeNodeLagging {
+		outcome := &current.Deployments[i].Outcome
+		if outcome.Code == status.CodeNodeLagging && len(outcome.LaggingNodes) > 0 {
 			outcome.State = status.OutcomeDeployed
 		}
 	}

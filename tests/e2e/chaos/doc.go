@@ -10,7 +10,8 @@
 //	JACO_CHAOS_TIME    no round starts after this time; 20m by default
 //	JACO_CHAOS_FAULTS  rounds to run once each instead, such as "clone,hung-disk+power-cut"
 //
-// With -short, the default rounds are power-cut-all, clone, hung-disk, one-way-partition+flipped-bit and failing-requests.
+// With -short, the default rounds are power-cut-all, clone, hung-disk, one-way-partition+flipped-bit and
+// failing-requests.
 //
 // The faults are:
 //

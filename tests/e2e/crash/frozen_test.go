@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -34,12 +33,13 @@ volumes:
 	s.Check(s.Node.Engine.Kill(t.Context()))
 	socket := filepath.Join(s.Node.Dir, "containerd.sock")
 	for _, c := range containers {
-		rig.Must[string](t)(s.Node.Run(t.Context(), "ctr", "--address", socket, "--namespace", "moby", "task", "pause", c.ID))
+		_, err := s.Node.Run(t.Context(), "ctr", "--address", socket, "--namespace", "moby", "task", "pause", c.ID)
+		s.Check(err)
 		frozen[c.ID] = true
 	}
 	s.Check(s.Node.Engine.Start(t.Context()))
 
-	s.Eventually(2*time.Minute, "new containers to replace the frozen containers", func(st *status.Status) (bool, string) {
+	s.Eventually(2*time.Minute, "the frozen containers to be replaced", func(st *status.Status) (bool, string) {
 		replacements := 0
 		for _, c := range s.Containers() {
 			if frozen[c.ID] {

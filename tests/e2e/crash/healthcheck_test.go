@@ -12,8 +12,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestEngineKilledDuringHealthcheck kills dockerd while runc starts the first healthcheck of a new replica. containerd then
-// waits 30 s for dockerd to read the output, and the next dockerd does not respond about that container meanwhile.
+// TestEngineKilledDuringHealthcheck kills dockerd while runc starts the first healthcheck of a new replica.
+// containerd then waits 30 s for dockerd to read the output, and the next dockerd does not respond about that
+// container meanwhile.
 func TestEngineKilledDuringHealthcheck(t *testing.T) {
 	stage.Full(t)
 	const attempts = 2 // a kill can come too late

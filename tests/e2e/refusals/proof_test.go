@@ -17,7 +17,8 @@ const exitNotVerified = 4
 // bundle while jacod is stopped.
 func TestOfflineProof(t *testing.T) {
 	s := stage.New(t, stage.Config{})
-	commit := s.Deploy(map[string]string{stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 1})})
+	shop := stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 1})
+	commit := s.Deploy(map[string]string{stage.Path("shop"): shop})
 	wantProof := func(command, out string) {
 		t.Helper()
 		if !strings.Contains(out, commit[:12]) || !strings.Contains(out, "alice") {
@@ -31,7 +32,8 @@ func TestOfflineProof(t *testing.T) {
 	s.Check(s.Daemon.Stop(t.Context()))
 	wantProof("audit verify", s.Jaco("audit", "verify", "--bundle", bundle, "--anchor", s.Anchor))
 
-	if out := s.JacoFails(exitNotVerified, "audit", "verify", "--bundle", bundle, "--anchor", commit); !strings.Contains(out, s.Anchor) {
+	out := s.JacoFails(exitNotVerified, "audit", "verify", "--bundle", bundle, "--anchor", commit)
+	if !strings.Contains(out, s.Anchor) {
 		t.Errorf("the refusal of another anchor does not name the bundle's anchor:\n%s", out)
 	}
 	data := rig.Must[[]byte](t)(os.ReadFile(bundle))

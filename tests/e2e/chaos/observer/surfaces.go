@@ -68,7 +68,8 @@ func judge(st *Status, d Deployment, routes map[route]*traffic, now time.Time) (
 	for _, n := range st.Nodes {
 		t := routes[route{n.Name, d.Name}]
 		isServed = isServed && t != nil && t.recent.inEachMinute(now, noneFails)
-		if t == nil || !t.hasLastingFailure(now) || !n.Alive() || mustFail != nil {
+		failsClients := n.Alive() && t != nil && t.hasLastingFailure(now)
+		if !failsClients || mustFail != nil { // one failing node is enough
 			continue
 		}
 		mustFail = [][]string{{"status", d.Name, "--exit-code"}}

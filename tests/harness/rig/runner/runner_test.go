@@ -37,7 +37,12 @@ func TestAllContinuesAfterAFailure(t *testing.T) {
 	t.Chdir(dir)
 	t.Setenv("GOFLAGS", "")
 	var out strings.Builder
-	if ok, err := All(t.Context(), []string{"-omits", "other suites (make more)", "-except", "./tests/...", ".", "./tests/...", "--", "-quiet", "good", "bad"}, &out); ok || err != nil {
+	args := []string{
+		"-omits", "other suites (make more)",
+		"-except", "./tests/...", ".", "./tests/...", "--",
+		"-quiet", "good", "bad",
+	}
+	if ok, err := All(t.Context(), args, &out); ok || err != nil {
 		t.Errorf("All = %t, %v; want a failure without an error", ok, err)
 	}
 	_, summary, _ := strings.Cut(out.String(), "\nSummary\n")

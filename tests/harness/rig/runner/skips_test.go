@@ -38,7 +38,8 @@ func TestMissingProgramFailsIfInstallable(t *testing.T) {
 	} {
 		r := newReport(io.Discard)
 		reason := gotest.MissingReason(test.program, test.hasMicromamba)
-		r.handleEvent(gotest.Event{Action: "output", Package: "p", Test: "TestX", Output: "    x_test.go:1: " + reason + "\n"})
+		line := "    x_test.go:1: " + reason + "\n"
+		r.handleEvent(gotest.Event{Action: "output", Package: "p", Test: "TestX", Output: line})
 		r.handleEvent(gotest.Event{Action: "skip", Package: "p", Test: "TestX"})
 		if ok := r.finish(true, true); ok != test.wantOK {
 			t.Errorf("%+v: the strict run returns %t", test, ok)

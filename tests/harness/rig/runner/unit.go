@@ -73,7 +73,8 @@ func (o UnitOptions) command() gotest.Command {
 	}
 	if o.short {
 		c.Env = append(c.Env, "RAPID_SEED=1") // with few cases, a fixed seed keeps the results repeatable
-		c.Env = append(c.Env, "GOGC=400")     // most tests have a small heap, and would spend a fifth of their time collecting it
+		// Most tests have a small heap, which the default would collect very often.
+		c.Env = append(c.Env, "GOGC=400")
 		c.Args = append(c.Args, shortTags)
 	}
 	c.Args = append(c.Args, o.packages...)

@@ -7,7 +7,8 @@
 // The exit status is 1 if a test failed or no test ran. If JACO_REQUIRE_RIG is set or CI=true, it
 // is also 1 if a test was skipped with a reason that does not start with "on purpose: ".
 //
-//	go run ./tests/harness/rig/cmd/unit [-timeout 20m] [-race] [-short] [-run REGEXP] [-skip REGEXP] [-except PACKAGES] PACKAGE...
+//	go run ./tests/harness/rig/cmd/unit [-timeout 20m] [-race] [-short] [-run REGEXP] [-skip REGEXP]
+//		[-except PACKAGES] [-per-cpu N] PACKAGE...
 package main
 
 import (
