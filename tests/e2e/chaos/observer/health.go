@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -11,6 +12,10 @@ import (
 // alive fails all requests for the deployment. The period is longer than two rounds of mesh probes,
 // which run every 30 s.
 const UnservedPeriod = 75 * time.Second
+
+// ErrorsPeriod replaces UnservedPeriod while the application itself responds with errors. JACO reports those after
+// two minutes at the latest, and its nodes send their counts every 5 s.
+const ErrorsPeriod = 2*time.Minute + 15*time.Second
 
 // minSamples is the least number of statuses and of failed requests in a violation. It keeps a stall
 // of the whole machine from counting as one.
@@ -51,7 +56,9 @@ func (h healthCheck) update(node string, st *Status, routes map[route]*traffic, 
 		}
 		u.statuses++
 		u.failing = len(t.streak) == 0
-		if failed := t.failed - u.failed; !u.reported && now.Sub(u.since) >= UnservedPeriod && min(u.statuses, failed) >= minSamples {
+		failed := t.failed - u.failed
+		isOverdue := now.Sub(u.since) >= t.reportPeriod() && min(u.statuses, failed) >= minSamples
+		if isOverdue && !u.reported {
 			u.reported = true
 			violations = append(violations, fmt.Sprintf(
 				"Healthy but not served: for %s, the status on %s showed %s as Healthy and %s as alive, but all %d requests through %s failed; last error: %v; status: %s",
@@ -59,6 +66,14 @@ func (h healthCheck) update(node string, st *Status, routes map[route]*traffic, 
 		}
 	}
 	return violations
+}
+
+// reportPeriod returns the time within which the status must report the route's failures.
+func (t *traffic) reportPeriod() time.Duration {
+	if errors.Is(t.lastError, errApplication) {
+		return ErrorsPeriod
+	}
+	return UnservedPeriod
 }
 
 // healthyRoutes returns the routes of the Healthy deployments on the nodes that are alive.
@@ -77,8 +92,8 @@ func healthyRoutes(st *Status) map[route]bool {
 	return routes
 }
 
-// Suspects reports whether a deployment is Healthy but not served, for less than UnservedPeriod so
-// far. Ending a fault or updating the deployment at this time could hide a violation.
+// Suspects reports whether a deployment is Healthy but not served, and no violation is due
+// yet. Ending a fault or updating the deployment at this time could hide a violation.
 func (o *Observer) Suspects(deployment string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
