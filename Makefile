@@ -61,40 +61,45 @@ quick: ## Run the unit tests of the changed packages, then of their dependants; 
 
 # UNITS lists the packages with unit tests, except for ./tests, which "make check" runs. The slowest come first, so
 # that they start early.
-UNITS := ./cmd/jacod/node ./cmd/jaco ./ingress ./agent/archive ./cluster/consensus ./mesh/firewall ./signing ./scheduler/preview \
+UNITS := ./cmd/jacod/node ./cmd/jaco/approve ./cmd/jaco ./ingress ./agent/archive ./cluster/consensus ./mesh/firewall \
+	./signing ./scheduler/dryrun ./cmd/jaco/secret \
 	./agent/... ./cluster/... ./cmd/... ./desired/... ./examples/... ./gitsync/... ./ingress/... ./mesh/... ./proto/... ./scheduler/... ./signing/... \
 	./tests/bench ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/outcomes \
 	$(addprefix ./tests/harness/rig/,cost gotest load packet runner sandbox stopwatch)
 
-# "make test" leaves the SLOW tests to "make test-slow". They fill a limit, try every case, restore a whole cluster,
+# "make test" leaves the SLOW tests to "make test-slow". They fill a limit, try every case,
 # or need a server that must be compiled first. It leaves all simulations but FIRST_SIMS to "make test-sims".
 SLOW := BudgetStopsExpensiveInput StateIsBounded LimitsHoldThroughRollouts EveryShortHistory RenameKeepsDataInAnyOrder \
 	ProofOfAnOldEntryIsBounded TablesAreBounded CheckpointIsBounded OversizedFileAffectsOnlyItsUnit EvidenceDoesNotGrowWithAge \
 	PartialMirrorStaysSmall OversizedBlobBecomesSizeProof OrderSurvivesSquashAndLongHistory PromoteInLongHistory ConcurrentPushers \
-	ThousandPeers MemoryComesBack ManualChanges NodesShareCertificates HistoryOfReleases AddressChange SuiteSkippedWithoutRunner \
-	RestoreAfterRotation RestoreRefuses S3 Folders NetworkFaults RestoreRetries RecoverFromVersions DocumentedDeletionTest MappedWrites Stall
-SLOW_UNITS := ./agent/archive ./agent/transfer ./cmd/jacod/node ./ingress ./mesh/firewall ./mesh/wireguard ./desired ./scheduler ./scheduler/preview \
+	ThousandPeers MemoryComesBack ManualChanges NodesShareCertificates SuiteSkippedWithoutRunner \
+	S3 Folders NetworkFaults RestoreRetries RecoverFromVersions DocumentedDeletionTest MappedWrites Stall
+SLOW_UNITS := ./agent/archive ./agent/transfer ./ingress ./mesh/firewall ./mesh/wireguard ./desired ./scheduler ./scheduler/dryrun \
 	./cluster ./cluster/verifier ./gitsync ./gitsync/images ./tests/harness/rig/runner
 FIRST_SIMS := Simulation DataSafety WayBack
 
 # "make test" leaves the RACE packages to "make test-race", which runs them with the race detector. They have concurrent
 # code that no other of these packages covers. "make test-all" runs the detector on all packages.
-RACE := ./cmd/jacod/node ./ingress ./cluster/consensus ./cluster/verifier ./gitsync ./cluster/rpc ./mesh/wireguard ./mesh/firewall \
+RACE := ./ingress ./cluster/consensus ./cluster/verifier ./gitsync ./cluster/rpc ./mesh/wireguard ./mesh/firewall \
 	./agent ./agent/docker ./agent/images ./agent/transfer ./cluster/notify ./cmd/jacod/dashboard ./cmd/jacod/edge ./cmd/jacod/upgrade \
 	$(addprefix ./cmd/jacod/node/,certstore edgefeed logs reposync secrets) ./ingress/oidc ./ingress/storage ./mesh ./mesh/bridge ./mesh/dns
+
+# The tests of NODE run whole nodes in real time. "make test-race" runs the NODE_RACE tests, which together start every
+# loop of a leader and of a follower. "make test-slow" runs the others, which take four times as long with the detector.
+NODE      := ./cmd/jacod/node
+NODE_RACE := Daemon DaemonWithEdge DaemonSendsNotifications StatusOfNode TokensInCluster JoinTokenSurvivesIssuer \
+	BackupTags RecipientsSurviveRestart ReadyzReportsStartProblemWithoutLeader
 
 # $(call tests,A B) is the pattern that matches the tests TestA and TestB.
 space := $(subst ,, )
 tests = '^Test($(subst $(space),|,$(strip $1)))$$'
 
-# The tests of cmd/jaco run one after another, and take longest. With more packages beside them, they would get less
-# of a CPU, and end long after the others.
 .PHONY: test
 test: ## Run the unit tests that need no race detector, and four end-to-end suites, in their short form
 	$(SUDO) build/deps.sh test
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/test \
-		-omits '$(words $(RACE)) packages with concurrent code, the slow tests and $(words $(SECOND)) suites (make test-more)' \
-		-short -timeout 40m -per-cpu 1.5 -skip $(call tests,$(SLOW)) -except '$(RACE)' $(UNITS) -- \
+		-omits '$(words $(RACE) $(NODE)) packages with concurrent code, the slow tests and $(words $(SECOND)) suites (make test-more)' \
+		-short -timeout 40m -skip $(call tests,$(SLOW)) -except '$(RACE) $(NODE)' $(UNITS) -- \
 		-name simulations -short -run $(call tests,$(FIRST_SIMS)) ./tests/sim -- \
 		-short -quiet -timeout 40m -at-once 4 $(FIRST)
 
@@ -105,10 +110,12 @@ test-more: test-race test-slow test-suites test-sims ## Run the rest of the test
 test-race: ## Run the unit tests of the packages with concurrent code under the race detector, in their short form
 	$(SUDO) build/deps.sh test
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/unit -race -short -timeout 40m -skip $(call tests,$(SLOW)) $(RACE)
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/unit -race -short -timeout 40m -run $(call tests,$(NODE_RACE)) $(NODE)
 
 .PHONY: test-slow
 test-slow: ## Run the slow unit tests that "make test" and "make test-race" omit, in their short form
 	$(SUDO) build/deps.sh test
+	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/unit -short -timeout 40m -skip $(call tests,$(NODE_RACE)) $(NODE)
 	@$(SUDO) $(GO) run ./tests/harness/rig/cmd/unit -short -timeout 40m -run $(call tests,$(SLOW)) $(SLOW_UNITS)
 
 .PHONY: test-suites
@@ -124,8 +131,8 @@ test-sims: ## Run the simulations that "make test" omits, in their short form
 test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	build/deps.sh test-all
 	$(MAKE) unit
-	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -race $(RACE)
-	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -short -race $(filter-out $(shell $(GO) list $(RACE)),$(shell $(GO) list $(UNITS))) ./tests/sim
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -race $(NODE) $(RACE)
+	$(GO) run ./tests/harness/rig/cmd/unit -timeout 2h -short -race $(filter-out $(shell $(GO) list $(NODE) $(RACE)),$(shell $(GO) list $(UNITS))) ./tests/sim
 	JACO_HISTORIES=100000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 3h ./tests/sim/histories
 	JACO_HISTORIES=20000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 1h ./tests/sim/approvals
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'

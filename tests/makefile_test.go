@@ -3,6 +3,7 @@ package tests
 import (
 	"go/ast"
 	"go/build"
+	"go/build/constraint"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -74,6 +75,26 @@ func TestRacePackagesLoseNoTest(t *testing.T) {
 	}
 }
 
+func TestNodeRaceTestsExist(t *testing.T) {
+	missing := makeList(t, "NODE_RACE")
+	_, files := parseModule(t)
+	for _, f := range files {
+		for _, decl := range f.file.Decls {
+			if fn, isFunction := decl.(*ast.FuncDecl); isFunction && f.directory == "cmd/jacod/node" && !hasConstraint(f) {
+				missing = slices.DeleteFunc(missing, func(name string) bool { return "Test"+name == fn.Name.Name })
+			}
+		}
+	}
+	if len(missing) > 0 {
+		t.Errorf("NODE_RACE in the Makefile lists tests that the race detector's build lacks: %v", missing)
+	}
+}
+
+// hasConstraint reports whether a file starts with a build constraint.
+func hasConstraint(f source) bool {
+	return len(f.file.Comments) > 0 && constraint.IsGoBuild(f.file.Comments[0].List[0].Text)
+}
+
 func TestMakefileListsEverySuiteOnce(t *testing.T) {
 	listed := slices.Concat(makeList(t, "SUITES"), makeList(t, "MORE"))
 	slices.Sort(listed)
@@ -125,7 +146,7 @@ func TestGitHubRunsWhatCIRuns(t *testing.T) {
 		slices.Sort(targets)
 		return targets
 	}
-	script := targetsIn("../.ci/run", `(?m)^(?:nice -n 19 )?make (?:-k )?([a-z -]+)`)
+	script := targetsIn("../.ci/run", `(?m)^(?:nice -n 19 )?make (?:-\w+ )*([a-z -]+)`)
 	jobs := targetsIn("../.github/workflows/ci.yml", `targets: \[(.*)\]`)
 	if len(script) == 0 || !slices.Equal(script, jobs) {
 		t.Errorf(".ci/run makes the targets %v, and the workflow makes %v", script, jobs)

@@ -139,7 +139,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 
 // environment returns the environment variables for jacod and the edge.
 func (d *Daemon) environment() []string {
-	env := os.Environ()
+	env := append(os.Environ(), "GOGC=") // jacod uses as much memory as in production
 	if d.Node.Engine != nil {
 		env = append(env, d.Node.Engine.path())
 	}

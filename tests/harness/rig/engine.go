@@ -137,9 +137,9 @@ func (e *Engine) startContainerd(ctx context.Context) error {
 }
 
 // env returns a minimal environment, so that the engine does not inherit this machine's proxy and
-// Docker client settings.
+// Docker client settings. It passes on GOGC, because dockerd starts copies of itself for each container.
 func (e *Engine) env() []string {
-	return []string{e.path(), "HOME=" + e.space.Dir, "TMPDIR=" + e.space.Dir}
+	return []string{e.path(), "HOME=" + e.space.Dir, "TMPDIR=" + e.space.Dir, "GOGC=" + os.Getenv("GOGC")}
 }
 
 // Start starts dockerd, but not containerd, and waits until it responds. Use it after Stop or Kill.

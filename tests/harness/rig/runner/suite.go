@@ -74,6 +74,9 @@ func Suites(ctx context.Context, opts SuiteOptions, out io.Writer) (results []Re
 		if err := addGoFlag(ctx, shortTags); err != nil {
 			return nil, err
 		}
+		if err := os.Setenv("GOGC", shortGOGC); err != nil {
+			return nil, fmt.Errorf("set GOGC: %w", err)
+		}
 	}
 	bin, err := os.MkdirTemp("", "jaco-bin-")
 	if err != nil {

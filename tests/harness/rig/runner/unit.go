@@ -1,13 +1,11 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"math"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -18,16 +16,19 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
 )
 
-// packagesPerCPU is the default number of packages tested in parallel per CPU. It is above 1 because the
+// packagesPerCPU is the number of packages tested in parallel per CPU. It is above 1 because the
 // slowest packages mostly wait, for certificates or to confirm that a packet does not arrive.
 const packagesPerCPU = 3
+
+// shortGOGC is the value of GOGC in the short form. Most tests, compilers and Docker's helper processes have a small
+// heap, which the default would collect very often.
+const shortGOGC = "400"
 
 // UnitOptions holds the command line of the command unit. Most flags are passed on to go test.
 type UnitOptions struct {
 	name        string
 	run, skip   string
 	except      string
-	perCPU      float64
 	timeout     time.Duration
 	race, short bool
 	packages    []string
@@ -45,7 +46,6 @@ func ParseUnit(args []string) (UnitOptions, error) {
 	fs.StringVar(&o.run, "run", "", "only the tests whose name matches")
 	fs.StringVar(&o.skip, "skip", "", "omit the tests whose name matches")
 	fs.StringVar(&o.except, "except", "", "omit these packages, separated by spaces")
-	fs.Float64Var(&o.perCPU, "per-cpu", packagesPerCPU, "number of packages to test in parallel per CPU")
 	fs.BoolVar(&o.short, "short", false, "fewer random cases, and nothing that takes long")
 	if err := fs.Parse(args); err != nil {
 		return o, fmt.Errorf("read arguments: %w", err)
@@ -62,7 +62,7 @@ func (o UnitOptions) command() gotest.Command {
 		fmt.Sprintf("-timeout=%s", o.timeout),
 		fmt.Sprintf("-race=%t", o.race),
 		fmt.Sprintf("-short=%t", o.short),
-		fmt.Sprintf("-p=%.0f", math.Ceil(cmp.Or(o.perCPU, packagesPerCPU)*float64(runtime.NumCPU()))),
+		fmt.Sprintf("-p=%d", packagesPerCPU*runtime.NumCPU()),
 		"-run=" + o.run,
 		"-skip=" + o.skip,
 	}}
@@ -73,8 +73,7 @@ func (o UnitOptions) command() gotest.Command {
 	}
 	if o.short {
 		c.Env = append(c.Env, "RAPID_SEED=1") // with few cases, a fixed seed keeps the results repeatable
-		// Most tests have a small heap, which the default would collect very often.
-		c.Env = append(c.Env, "GOGC=400")
+		c.Env = append(c.Env, "GOGC="+shortGOGC)
 		c.Args = append(c.Args, shortTags)
 	}
 	c.Args = append(c.Args, o.packages...)

@@ -8,7 +8,7 @@
 // is also 1 if a test was skipped with a reason that does not start with "on purpose: ".
 //
 //	go run ./tests/harness/rig/cmd/unit [-timeout 20m] [-race] [-short] [-run REGEXP] [-skip REGEXP]
-//		[-except PACKAGES] [-per-cpu N] PACKAGE...
+//		[-except PACKAGES] PACKAGE...
 package main
 
 import (
