@@ -13,6 +13,11 @@ func JoinReasons(reasons ...string) string {
 	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
 }
 
+// JoinLines joins the lines that are not empty.
+func JoinLines(lines ...string) string {
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n")
+}
+
 // OneOrMany chooses between a singular and a plural form. It returns the first string if n is 1,
 // and the second otherwise.
 func OneOrMany(n int, one, many string) string {

@@ -58,28 +58,28 @@ func (ss *serviceSet) indexCommandSpecs(s *service) {
 }
 
 // indexCommandVolumes marks the copies that the running commands of s use.
-func (p *pass) indexCommandVolumes(s *service) {
+func (vs *volumeSet) indexCommandVolumes(s *service) {
 	for _, r := range s.replicas {
-		if !active(r) || p.isLost(s, r, p.nodes.named(r.Node)) {
+		if !active(r) || vs.isLost(s, r, vs.nodes.named(r.Node)) {
 			continue
 		}
-		for _, u := range p.usesOfReplica(s, r) {
-			if d := p.volumes.copyOn(u.DockerName, r.Node); d != nil {
+		for _, u := range vs.usesOfReplica(s, r) {
+			if d := vs.copyOn(u.DockerName, r.Node); d != nil {
 				d.used = true
 			}
 		}
 	}
 }
 
-// lendVolumes records that a new command of s uses the copies on a node. A short command can end
+// lend records that a new command of s uses the copies on a node. A short command can end
 // before its start is reported, so each writable copy counts as written from now on.
-func (p *pass) lendVolumes(s *service, node string) {
+func (vs *volumeSet) lend(s *service, node string) {
 	for _, u := range s.usesOf(s.spec) {
-		d := p.volumes.copyOn(u.DockerName, node)
+		d := vs.copyOn(u.DockerName, node)
 		d.used, d.changed = true, true // writing the record makes the plan conditional on it
 		if !u.ReadOnly {
-			d.UsedAt = p.now
-			p.recordWrites(d, &cluster.Replica{StartedAt: p.now})
+			d.UsedAt = vs.in.Now
+			vs.recordWrites(d, &cluster.Replica{StartedAt: vs.in.Now})
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (p *pass) startCommand(s *service) string {
 	}
 	r := s.newReplica(p.in.ClusterID, sl, s.spec, p.nodes.all[i].name)
 	r.Revision, r.Due, r.Request = s.command.Revision, s.command.SignedAt, s.command.ID
-	p.lendVolumes(s, r.Node)
+	p.volumes.lend(s, r.Node)
 	if declared := p.services.declaredBy(s); len(declared.replicas) == 0 && !p.paths.home(declared.paths, 0).own {
 		p.paths.occupy(declared, sl.number, declared.spec, r.Node)
 	}
@@ -178,9 +178,9 @@ func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
 			return nil, "", fmt.Sprintf("waiting for volume %s to move to node %s", u.DockerName, c.Node)
 		}
 		sl.home, sl.data, sl.ranOnHome = d, append(sl.data, d), true
-		why = cmp.Or(why, p.unavailableReason(d))
+		why = cmp.Or(why, p.volumes.unavailableReason(d))
 	}
-	return sl, node, cmp.Or(why, p.awaitFence(sl, uses))
+	return sl, node, cmp.Or(why, p.volumePlacer.awaitFence(sl, uses))
 }
 
 // liveNode returns the Ready node of the lowest slot of s that runs the current spec, or "".

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -31,8 +32,8 @@ func (m *sim) pushTag(action signing.Action, service string, change ...func(*clu
 // wantAction checks what status shows for shop's newest action.
 func (m *sim) wantAction(state status.TagState, reason string) status.Action {
 	m.storeEdits()
-	health := map[string]status.DeploymentHealth{"shop": {Health: Health(m.input())[0].State}}
-	a := status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now, Health: health}).Deployments[0].Actions[0]
+	health := map[string]diagnosis.DeploymentHealth{"shop": {Health: Health(m.input())[0].State}}
+	a := diagnosis.Build(diagnosis.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now, Health: health}).Deployments[0].Actions[0]
 	if a.State != state || !strings.Contains(a.Reason, reason) {
 		m.t.Fatalf("tag %s is %s: %s; want %s: %s\n%s", a.Tag, a.State, a.Reason, state, reason, tail(m.log.String()))
 	}
@@ -322,7 +323,7 @@ func TestWaitingCommandFailsWithItsRevision(t *testing.T) {
 	m.ship(webRelease("wrong", 1))
 	m.pushTag(signing.ActionExec, "web", func(q *cluster.TagRequest) { q.Need, q.Eligible = 2, []string{"alice", "bob"} })
 	m.requestRollback("alice", good, 1)
-	actions := status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Actions
+	actions := diagnosis.Build(diagnosis.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Actions
 	if a := actions[1]; a.State != status.TagFailed || !strings.Contains(a.Reason, "no longer runs") || a.Approve+a.Review != "" {
 		t.Errorf("the command is %+v", a)
 	}

@@ -17,7 +17,7 @@ func BackupHolds(in Input) map[string]*verified.BackupHold {
 // activeHolds returns the deployments that must wait for a backup in this pass. It returns nil for
 // a preview, which assumes that backups succeed.
 func activeHolds(in Input) map[string]*verified.BackupHold {
-	if in.Preview {
+	if in.DryRun {
 		return nil
 	}
 	return BackupHolds(in)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/desired"
@@ -28,7 +29,8 @@ func (m *rollbackSim) compared(newErrors int64) {
 // canaryNote returns what status reports about the last canary of shop/web.
 func (m *rollbackSim) canaryNote() string {
 	m.storeEdits()
-	return Status(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Services[0].CanaryNote
+	return Status(diagnosis.Input{Snapshot: m.state.Read(), View: m.view,
+		Now: m.now}).Deployments[0].Services[0].CanaryNote
 }
 
 func TestCanaryPasses(t *testing.T) {

@@ -258,7 +258,7 @@ func (p *pass) addUnplacedReason(s *service, q *request) {
 	}
 	if home := q.slot.home; home != nil {
 		if d := p.volumes.conflictingCopy(q, p.nodes.named(home.Node)); d != nil && !d.GivenUp.IsZero() {
-			s.addReason(reasonVolume, volumeReason(p.unavailableReason(d))) // one of the slot's volumes was given up, but not all
+			s.addReason(reasonVolume, volumeReason(p.volumes.unavailableReason(d))) // one of the slot's volumes was given up, but not all
 			return
 		}
 	}

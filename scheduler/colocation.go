@@ -13,8 +13,8 @@ import (
 //
 // The second result is a node to which one of those services is already tied, or "". Without it,
 // two services could be placed apart before a third service that needs both of them.
-func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*desired.Service, node string) {
-	if len(s.usesOf(spec)) == 0 && len(p.services.networkUsers(s)) == 0 {
+func (vp *volumePlacer) colocatedSpecs(s *service, spec *desired.Service) (tenants []*desired.Service, node string) {
+	if len(s.usesOf(spec)) == 0 && len(vp.services.networkUsers(s)) == 0 {
 		return nil, ""
 	}
 	group := []*service{s}
@@ -22,14 +22,14 @@ func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*des
 		member := group[i]
 		if i > 0 {
 			spec = member.spec
-			tenants, node = append(tenants, spec), cmp.Or(node, p.tiedNode(member))
+			tenants, node = append(tenants, spec), cmp.Or(node, vp.tiedNode(member))
 		}
 		for j := range s.accepted.Desired.Services {
-			other := p.services.find(s.key.Deployment, s.accepted.Desired.Services[j].Name)
+			other := vp.services.find(s.key.Deployment, s.accepted.Desired.Services[j].Name)
 			if other.spec == nil || other.spec.Mode == desired.Global || len(other.replicas) > 0 || other.placed != "" || slices.Contains(group, other) {
 				continue
 			}
-			if p.services.shareNetwork(other, member) || p.volumes.sharesNewVolume(member.usesOf(spec), other) {
+			if vp.services.shareNetwork(other, member) || vp.sharesNewVolume(member.usesOf(spec), other) {
 				group = append(group, other)
 			}
 		}
@@ -39,10 +39,10 @@ func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*des
 }
 
 // sharesNewVolume reports whether s mounts one of the given volumes that has no copy yet.
-func (vp *volumePass) sharesNewVolume(uses []volumeUse, s *service) bool {
+func (vp *volumePlacer) sharesNewVolume(uses []volumeUse, s *service) bool {
 	return len(uses) > 0 && slices.ContainsFunc(s.usesOf(s.spec), func(o volumeUse) bool {
 		return slices.ContainsFunc(uses, func(u volumeUse) bool {
-			return u.DockerName == o.DockerName && len(vp.copies[u.DockerName]) == 0
+			return u.DockerName == o.DockerName && len(vp.volumes.copies[u.DockerName]) == 0
 		})
 	})
 }
@@ -50,12 +50,12 @@ func (vp *volumePass) sharesNewVolume(uses []volumeUse, s *service) bool {
 // tiedNode returns the node that has the data of s or the owner of its network namespace. Without
 // either, it returns the node that x-jaco-node names for a volume of s, the node of its host
 // paths, or "".
-func (p *pass) tiedNode(s *service) string {
-	if d := p.volumes.dataOf(s); d != nil {
+func (vp *volumePlacer) tiedNode(s *service) string {
+	if d := vp.volumes.dataOf(s); d != nil {
 		return d.Node
 	}
-	named := cmp.Or(p.namedNode(s.usesOf(s.spec)), p.paths.home(s.paths, 0).node)
-	if on := p.services.networkOwner(s); on != nil {
+	named := cmp.Or(vp.namedNode(s.usesOf(s.spec)), vp.paths.home(s.paths, 0).node)
+	if on := vp.services.networkOwner(s); on != nil {
 		return cmp.Or(on.placed, on.runsOn(), named)
 	}
 	return named

@@ -53,9 +53,9 @@ type Input struct {
 	// Format is the version of the raft log's entries; 0 means the first version. Rolling back a
 	// failed revision requires at least cluster.FormatRelease2.
 	Format uint32
-	// Preview disables job runs by schedule or request, rebalancing, and waiting for backups. A
-	// preview sets it, so that it shows only the effects of a commit.
-	Preview bool
+	// DryRun disables job runs by schedule or request, rebalancing, and waiting for backups. Package
+	// dryrun sets it, so that it shows only the effects of a commit.
+	DryRun bool
 	// MassLossUntil is the end of the mass-loss pause, during which no replica is marked lost or
 	// moved because its node is Down. The pause begins when so many nodes go down at once that the
 	// fault may lie elsewhere. A zero or past time means no pause.
@@ -150,8 +150,8 @@ func Compute(in Input) Result {
 			p.nodes.reserveFreed(s)
 		}
 	}
-	p.failOver(services)
-	p.moveVolumes(services)
+	p.volumeMover.failOver(services)
+	p.volumeMover.moveVolumes(services)
 	p.placer.drain(services)
 	p.dependencies.restartDependents()
 	p.actions.rollBackRequested()
@@ -173,7 +173,7 @@ func Compute(in Input) Result {
 	}
 	p.mesh.grow()
 	p.mesh.release()
-	p.recordVolumes()
+	p.volumes.record()
 	newPathConversions(p).releasePaths()
 	p.paths.record(p.out)
 	p.actions.retryPulls()
@@ -216,7 +216,7 @@ func (p *pass) reconcile(s *service) bool {
 	}
 	s.recordCompletion(p.in)
 	p.addWaitReasons(s)
-	p.stopWriters(s)
+	p.volumeMover.stopWriters(s, p.stopReplica)
 	newPathConversions(p).stopBlockers(s, p.stopReplica)
 	p.checkMove(s)
 	if why := p.mesh.missingAddresses(s); why != "" {

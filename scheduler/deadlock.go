@@ -12,6 +12,7 @@ type deadlockResolver struct {
 	nodes        *nodeSet
 	services     *serviceSet
 	placer       *placer
+	volumes      *volumePlacer
 	images       *imageChecker
 	dependencies *dependencies
 	rollouts     rolloutStepper
@@ -21,7 +22,6 @@ type deadlockResolver struct {
 type rolloutStepper interface {
 	progress(s *service) progress
 	updateQueue(s *service) []*slot
-	refreshDataPin(s *service, sl *slot, spec *desired.Service) bool
 	makeRoom(s *service, sl *slot)
 }
 
@@ -81,7 +81,7 @@ func (dr *deadlockResolver) movers() *movers {
 			all.spare[s] = s.spec.Update.Parallelism - dr.rollouts.progress(s).inFlight
 		}
 		for _, sl := range dr.rollouts.updateQueue(s) {
-			if why, _ := dr.images.imageWait(s, sl.old); why == "" && (blocked || sl.stuck) && dr.rollouts.refreshDataPin(s, sl, s.spec) {
+			if why, _ := dr.images.imageWait(s, sl.old); why == "" && (blocked || sl.stuck) && dr.volumes.refreshDataPin(s, sl, s.spec) {
 				all.on[sl.old.Node] = append(all.on[sl.old.Node], mover{s, sl})
 			}
 		}

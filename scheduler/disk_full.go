@@ -20,7 +20,7 @@ const diskFullMemory = 2 * progressDeadline
 type spaceFinder struct {
 	nodes    *nodeSet
 	services *serviceSet
-	volumes  *volumePass
+	volumes  *volumeSet
 	placer   *placer
 	out      *builder
 	slots    slotWriter

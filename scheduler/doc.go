@@ -66,4 +66,8 @@
 // (service.go), and write to the plan builder in plan.go, within the limits of quota.go. pass.go
 // connects the parts that make one kind of decision each, such as the placer in place.go, which uses
 // filter.go, capacity.go and ranking.go. Every decision carries a reason (reason.go).
+//
+// Three types handle volumes. The volumeSet (volumes.go) holds the copies and writes their records. The volumePlacer
+// (volume_placement.go) decides which copy a slot uses. The volumeMover (volume_move.go and failover.go) brings data
+// to another node.
 package scheduler

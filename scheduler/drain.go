@@ -94,7 +94,7 @@ func (p *pass) placeSlot(q *request) int {
 	case s.isMoving(q.slot):
 		return p.placer.place(q, s.move.To)
 	default:
-		return p.placeColocated(q, cmp.Or(s.prefetchNode(q.slot), q.slot.node()))
+		return p.volumePlacer.placeColocated(q, cmp.Or(s.prefetchNode(q.slot), q.slot.node()))
 	}
 	if q.colocated = p.services.networkUserSpecs(q.service); len(q.colocated) == 0 {
 		return p.placer.place(q, "")

@@ -37,20 +37,20 @@ type failoverGroup struct {
 
 // failOver starts the failovers that are due. If a failover cannot start yet, it adds the cause to
 // the reasons of the waiting slots.
-func (p *pass) failOver(services []*service) {
+func (vm *volumeMover) failOver(services []*service) {
 	var done []*volumeCopy
 	for _, s := range services {
 		if s.spec == nil || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Failover != nil }) {
 			continue
 		}
-		l := p.failoverGroupOf(s)
+		l := vm.failoverGroupOf(s)
 		if l == nil || slices.Contains(done, l.sets[0]) {
 			continue
 		}
 		done = append(done, l.sets...)
-		why := p.failoverBlocker(l)
+		why := vm.failoverBlocker(l)
 		if why == "" {
-			why = p.startFailover(l)
+			why = vm.startFailover(l)
 		}
 		for _, o := range l.services {
 			for i := range o.slots {
@@ -65,7 +65,7 @@ func (p *pass) failOver(services []*service) {
 // failoverGroupOf returns the volume copies and services that wait for the same Down node as s and
 // must fail over with s. It returns nil if s does not wait for a Down node, or if none of the
 // volumes has failover enabled.
-func (p *pass) failoverGroupOf(s *service) *failoverGroup {
+func (vm *volumeMover) failoverGroupOf(s *service) *failoverGroup {
 	l := &failoverGroup{}
 	for i := range s.slots {
 		if sl := &s.slots[i]; sl.waits && sl.home != nil && sl.home.node != nil && sl.home.node.down() {
@@ -84,8 +84,8 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 				}
 			}
 		}
-		for _, o := range p.services.all {
-			if o.spec != nil && !o.runsCommands() && !slices.Contains(l.services, o) && p.failsOverWith(o, l.services[i], l) {
+		for _, o := range vm.services.all {
+			if o.spec != nil && !o.runsCommands() && !slices.Contains(l.services, o) && vm.failsOverWith(o, l.services[i], l) {
 				l.services = append(l.services, o)
 			}
 		}
@@ -99,8 +99,8 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 
 // failsOverWith reports whether service o must join the failover group l. That is the case if o
 // shares a network namespace with s, or mounts a volume of the group.
-func (p *pass) failsOverWith(o, s *service, l *failoverGroup) bool {
-	return p.services.shareNetwork(o, s) || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
+func (vm *volumeMover) failsOverWith(o, s *service, l *failoverGroup) bool {
+	return vm.services.shareNetwork(o, s) || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
 		return slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return d.DockerName == u.DockerName })
 	})
 }
@@ -124,9 +124,9 @@ func failsOver(v *desired.Volume) bool { return v != nil && v.Failover != nil }
 
 // failoverBlocker returns why the failover cannot start now and what the user can do about it. It
 // returns "" if the failover can start.
-func (p *pass) failoverBlocker(l *failoverGroup) string {
+func (vm *volumeMover) failoverBlocker(l *failoverGroup) string {
 	const blocked = "failover cannot start, because "
-	if p.in.Format < cluster.FormatRelease2 {
+	if vm.in.Format < cluster.FormatRelease2 {
 		return blocked + "not all nodes run a version of jacod that supports it (see jaco status nodes)"
 	}
 	if l.node.availability == desired.NodeDrain { // the node is probably off for maintenance, and has the newest data
@@ -143,14 +143,14 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 			return fmt.Sprintf("%snode %s went down before it confirmed x-jaco-failover; bring the node back, or restore a backup with x-jaco-restore",
 				blocked, l.node.name)
 		}
-		if _, why := p.usableBackup(l, d, v); why != "" {
+		if _, why := vm.usableBackup(l, d, v); why != "" {
 			return blocked + why + "; bring the node back, or choose a backup with x-jaco-restore"
 		}
 	}
-	if p.in.inMassLossPause() {
-		return p.pauseReason()
+	if vm.in.inMassLossPause() {
+		return vm.nodes.pauseReason(vm.in)
 	}
-	silence, after := p.in.Silences[l.node.name], l.failoverDelay()
+	silence, after := vm.in.Silences[l.node.name], l.failoverDelay()
 	switch {
 	case silence.Answers:
 		return blocked + "the node's containers may still be running: " + jacodUnresponsive
@@ -159,17 +159,17 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 	case silence.For < after:
 		return fmt.Sprintf("failover restores the newest backup on another node at about %s", timeOfDay(silence.Since.Add(after)))
 	}
-	return p.failoverPlacementBlocker(l)
+	return vm.failoverPlacementBlocker(l)
 }
 
 // failoverBackup returns the time of the backup that would replace a lost copy, or zero.
-func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
-	record := p.in.View.BackupsOf(p.in.Backups, cluster.DataName{Deployment: d.Deployment, Volume: d.Name})
+func (vm *volumeMover) failoverBackup(d *volumeCopy, target string) time.Time {
+	record := vm.in.View.BackupsOf(vm.in.Backups, cluster.DataName{Deployment: d.Deployment, Volume: d.Name})
 	if record.Target != target {
 		return time.Time{}
 	}
 	created := d.CreatedAt // an earlier backup without a branch belongs to an older volume of this name
-	for _, o := range p.volumes.copies[d.DockerName] {
+	for _, o := range vm.volumes.copies[d.DockerName] {
 		at := o.CreatedAt
 		if !o.Restored.IsZero() && !o.FailingOver() {
 			at = o.Restored
@@ -179,7 +179,7 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 		}
 	}
 	entries := record.Listed()
-	if i := verified.ChooseFailover(entries, &d.Volume, created, p.now); i >= 0 {
+	if i := verified.ChooseFailover(entries, &d.Volume, created, vm.in.Now); i >= 0 {
 		return entries[i].At
 	}
 	return time.Time{}
@@ -187,15 +187,15 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 
 // usableBackup returns the time of the backup that replaces a lost copy, or the reason why no
 // backup is usable.
-func (p *pass) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.Volume) (at time.Time, why string) {
+func (vm *volumeMover) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.Volume) (at time.Time, why string) {
 	if v.Backup == nil {
 		return at, fmt.Sprintf("volume %s has no x-jaco-backup", d.DockerName)
 	}
-	target, err := p.in.View.Cluster.BackupTarget(v.Backup.Target)
+	target, err := vm.in.View.Cluster.BackupTarget(v.Backup.Target)
 	if err != nil {
 		return at, err.Error()
 	}
-	switch at = p.failoverBackup(d, target.Name); {
+	switch at = vm.failoverBackup(d, target.Name); {
 	case at.IsZero():
 		why = fmt.Sprintf("volume %s has no usable backup at target %s", d.DockerName, target.Name)
 	case l.node.since.Sub(at) > v.Failover.MaxAge:
@@ -227,15 +227,15 @@ func (l *failoverGroup) failoverDelay() time.Duration {
 
 // failoverPlacementBlocker returns why no other node can run all services of the group. It returns
 // "" if some node can run them.
-func (p *pass) failoverPlacementBlocker(l *failoverGroup) string {
+func (vm *volumeMover) failoverPlacementBlocker(l *failoverGroup) string {
 	var why string
-	for i := range p.nodes.all {
+	for i := range vm.nodes.all {
 		if fit := !slices.ContainsFunc(l.services, func(s *service) bool {
-			q := p.nodes.probe(s, "", &slot{number: 1}, nil)
-			if p.placer.filterNode(q, i).kind == fits {
+			q := vm.nodes.probe(s, "", &slot{number: 1}, nil)
+			if vm.placer.filterNode(q, i).kind == fits {
 				return false
 			}
-			why = cmp.Or(why, "failover cannot start, because no other node can run service "+s.key.Service+": "+p.placer.describeRefusals(q, l.node.name))
+			why = cmp.Or(why, "failover cannot start, because no other node can run service "+s.key.Service+": "+vm.placer.describeRefusals(q, l.node.name))
 			return true
 		}); fit {
 			return ""
@@ -246,16 +246,17 @@ func (p *pass) failoverPlacementBlocker(l *failoverGroup) string {
 
 // startFailover starts a failover, and returns the status message for the slots that wait for the
 // restore.
-func (p *pass) startFailover(l *failoverGroup) string {
+func (vm *volumeMover) startFailover(l *failoverGroup) string {
 	var from []string
 	for _, d := range l.sets {
-		at, _ := p.usableBackup(l, d, l.failoverOf(d))
-		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: p.now, Restored: at}
+		at, _ := vm.usableBackup(l, d, l.failoverOf(d))
+		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: vm.in.Now,
+			Restored: at}
 		d.used, d.changed = false, true
 		if l.node.since.After(d.UsedAt) {
 			d.UsedAt = l.node.since
 		}
-		if !p.hasLineage() {
+		if !vm.volumes.hasLineage {
 			d.State = cluster.VolumeSuperseded // older versions do not know CopyLost, and ignore only superseded copies
 		}
 		from = append(from, fmt.Sprintf("volume %s from the backup of %s or later", d.DockerName, timestamp(at)))
@@ -264,8 +265,8 @@ func (p *pass) startFailover(l *failoverGroup) string {
 }
 
 // lostCopy returns the copy of a volume that a failover is replacing, or nil.
-func (vp *volumePass) lostCopy(engine string) *volumeCopy {
-	for _, d := range vp.copies[engine] {
+func (vs *volumeSet) lostCopy(engine string) *volumeCopy {
+	for _, d := range vs.copies[engine] {
 		if d.FailingOver() {
 			return d
 		}
@@ -275,35 +276,35 @@ func (vp *volumePass) lostCopy(engine string) *volumeCopy {
 
 // planFailoverRestore records the backup from which a failover will restore the planned copy d. If
 // the volume is not failing over, it clears that backup time.
-func (p *pass) planFailoverRestore(d *volumeCopy) {
-	lost := p.volumes.lostCopy(d.DockerName)
+func (vs *volumeSet) planFailoverRestore(d *volumeCopy) {
+	lost := vs.lostCopy(d.DockerName)
 	switch {
 	case d.State != cluster.VolumePlanned:
 	case lost == nil:
 		d.Restored = time.Time{}
 	case !d.Restored.Equal(lost.Restored) || d.Generation <= lost.Generation:
-		d.VolumeCopy = cluster.VolumeCopy{Generation: p.nextGeneration(), Restored: lost.Restored}
+		d.VolumeCopy = cluster.VolumeCopy{Generation: vs.nextGeneration(), Restored: lost.Restored}
 	}
 }
 
 // finishFailovers completes the failovers whose restore has succeeded, and cancels the failovers
 // that are no longer needed or enabled.
-func (p *pass) finishFailovers() {
-	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.FailingOver() }) {
+func (vm *volumeMover) finishFailovers() {
+	if !slices.ContainsFunc(vm.in.Volumes, func(v cluster.Volume) bool { return v.FailingOver() }) {
 		return
 	}
-	pending := slices.DeleteFunc(p.volumes.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
+	pending := slices.DeleteFunc(vm.volumes.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
 	for _, lost := range pending {
-		if replacement := newest(p.volumes.copies[lost.DockerName], func(o *volumeCopy) bool {
+		if replacement := newest(vm.volumes.copies[lost.DockerName], func(o *volumeCopy) bool {
 			return o.PinsService() && !o.Found() && o.Generation > lost.Generation
 		}); replacement != nil {
-			p.completeFailover(lost, replacement)
+			vm.completeFailover(lost, replacement)
 		}
 	}
 	for _, lost := range pending {
-		returned := p.nodes.isReady(lost.Node) && p.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
-		if v := p.declaration(lost.DockerName); lost.FailingOver() && (!failsOver(v) || returned && !p.partlyFailedOver(lost)) {
-			p.cancelFailover(lost)
+		returned := vm.nodes.isReady(lost.Node) && vm.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
+		if v := vm.volumes.declaration(lost.DockerName); lost.FailingOver() && (!failsOver(v) || returned && !vm.partlyFailedOver(lost)) {
+			vm.cancelFailover(lost)
 		}
 	}
 }
@@ -311,10 +312,10 @@ func (p *pass) finishFailovers() {
 // partlyFailedOver reports whether a volume that must be on the same node as the lost copy has
 // already completed its failover. Cancelling the lost copy's failover would then leave a service's
 // volumes on two nodes.
-func (p *pass) partlyFailedOver(lost *volumeCopy) bool {
+func (vm *volumeMover) partlyFailedOver(lost *volumeCopy) bool {
 	together := []string{lost.DockerName}
 	for i := 0; i < len(together); i++ {
-		for _, s := range p.services.all {
+		for _, s := range vm.services.all {
 			uses := s.usesOf(s.spec)
 			if !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.DockerName == together[i] }) {
 				continue
@@ -327,14 +328,14 @@ func (p *pass) partlyFailedOver(lost *volumeCopy) bool {
 		}
 	}
 	return slices.ContainsFunc(together, func(engine string) bool {
-		d := p.volumes.copyOn(engine, lost.Node)
+		d := vm.volumes.copyOn(engine, lost.Node)
 		return d != nil && d.State == cluster.VolumeSuperseded && !d.FailingOver() && !d.Restored.IsZero()
 	})
 }
 
 // completeFailover marks a lost copy as superseded by its restored replacement. It records an event
 // that names the writes that exist only on the lost node.
-func (p *pass) completeFailover(lost, replacement *volumeCopy) {
+func (vm *volumeMover) completeFailover(lost, replacement *volumeCopy) {
 	lost.State, lost.Step, lost.changed = cluster.VolumeSuperseded, cluster.CopyRuns, true
 	if !replacement.Restored.IsZero() {
 		lost.Restored = replacement.Restored
@@ -344,20 +345,20 @@ func (p *pass) completeFailover(lost, replacement *volumeCopy) {
 		Message: fmt.Sprintf("node %s was lost, and volume %s of %s/%s was restored on node %s from the backup of %s; later writes exist only on node %s",
 			lost.Node, lost.DockerName, replacement.Deployment, replacement.Service, replacement.Node, timestamp(lost.Restored), lost.Node),
 	}
-	if a := p.in.View.Deployments[event.Deployment]; a != nil {
+	if a := vm.in.View.Deployments[event.Deployment]; a != nil {
 		event.Revision = a.Revision
 	}
-	p.out.events = append(p.out.events, event)
+	vm.out.events = append(vm.out.events, event)
 }
 
 // cancelFailover returns a lost copy to use. The copies that were planned to replace it are marked
 // as unfinished, so that no replica starts on them even if a restore still succeeds.
-func (p *pass) cancelFailover(lost *volumeCopy) {
+func (vm *volumeMover) cancelFailover(lost *volumeCopy) {
 	if lost.State == cluster.VolumeSuperseded {
 		lost.State = cluster.VolumePresent
 	}
 	lost.VolumeCopy, lost.changed = cluster.VolumeCopy{Generation: lost.Generation}, true
-	for _, d := range p.volumes.copies[lost.DockerName] {
+	for _, d := range vm.volumes.copies[lost.DockerName] {
 		if d.State == cluster.VolumePlanned {
 			d.State, d.VolumeCopy = cluster.VolumeCopying, cluster.VolumeCopy{Generation: d.Generation}
 			d.used, d.changed = false, true
@@ -366,16 +367,16 @@ func (p *pass) cancelFailover(lost *volumeCopy) {
 }
 
 // stopCancelledRestore stops a replica that was placed to restore a backup for a cancelled failover.
-func (p *pass) stopCancelledRestore(s *service, sl *slot) {
+func (vm *volumeMover) stopCancelledRestore(s *service, sl *slot, stop stopFunc) {
 	for _, r := range []*cluster.Replica{sl.old, sl.current} {
 		if r == nil || !r.StartedAt.IsZero() {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.specOf(r)), func(u volumeUse) bool {
-			d := p.volumes.copyOn(u.DockerName, r.Node)
+			d := vm.volumes.copyOn(u.DockerName, r.Node)
 			return d != nil && d.State == cluster.VolumeCopying
 		}) {
-			p.stopReplica(s, sl, r, "the failover was cancelled")
+			stop(s, sl, r, "the failover was cancelled")
 		}
 	}
 }

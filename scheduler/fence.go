@@ -33,13 +33,13 @@ type pendingFence struct {
 // The wait normally ends at the fence's deadline. It continues while the machine responds but its
 // jacod does not. After a change of leader, it also continues until the new leader has probed the
 // machine.
-func (p *pass) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingFence {
+func (vs *volumeSet) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingFence {
 	if !n.down() || n.removed {
 		return nil
 	}
-	f, uses := &pendingFence{replica: r}, p.usesOfReplica(s, r)
+	f, uses := &pendingFence{replica: r}, vs.usesOfReplica(s, r)
 	var wait time.Duration
-	for _, v := range p.fencedOn(n.name) {
+	for _, v := range vs.fencedOn(n.name) {
 		owned := v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot
 		if !owned && !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.DockerName == v.DockerName }) {
 			continue
@@ -47,12 +47,12 @@ func (p *pass) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingF
 		if v.FailingOver() {
 			return nil
 		}
-		f.volumes, wait = append(f.volumes, v), max(wait, p.accepted.FencedAfter(r.Deployment, v.Name))
+		f.volumes, wait = append(f.volumes, v), max(wait, vs.accepted.FencedAfter(r.Deployment, v.Name))
 	}
-	silence, probed := p.in.Silences[n.name]
+	silence, probed := vs.in.Silences[n.name]
 	f.deadline, f.stuck = n.since.Add(wait), silence.Answers
-	unknown := p.in.Silences != nil && !probed // a new leader has not probed the machine yet
-	if len(f.volumes) == 0 || !p.now.Before(f.deadline) && !f.stuck && !unknown {
+	unknown := vs.in.Silences != nil && !probed // a new leader has not probed the machine yet
+	if len(f.volumes) == 0 || !vs.in.Now.Before(f.deadline) && !f.stuck && !unknown {
 		return nil
 	}
 	return f
@@ -60,32 +60,32 @@ func (p *pass) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingF
 
 // fencedOn returns the records of the existing volumes whose writers the node stops when it loses
 // contact with the cluster.
-func (p *pass) fencedOn(node string) []*cluster.Volume {
-	if p.volumes.fenced == nil {
-		p.volumes.fenced = map[string][]*cluster.Volume{}
-		for i := range p.in.Volumes {
-			if v := &p.in.Volumes[i]; v.Fenced && v.State != cluster.VolumePlanned {
-				p.volumes.fenced[v.Node] = append(p.volumes.fenced[v.Node], v)
+func (vs *volumeSet) fencedOn(node string) []*cluster.Volume {
+	if vs.fenced == nil {
+		vs.fenced = map[string][]*cluster.Volume{}
+		for i := range vs.in.Volumes {
+			if v := &vs.in.Volumes[i]; v.Fenced && v.State != cluster.VolumePlanned {
+				vs.fenced[v.Node] = append(vs.fenced[v.Node], v)
 			}
 		}
 	}
-	return p.volumes.fenced[node]
+	return vs.fenced[node]
 }
 
 // indexFence records the pending fence of a replica, if it has one.
-func (p *pass) indexFence(s *service, r *cluster.Replica, n *node) {
-	f := p.pendingFenceOf(s, r, n)
+func (vs *volumeSet) indexFence(s *service, r *cluster.Replica, n *node) {
+	f := vs.pendingFenceOf(s, r, n)
 	if f == nil {
 		return
 	}
-	if p.now.Before(f.deadline) {
-		p.out.wakeAt(f.deadline)
+	if vs.in.Now.Before(f.deadline) {
+		vs.out.wakeAt(f.deadline)
 	}
-	if p.volumes.pending == nil {
-		p.volumes.pending = map[string]*pendingFence{}
+	if vs.pending == nil {
+		vs.pending = map[string]*pendingFence{}
 	}
 	for _, v := range f.volumes {
-		p.volumes.pending[desired.BaseVolume(v.DockerName)] = f
+		vs.pending[desired.BaseVolume(v.DockerName)] = f
 	}
 }
 
@@ -94,12 +94,12 @@ const jacodUnresponsive = "the machine responds but its jacod does not; start ja
 
 // awaitFence returns why a slot must wait for a Down node to stop a replica that uses the slot's
 // volumes. It returns "" if the slot need not wait.
-func (p *pass) awaitFence(sl *slot, uses []volumeUse) string {
-	if slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && !p.nodes.isDown(r.Node) }) {
+func (vp *volumePlacer) awaitFence(sl *slot, uses []volumeUse) string {
+	if slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && !vp.nodes.isDown(r.Node) }) {
 		return ""
 	}
 	for _, u := range uses {
-		f := p.volumes.pending[desired.BaseVolume(u.DockerName)]
+		f := vp.volumes.pending[desired.BaseVolume(u.DockerName)]
 		if f == nil {
 			continue
 		}

@@ -245,7 +245,7 @@ func (h *hostPaths) contentNodes(u *pathUser, path string) (nodes []string, wait
 		r := h.find(n.name, path)
 		checked := r != nil && r.Checked(h.in.Era) && r.Claim >= u.accepted.Claim
 		switch {
-		case checked || n.removed || h.in.Preview && n.state == cluster.NodeReady:
+		case checked || n.removed || h.in.DryRun && n.state == cluster.NodeReady:
 		case n.state == cluster.NodeReady:
 			wait = cmp.Or(wait, waitReason(cluster.ServiceAwaitingNode, fmt.Sprintf("waiting for node %s to check host path %s", n.name, path)))
 		default:

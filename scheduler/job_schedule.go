@@ -68,11 +68,11 @@ func (j *jobRunner) runJob(s *service) {
 		}
 		return
 	}
-	if j.in.Format < cluster.FormatRelease2 && !j.in.Preview {
+	if j.in.Format < cluster.FormatRelease2 && !j.in.DryRun {
 		s.addReason(reasonGate, waitReason(cluster.ServiceOther, "waiting until all nodes run a version of jacod that supports scheduled and requested jobs"))
 		return
 	}
-	if j.in.Preview {
+	if j.in.DryRun {
 		return
 	}
 	s.adoptSchedule(j.in.Now)

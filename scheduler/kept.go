@@ -24,7 +24,7 @@ type rollbacks struct {
 	accepted   *verified.View             // includes the revisions that were rolled back
 	recorded   []cluster.DeploymentStatus // Input.Deployments before applyKept
 	services   *serviceSet
-	volumes    *volumePass
+	volumes    *volumeSet
 	migrations *migrations
 	out        *builder
 

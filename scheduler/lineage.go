@@ -7,55 +7,51 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// hasLineage reports whether the log format can record the lineage of a volume copy: where it came
-// from, and whether it was written to since.
-func (p *pass) hasLineage() bool { return p.in.Format >= cluster.FormatRelease3 }
-
 // newBranch returns the ID for a new branch, which is one history of writes to a volume. It returns
 // 0 if the log format cannot record branches. IDs grow with the log index, so that a backup never
 // matches a later volume of the same name.
-func (p *pass) newBranch() uint64 {
-	if !p.hasLineage() {
+func (vs *volumeSet) newBranch() uint64 {
+	if !vs.hasLineage {
 		return 0
 	}
-	if p.volumes.branch == 0 {
-		p.volumes.branch = p.in.Index * serialsPerEntry
-		for i := range p.in.Volumes {
-			p.volumes.branch = max(p.volumes.branch, p.in.Volumes[i].Branch)
+	if vs.branch == 0 {
+		vs.branch = vs.in.Index * serialsPerEntry
+		for i := range vs.in.Volumes {
+			vs.branch = max(vs.branch, vs.in.Volumes[i].Branch)
 		}
 	}
-	p.volumes.branch++
-	return p.volumes.branch
+	vs.branch++
+	return vs.branch
 }
 
 // setLineage replaces the lineage of a volume copy if the log format can record lineages.
-func (p *pass) setLineage(d *volumeCopy, l cluster.Lineage) {
-	if p.hasLineage() && d.Lineage != l {
+func (vs *volumeSet) setLineage(d *volumeCopy, l cluster.Lineage) {
+	if vs.hasLineage && d.Lineage != l {
 		d.Lineage, d.changed = l, true
 	}
 }
 
 // assignBranches assigns a branch ID (see newBranch) to each volume copy that holds data and has no
 // ID yet. Those copies were discovered by a node, or predate FormatRelease3.
-func (p *pass) assignBranches() {
+func (vs *volumeSet) assignBranches() {
 	lacksBranch := func(v cluster.Volume) bool { return v.State == cluster.VolumePresent && v.Branch == 0 }
-	if !p.hasLineage() || !slices.ContainsFunc(p.in.Volumes, lacksBranch) {
+	if !vs.hasLineage || !slices.ContainsFunc(vs.in.Volumes, lacksBranch) {
 		return
 	}
-	for _, d := range p.volumes.allCopies() {
+	for _, d := range vs.allCopies() {
 		if !lacksBranch(d.Volume) {
 			continue
 		}
 		l := d.Lineage
-		l.Branch = p.newBranch()
+		l.Branch = vs.newBranch()
 		l.Written = l.Written || l.Origin == "" && d.HasData && !d.UsedAt.IsZero()
-		p.setLineage(d, l)
+		vs.setLineage(d, l)
 	}
 }
 
 // planOrigin records whether a volume copy that a replica is about to create will start empty,
 // from a backup or from a host path.
-func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
+func (vs *volumeSet) planOrigin(d *volumeCopy, u volumeUse) {
 	if d.State != cluster.VolumePlanned {
 		return
 	}
@@ -63,44 +59,44 @@ func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 	if u.Restores() || !d.Restored.IsZero() {
 		l.Origin, l.Parent, l.AsOf = cluster.OriginBackup, d.Parent, d.AsOf // see cluster.ReportBackupChoice
 	}
-	if v := p.declaration(u.DockerName); v != nil && v.CopiesPath() && d.Restored.IsZero() {
+	if v := vs.declaration(u.DockerName); v != nil && v.CopiesPath() && d.Restored.IsZero() {
 		l.Origin, l.Parent = cluster.OriginPath, v.FromPath()
 	}
 	if l.Branch == 0 {
-		l.Branch = p.newBranch()
+		l.Branch = vs.newBranch()
 	}
-	p.setLineage(d, l)
+	vs.setLineage(d, l)
 }
 
 // recordWrites records that a replica may have written to a volume copy. That includes a lost
 // replica, which may have started without reporting the start.
-func (p *pass) recordWrites(d *volumeCopy, r *cluster.Replica) {
+func (vs *volumeSet) recordWrites(d *volumeCopy, r *cluster.Replica) {
 	d.markHasData(r)
 	if d.State == cluster.VolumePresent && (!r.StartedAt.IsZero() || r.Phase == cluster.Lost) {
 		l := d.Lineage
 		l.Written = true
-		p.setLineage(d, l)
+		vs.setLineage(d, l)
 	}
 }
 
 // recordPath records the path at which s mounts a named volume, if s was the last service to use
 // the copy.
-func (p *pass) recordPath(s *service, d *volumeCopy, u volumeUse) {
+func (vs *volumeSet) recordPath(s *service, d *volumeCopy, u volumeUse) {
 	if s.owns(d) {
 		l := d.Lineage
 		l.Path = u.Path
-		p.setLineage(d, l)
+		vs.setLineage(d, l)
 	}
 }
 
 // adopt prepares a volume copy for a replica that is about to be placed on it. If the copy is known
 // only from a node's report, its reported generation must not outrank copies that the cluster has
 // used. adopt therefore gives it their generation.
-func (p *pass) adopt(d *volumeCopy) {
+func (vs *volumeSet) adopt(d *volumeCopy) {
 	if d.State != cluster.VolumePresent || !d.Found() {
 		return
 	}
-	for _, o := range p.volumes.copies[d.DockerName] {
+	for _, o := range vs.copies[d.DockerName] {
 		if o != d && o.PinsService() && (o.used || !o.Found()) {
 			d.Generation = o.Generation
 		}
@@ -130,12 +126,12 @@ func confirmLive(copies []*volumeCopy) {
 // complete. If the newer copy is known only from a node's report, as happens in a re-created
 // cluster, it supersedes only other reported copies. It never supersedes a copy that this cluster
 // has used.
-func (p *pass) supersedeOlder() {
-	for _, d := range p.volumes.allCopies() {
+func (vs *volumeSet) supersedeOlder() {
+	for _, d := range vs.allCopies() {
 		if d.Generation == 0 || d.State != cluster.VolumePresent || !d.PinsService() {
 			continue
 		}
-		for _, o := range p.volumes.copies[d.DockerName] {
+		for _, o := range vs.copies[d.DockerName] {
 			older := o.Generation < d.Generation && (o.State == cluster.VolumePresent || o.State == cluster.VolumePlanned)
 			if !older || !o.GivenUp.IsZero() || o.FailingOver() || d.Found() && (!o.Found() || o.used) {
 				continue
@@ -151,27 +147,38 @@ func (p *pass) supersedeOlder() {
 
 // revive returns a superseded volume copy to use, because x-jaco-home names its node. From now on
 // its writes diverge from the copy that replaced it, so the revived copy starts a new branch.
-func (p *pass) revive(d *volumeCopy) {
-	d.State, d.UsedAt, d.changed = cluster.VolumePresent, p.now, true
-	d.VolumeCopy = cluster.VolumeCopy{Generation: p.nextGeneration()}
+func (vs *volumeSet) revive(d *volumeCopy) {
+	d.State, d.UsedAt, d.changed = cluster.VolumePresent, vs.in.Now, true
+	d.VolumeCopy = cluster.VolumeCopy{Generation: vs.nextGeneration()}
 	l := d.Lineage
-	l.Branch, l.Written = p.newBranch(), true
-	p.setLineage(d, l)
+	l.Branch, l.Written = vs.newBranch(), true
+	vs.setLineage(d, l)
 }
 
 // redundant reports whether every write of a copy is known to exist elsewhere.
-func (p *pass) redundant(d *volumeCopy) bool {
-	return d.Redundant(p.volumes.recordsOf(d.DockerName), func(name string) bool {
-		n := p.nodes.named(name)
+func (vs *volumeSet) redundant(d *volumeCopy) bool {
+	return d.Redundant(vs.recordsOf(d.DockerName), func(name string) bool {
+		n := vs.nodes.named(name)
 		return n != nil && !n.removed && !n.down()
 	})
 }
 
 // recordsOf returns the records of a volume's copies, as the pass has changed them so far.
-func (vp *volumePass) recordsOf(engine string) []cluster.Volume {
+func (vs *volumeSet) recordsOf(engine string) []cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range vp.copies[engine] {
+	for _, d := range vs.copies[engine] {
 		copies = append(copies, d.Volume)
 	}
 	return copies
+}
+
+// nextGeneration returns a generation that is higher than that of every existing copy. That includes the
+// copies that a recovered state does not know.
+func (vs *volumeSet) nextGeneration() uint64 {
+	vs.generation = max(vs.generation, vs.in.Era.FirstGeneration())
+	for i := range vs.in.Volumes {
+		vs.generation = max(vs.generation, vs.in.Volumes[i].Generation)
+	}
+	vs.generation++
+	return vs.generation
 }

@@ -66,19 +66,19 @@ func (p *pass) statusOf(n *node) nodeStatus {
 func (in *Input) inMassLossPause() bool { return in.Now.Before(in.MassLossUntil) }
 
 // pauseReason returns the reason that services show during a mass-loss pause.
-func (p *pass) pauseReason() string {
+func (ns *nodeSet) pauseReason(in *Input) string {
 	members := 0
-	for i := range p.nodes.all {
-		if !p.nodes.all[i].removed {
+	for i := range ns.all {
+		if !ns.all[i].removed {
 			members++
 		}
 	}
 	are := "nodes are"
-	if p.nodes.down == 1 {
+	if ns.down == 1 {
 		are = "nodes is"
 	}
 	return fmt.Sprintf("%d of %d %s down, which may be a network fault; waiting until %s before moving replicas",
-		p.nodes.down, members, are, timeOfDay(p.in.MassLossUntil))
+		ns.down, members, are, timeOfDay(in.MassLossUntil))
 }
 
 // down reports whether n is Down and expected to return. It is false for a removed node.
@@ -147,57 +147,6 @@ func (ns *nodeSet) isServing(s *service, r *cluster.Replica) bool {
 	return n != nil && n.record.TakesTraffic()
 }
 
-// pinned reports whether r has data that its slot must return to. That is a named volume that both
-// r's spec and the current spec mount, an unnamed volume, or a host path.
-func (p *pass) pinned(s *service, r *cluster.Replica) bool {
-	if s.spec == nil || neverRan(r) {
-		return false
-	}
-	if p.paths.holds(s, r) {
-		return true
-	}
-	had := s.usesOf(s.likelySpecOf(r))
-	for _, u := range s.usesOf(s.spec) {
-		d := p.volumes.copyOn(u.DockerName, r.Node)
-		if d != nil && p.volumes.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.DockerName == u.DockerName }) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(p.volumes.unnamed[s.key], func(d *volumeCopy) bool {
-		return d.Slot == r.Slot && d.Node == r.Node && p.volumes.holdsData(d) && !d.CoveredBy(s.spec)
-	})
-}
-
-// holdsData reports whether the volume copy d may contain data. If the log format has no volume
-// records, any replica that was assigned to the node may have written to the copy.
-func (vp *volumePass) holdsData(d *volumeCopy) bool {
-	return d.PinsService() || !vp.hasRecords && d.GivenUp.IsZero()
-}
-
-// dataRecordOf returns the replica whose record must not be deleted, because only that record shows
-// where the slot's data is. That is the newest replica that had the data. The result is nil once
-// the log format has volume records, which store the location.
-func (p *pass) dataRecordOf(s *service, sl *slot) *cluster.Replica {
-	if p.volumes.hasRecords || s.spec.Mode == desired.Global {
-		return nil
-	}
-	var keeper *cluster.Replica
-	for _, r := range sl.replicas {
-		if p.pinned(s, r) {
-			keeper = r
-		}
-	}
-	return keeper
-}
-
-// isLost reports whether an active replica must be marked as lost now. n is the replica's node, or
-// nil if that node is not a member. A replica with data waits for its Down node, unless the replica
-// is being stopped: the volume record still shows where its data is. No replica is lost while its
-// node may still be about to stop it (see pendingFenceOf).
-func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
-	return n == nil || n.status == nodeGone && (n.removed || r.Stop || !p.pinned(s, r)) && p.pendingFenceOf(s, r, n) == nil
-}
-
 // markLost returns a copy of r in the Lost phase, as it will be after this plan.
 func (p *pass) markLost(r *cluster.Replica, n *node) *cluster.Replica {
 	c := *r
@@ -228,9 +177,9 @@ func (p *pass) lose(s *service) {
 // addWaitReasons adds reasons to s if it waits for Down nodes or for its data.
 func (p *pass) addWaitReasons(s *service) {
 	if s.onDisruptedNode && p.in.inMassLossPause() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		return active(r) && p.nodes.isDown(r.Node) && !p.pinned(s, r)
+		return active(r) && p.nodes.isDown(r.Node) && !p.volumes.pinned(s, r)
 	}) {
-		s.addReason(reasonPause, reason{code: cluster.ServiceMassLossPause, text: p.pauseReason()})
+		s.addReason(reasonPause, reason{code: cluster.ServiceMassLossPause, text: p.nodes.pauseReason(p.in)})
 	}
 	for i := range s.slots {
 		if sl := &s.slots[i]; sl.waits {
@@ -238,7 +187,7 @@ func (p *pass) addWaitReasons(s *service) {
 			return
 		}
 	}
-	p.reportPlacementConflict(s)
+	p.volumePlacer.reportPlacementConflict(s)
 	s.addReason(reasonVolume, volumeReason(p.paths.conflict(s)))
 }
 

@@ -21,7 +21,7 @@ type pass struct {
 
 	nodes    *nodeSet
 	services *serviceSet
-	volumes  *volumePass
+	volumes  *volumeSet
 	paths    *hostPaths
 	// lost holds the replicas that this plan marks as lost. They are modified copies of the input,
 	// so the rest of the pass sees them as final.
@@ -32,6 +32,8 @@ type pass struct {
 	mesh         *meshPass
 	images       *imageChecker
 	placer       *placer
+	volumePlacer *volumePlacer
+	volumeMover  *volumeMover
 	migrations   *migrations
 	rollbacks    *rollbacks
 	dependencies *dependencies
@@ -50,19 +52,31 @@ func connectParts(in *Input) *pass {
 	services := &serviceSet{in: in, all: make([]*service, 0, len(in.Services)), byKey: in.workspace.byKey}
 	p := &pass{
 		in: in, accepted: in.View, now: in.Now, out: out, nodes: nodes, services: services,
-		volumes: new(volumePass), paths: new(hostPaths), lost: map[*cluster.Replica]bool{},
+		paths: new(hostPaths), lost: map[*cluster.Replica]bool{},
 	}
+	p.volumes = &volumeSet{in: in, accepted: p.accepted, nodes: nodes, services: services, paths: p.paths, out: out}
 	p.mesh = &meshPass{in: in, nodes: nodes, services: services, out: out, unserved: map[int32]string{}}
 	p.images = &imageChecker{in: in, accepted: p.accepted, nodes: nodes, out: out}
 	p.placer = &placer{now: in.Now, nodes: nodes, services: services, volumes: p.volumes, paths: p.paths, images: p.images, mesh: p.mesh, out: out}
 	p.migrations = &migrations{accepted: in.View, nodes: nodes, services: services, running: map[string][]migration{}}
+	p.volumePlacer = &volumePlacer{
+		in: in, accepted: p.accepted, nodes: nodes, services: services, volumes: p.volumes, paths: p.paths,
+		placer: p.placer, out: out,
+	}
+	p.volumeMover = &volumeMover{
+		in: in, nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, images: p.images,
+		migrations: p.migrations, out: out,
+	}
 	p.rollbacks = &rollbacks{
 		in: in, accepted: in.View, recorded: in.Deployments, services: services, volumes: p.volumes, migrations: p.migrations, out: out,
 	}
 	p.dependencies = &dependencies{in: in, nodes: nodes, services: services, migrations: p.migrations, out: out, slotFailure: p.slotFailure}
 	p.actions = &actions{in: in, accepted: in.View, nodes: nodes, services: services, images: p.images, rollbacks: p.rollbacks, out: out}
 	p.jobs = &jobRunner{in: in, nodes: nodes, lost: p.lost, mesh: p.mesh, migrations: p.migrations, dependencies: p.dependencies, out: out, slots: p}
-	p.deadlocks = &deadlockResolver{nodes: nodes, services: services, placer: p.placer, images: p.images, dependencies: p.dependencies, rollouts: p}
+	p.deadlocks = &deadlockResolver{
+		nodes: nodes, services: services, placer: p.placer, volumes: p.volumePlacer, images: p.images,
+		dependencies: p.dependencies, rollouts: p,
+	}
 	p.healer = &healer{in: in, accepted: in.View, nodes: nodes, placer: p.placer, dependencies: p.dependencies, out: out}
 	p.space = &spaceFinder{nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out, slots: p}
 	p.rebalancer = &rebalancer{in: in, nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out}
@@ -79,6 +93,7 @@ func newPass(in Input) *pass {
 	p := connectParts(&in)
 	p.rollbacks.findKept()
 	p.holds = checkData(&in)
+	p.volumePlacer.holds = p.holds
 	p.rollbacks.blamed = blamedServices(in)
 	backupHolds := activeHolds(in)
 	p.waits = newRolloutWaits(&in, backupHolds, p.holds)
@@ -171,6 +186,16 @@ func (p *pass) indexServices(indexed bool) {
 	}
 }
 
+// indexVolumes indexes the copies, completes or cancels failovers and moves, and applies the Give-Up trailers.
+func (p *pass) indexVolumes() {
+	p.volumes.index()
+	p.holds.bind(p.volumes.copies, p.in.Format)
+	p.volumes.assignBranches()
+	p.volumeMover.finishFailovers()
+	p.volumeMover.finishVolumeMoves()
+	p.volumes.applyGiveUps()
+}
+
 func (p *pass) indexReplicas() {
 	for _, s := range p.services.all {
 		for i, r := range s.replicas {
@@ -193,14 +218,14 @@ func (p *pass) indexReplicas() {
 func (p *pass) indexReplica(s *service, i int) {
 	r := s.replicas[i]
 	n := p.nodes.named(r.Node)
-	if p.isLost(s, r, n) {
+	if p.volumes.isLost(s, r, n) {
 		s.replicas[i] = p.markLost(r, n)
 		return
 	}
 	if n == nil {
 		return
 	}
-	p.indexFence(s, r, n)
+	p.volumes.indexFence(s, r, n)
 	if n.down() || n.status == nodeLeaving || n.status == nodeDraining {
 		s.onDisruptedNode = true
 	}

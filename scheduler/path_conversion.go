@@ -15,7 +15,7 @@ type pathConversions struct {
 	in       *Input
 	nodes    *nodeSet
 	services *serviceSet
-	volumes  *volumePass
+	volumes  *volumeSet
 	paths    *hostPaths
 }
 
@@ -191,7 +191,7 @@ func (c pathConversions) returnedToPath(deployment, engine, path string) bool {
 }
 
 // stopBlockers stops the old replicas of s for which a copy waits, even if their own update is not due yet.
-func (c pathConversions) stopBlockers(s *service, stop func(*service, *slot, *cluster.Replica, string)) {
+func (c pathConversions) stopBlockers(s *service, stop stopFunc) {
 	for i := range s.slots {
 		if sl := &s.slots[i]; sl.old != nil {
 			if path := c.blocksCopy(s, sl.old); path != "" {

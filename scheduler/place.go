@@ -14,7 +14,7 @@ type placer struct {
 	now      time.Time
 	nodes    *nodeSet
 	services *serviceSet
-	volumes  *volumePass
+	volumes  *volumeSet
 	paths    *hostPaths
 	images   *imageChecker
 	mesh     *meshPass

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -98,7 +98,7 @@ func TestRemedyForALostMemberCopy(t *testing.T) {
 	m.volumes.reportAll(m.sim, "n2")
 	m.rounds(30)
 	m.storeEdits()
-	waits := Status(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].DataWaits
+	waits := Status(diagnosis.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].DataWaits
 	if len(waits) != 1 || len(waits[0].Remedies) != 1 || waits[0].Remedies[0].Trailer != "Give-Up: n2/jaco_shop_data" {
 		t.Fatalf("the deployment waits with %+v", waits)
 	}

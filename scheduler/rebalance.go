@@ -38,7 +38,7 @@ type rebalancer struct {
 	in       *Input
 	nodes    *nodeSet
 	services *serviceSet
-	volumes  *volumePass
+	volumes  *volumeSet
 	placer   *placer
 	out      *builder
 
@@ -56,7 +56,7 @@ type relocation struct {
 
 // rebalance starts one move if the cluster is idle and a move would help.
 func (rb *rebalancer) rebalance() {
-	if rb.in.Preview || rb.in.View.Cluster.NoRebalance || rb.out.more || !rb.out.empty() || !rb.atRest() {
+	if rb.in.DryRun || rb.in.View.Cluster.NoRebalance || rb.out.more || !rb.out.empty() || !rb.atRest() {
 		return
 	}
 	rb.discountRuns()

@@ -37,7 +37,7 @@ func (ss *serviceSet) hasStoppingDependent(s *service, nodes *nodeSet) bool {
 func (p *pass) removeSurplus(s *service) {
 	for i := range s.surplus {
 		replicas := s.surplus[i].replicas
-		if keeper := p.dataRecordOf(s, &s.surplus[i]); keeper != nil {
+		if keeper := p.volumePlacer.dataRecordOf(s, &s.surplus[i]); keeper != nil {
 			// Keep the record, so that the slot returns to its data if the service is scaled up
 			// again.
 			replicas = slices.DeleteFunc(slices.Clone(replicas), func(r *cluster.Replica) bool {
@@ -59,12 +59,12 @@ func (p *pass) endReplicas(s *service, replicas []*cluster.Replica, why string) 
 		case r.Phase.Final():
 			p.out.remove(s, r, why)
 			continue
-		case n != nil && n.status == nodeGone && p.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
+		case n != nil && n.status == nodeGone && p.volumes.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
 			p.nodes.release(s, r)
 			p.out.lose(s, r, n)
 		case !r.Stop:
 			p.nodes.release(s, r)
-			p.leaveVolumes(s, r)
+			p.volumes.leave(s, r)
 			p.out.stop(s, r, why)
 		}
 		left++

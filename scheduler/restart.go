@@ -195,7 +195,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		return false
 	}
 	q := p.nodes.request(s, spec)
-	if !p.refreshDataPin(s, sl, spec) {
+	if !p.volumePlacer.refreshDataPin(s, sl, spec) {
 		return false
 	}
 	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, false
@@ -219,7 +219,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 	if hasVolume(spec) {
 		sl.dataRecord = nil // the new replica's record now shows where the data is
 	}
-	p.occupyVolumes(s, sl, spec, n.name)
+	p.volumes.occupy(s, sl, spec, n.name)
 	p.paths.occupy(s, sl.number, spec, n.name)
 	p.nodes.book(s, spec, i, r.ID)
 	s.quota.charge(r.Node, 1)

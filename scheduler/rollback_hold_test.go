@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -95,7 +96,7 @@ func TestRetryDeploysTheFixOfABot(t *testing.T) {
 	for range 60 {
 		m.rounds(1)
 		m.storeEdits()
-		for _, a := range status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Actions {
+		for _, a := range diagnosis.Build(diagnosis.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Actions {
 			if a.State == status.TagFailed {
 				t.Fatalf("tag %s has failed: %s", a.Tag, a.Reason)
 			}

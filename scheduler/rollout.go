@@ -110,13 +110,16 @@ func (p *pass) stopReplaced(s *service) {
 	}
 }
 
+// stopFunc is the type of pass.stopReplica.
+type stopFunc func(s *service, sl *slot, r *cluster.Replica, why string)
+
 // stopReplica adds the stop of a replica to the plan, and updates the slot and the quota.
 func (p *pass) stopReplica(s *service, sl *slot, r *cluster.Replica, why string) {
 	if sl.paired() && (r == sl.old || r == sl.current) {
 		s.quota.pairs--
 	}
 	p.nodes.release(s, r)
-	p.leaveVolumes(s, r)
+	p.volumes.leave(s, r)
 	p.out.stop(s, r, why)
 	sl.stopping++
 	sl.touched = true
@@ -358,7 +361,7 @@ func (s *service) order() desired.Order {
 // node must have room for the replacement afterwards, and must already have the replacement's
 // image.
 func (p *pass) mayStopFirst(s *service, sl *slot) bool {
-	if !p.refreshDataPin(s, sl, s.spec) {
+	if !p.volumePlacer.refreshDataPin(s, sl, s.spec) {
 		return false
 	}
 	q := p.nodes.request(s, s.spec)

@@ -42,16 +42,16 @@ func (ss *serviceSet) indexNetworkUsers() {
 
 // pinSharedNetwork pins services that share a network namespace to the same node. Either each of
 // those services has one replica, or all are global and need no pinning.
-func (p *pass) pinSharedNetwork(s *service) {
+func (vp *volumePlacer) pinSharedNetwork(s *service) {
 	if s.spec.Mode == desired.Global {
 		return
 	}
 	for i := range s.slots {
-		if on := p.services.networkOwner(s); on != nil {
-			p.pinToOwner(s, &s.slots[i], on)
+		if on := vp.services.networkOwner(s); on != nil {
+			vp.pinToOwner(s, &s.slots[i], on)
 		}
-		for _, joiner := range p.services.networkUsers(s) {
-			if d := p.volumes.dataOf(joiner); d != nil && s.slots[i].pin == "" {
+		for _, joiner := range vp.services.networkUsers(s) {
+			if d := vp.volumes.dataOf(joiner); d != nil && s.slots[i].pin == "" {
 				s.slots[i].pin = d.Node
 			}
 		}
@@ -60,7 +60,7 @@ func (p *pass) pinSharedNetwork(s *service) {
 
 // pinToOwner pins a slot to the node of the service that owns its network namespace. If the owner
 // has no replica yet, the slot's first replica waits anyway, because the owner is a dependency.
-func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
+func (vp *volumePlacer) pinToOwner(s *service, sl *slot, on *service) {
 	at := on.runsOn()
 	switch {
 	case sl.waits: // already waiting for its data
@@ -70,7 +70,7 @@ func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
 	case sl.home != nil && sl.home.Node != at:
 		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but this service shares the network of service %s on node %s; "+
 			"copy the data to that node and set x-jaco-home to it, or %s",
-			sl.home.DockerName, sl.home.Node, on.key.Service, at, verified.GiveUpAdvice(&sl.home.Volume, p.in.View))
+			sl.home.DockerName, sl.home.Node, on.key.Service, at, verified.GiveUpAdvice(&sl.home.Volume, vp.in.View))
 	default:
 		sl.pin = at
 	}
@@ -118,10 +118,10 @@ func (ss *serviceSet) unblockNetworkUsers(s *service) {
 
 // dataOf returns the copy that determines the node of a single-replica service, or nil if the
 // service has no data.
-func (vp *volumePass) dataOf(s *service) *volumeCopy {
-	sets := slices.Clone(vp.unnamed[s.key])
+func (vs *volumeSet) dataOf(s *service) *volumeCopy {
+	sets := slices.Clone(vs.unnamed[s.key])
 	for _, u := range s.usesOf(s.spec) {
-		sets = append(sets, vp.copies[u.DockerName]...)
+		sets = append(sets, vs.copies[u.DockerName]...)
 	}
 	return newest(sets, (*volumeCopy).binds)
 }

@@ -136,20 +136,22 @@ func (p *pass) chooseSlots(s *service) {
 	case s.spec.Mode == desired.Global:
 		s.chooseGlobal(groups, p.nodes)
 	case p.volumes.hasRecords && s.ownsData():
-		p.chooseByData(s, groups)
+		p.volumePlacer.chooseByData(s, groups)
 	default:
 		s.chooseReplicated(groups, p.nodes)
 	}
-	p.pinSlotsToData(s)
+	if why := p.volumePlacer.pin(s); why != "" {
+		p.refuseSwitch(s, why)
+	}
 	conversions := newPathConversions(p)
 	if why := conversions.pin(s); why != "" && !s.converged && !s.refused {
 		p.refuseSwitch(s, why)
 	}
-	p.pinSharedNetwork(s)
+	p.volumePlacer.pinSharedNetwork(s)
 	for i := range s.slots {
 		p.paths.pin(s, &s.slots[i])
 		conversions.adviseRestore(s, &s.slots[i])
-		s.slots[i].dataRecord = p.dataRecordOf(s, &s.slots[i])
+		s.slots[i].dataRecord = p.volumePlacer.dataRecordOf(s, &s.slots[i])
 		s.classify(&s.slots[i], p.nodes)
 	}
 }
@@ -433,4 +435,16 @@ func monitorPeriod(spec *desired.Service, checked bool) time.Duration {
 // completed reports whether the slot's last replica has completed the current spec.
 func (s *service) completed(sl *slot) bool {
 	return sl.current == nil && s.completedBy(sl.last)
+}
+
+// refuseSwitch rolls back a revision that would switch a service to other data unintentionally. If
+// no earlier revision can run, the service's slots wait.
+func (p *pass) refuseSwitch(s *service, why string) {
+	s.refused = true
+	r := volumeReason(why)
+	s.addReason(reasonVolume, r) // also for a service that is scaled to zero
+	p.rollBack(s, why)
+	for i := range s.slots {
+		s.slots[i].waits, s.slots[i].why = true, r
+	}
 }

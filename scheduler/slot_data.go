@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // ownsData reports whether each slot of s has its own data.
@@ -16,9 +17,9 @@ func (s *service) ownsData() bool {
 // data stays in use must not depend on which replicas happen to be healthy. A slot that has written
 // data is therefore preferred to a slot without data, even if the slot with data has no replica
 // records left.
-func (p *pass) chooseByData(s *service, groups []slot) {
+func (vp *volumePlacer) chooseByData(s *service, groups []slot) {
 	want := max(s.spec.Replicas, 0)
-	last := p.volumes.lastData(s)
+	last := vp.lastData(s)
 	for number := range want {
 		if number++; last[number] != nil && !slices.ContainsFunc(groups, func(g slot) bool { return g.number == number }) {
 			groups = append(groups, slot{number: number})
@@ -26,8 +27,8 @@ func (p *pass) chooseByData(s *service, groups []slot) {
 	}
 	slices.SortFunc(groups, func(a, b slot) int {
 		x, y := last[a.number], last[b.number]
-		rank := cmp.Compare(p.dataRank(s, &a, x), p.dataRank(s, &b, y))
-		if rank == 0 && x != nil && y != nil && p.dataRank(s, &a, x) > dataServes {
+		rank := cmp.Compare(vp.dataRank(s, &a, x), vp.dataRank(s, &b, y))
+		if rank == 0 && x != nil && y != nil && vp.dataRank(s, &a, x) > dataServes {
 			rank = y.UsedAt.Compare(x.UsedAt)
 		}
 		return cmp.Or(rank, a.number-b.number)
@@ -40,7 +41,7 @@ func (p *pass) chooseByData(s *service, groups []slot) {
 }
 
 // lastData returns the copy that each slot of s used last, by slot number.
-func (vp *volumePass) lastData(s *service) map[int]*volumeCopy {
+func (vp *volumePlacer) lastData(s *service) map[int]*volumeCopy {
 	last := map[int]*volumeCopy{}
 	note := func(sets []*volumeCopy) {
 		for _, d := range sets {
@@ -50,9 +51,9 @@ func (vp *volumePass) lastData(s *service) map[int]*volumeCopy {
 		}
 	}
 	for _, u := range s.usesOf(s.spec) {
-		note(vp.copies[u.DockerName])
+		note(vp.volumes.copies[u.DockerName])
 	}
-	note(vp.unnamed[s.key])
+	note(vp.volumes.unnamed[s.key])
 	return last
 }
 
@@ -66,10 +67,10 @@ const (
 )
 
 // dataRank ranks a slot for scaling down. d is the copy that the slot used last, or nil.
-func (p *pass) dataRank(s *service, sl *slot, d *volumeCopy) int {
+func (vp *volumePlacer) dataRank(s *service, sl *slot, d *volumeCopy) int {
 	begun, stopped, serves := d != nil, len(sl.replicas) > 0, false
 	for _, r := range sl.replicas {
-		n := p.nodes.named(r.Node)
+		n := vp.nodes.named(r.Node)
 		begun = begun || !r.StartedAt.IsZero()
 		stopped = stopped && r.Stop
 		serves = serves || !r.Stop && n != nil && n.status != nodeGone
@@ -87,10 +88,18 @@ func (p *pass) dataRank(s *service, sl *slot, d *volumeCopy) int {
 	return dataNone
 }
 
-// markHasData sets the HasData flag of a volume copy if the replica r, which mounts the copy, has
-// started.
-func (d *volumeCopy) markHasData(r *cluster.Replica) {
-	if !d.HasData && !r.StartedAt.IsZero() {
-		d.HasData, d.changed = true, true
+// dataRecordOf returns the replica whose record must not be deleted, because only that record shows
+// where the slot's data is. That is the newest replica that had the data. The result is nil once
+// the log format has volume records, which store the location.
+func (vp *volumePlacer) dataRecordOf(s *service, sl *slot) *cluster.Replica {
+	if vp.volumes.hasRecords || s.spec.Mode == desired.Global {
+		return nil
 	}
+	var keeper *cluster.Replica
+	for _, r := range sl.replicas {
+		if vp.volumes.pinned(s, r) {
+			keeper = r
+		}
+	}
+	return keeper
 }

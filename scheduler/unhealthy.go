@@ -22,7 +22,7 @@ type healer struct {
 
 // next returns the replica of s to stop now, with its slot, or nil.
 func (h *healer) next(s *service) (*slot, *cluster.Replica) {
-	if h.in.Preview {
+	if h.in.DryRun {
 		return nil, nil
 	}
 	for i := range s.slots {

@@ -150,8 +150,8 @@ func TestDataMoves(t *testing.T) {
 // TestGenerationAfterRecovery checks that a move does not reuse a generation of the lost log.
 func TestGenerationAfterRecovery(t *testing.T) {
 	next := func(recovered time.Time) uint64 {
-		p := &pass{in: &Input{Era: cluster.Era{Since: recovered, Recovered: !recovered.IsZero()}}, volumes: new(volumePass)}
-		return p.nextGeneration()
+		volumes := &volumeSet{in: &Input{Era: cluster.Era{Since: recovered, Recovered: !recovered.IsZero()}}}
+		return volumes.nextGeneration()
 	}
 	first := time.Unix(2e9, 0)
 	if none, one, two := next(time.Time{}), next(first), next(first.Add(time.Minute)); none != 1 || one < 1e6 || two < one+1000 {

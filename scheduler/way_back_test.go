@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -37,7 +38,7 @@ func (m *rollbackSim) ship(services ...desired.Service) signing.Hash {
 // offer returns the rollbacks that status shows.
 func (m *rollbackSim) offer() *status.Rollback {
 	m.storeEdits()
-	return status.Build(status.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Rollback
+	return diagnosis.Build(diagnosis.Input{Snapshot: m.state.Read(), View: m.view, Now: m.now}).Deployments[0].Rollback
 }
 
 func (m *rollbackSim) wantReleases(want ...signing.Hash) {

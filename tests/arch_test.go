@@ -68,15 +68,20 @@ var heavy = map[string][]string{
 	"github.com/caddyserver/certmagic":       {"ingress", "ingress/storage"},
 	"github.com/caddyserver/caddy":           {"ingress"},
 	"github.com/mholt/caddy-l4":              {"ingress"},
-	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/cli", "cmd/jaco/environment", "cmd/jaco/plan", "cmd/jaco/restore", "cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod"},
 	"github.com/prometheus/":                 {"cmd/jacod/edge", "cmd/jacod/node/logs", "cmd/jacod/node/metrics"},
 	"github.com/docker/docker":               {}, // replaced by github.com/moby/moby/client
+	"github.com/spf13/cobra": {
+		"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/audit", "cmd/jaco/bootstrap", "cmd/jaco/cli",
+		"cmd/jaco/commands", "cmd/jaco/environment", "cmd/jaco/imagetags", "cmd/jaco/plan", "cmd/jaco/restore",
+		"cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod",
+	},
 }
 
 // pure lists the packages whose results must depend only on their arguments.
 var pure = []string{
 	"signing", "signing/gitobject", "signing/signature", "desired", "desired/proxyimport", "desired/secretguess", "desired/sops",
-	"cluster", "cluster/claimcheck", "cluster/edgestate", "cluster/liveness", "cluster/proof", "cluster/status", "cluster/traffic", "cluster/verified",
+	"cluster", "cluster/claimcheck", "cluster/diagnosis", "cluster/edgestate", "cluster/liveness", "cluster/proof",
+	"cluster/status", "cluster/traffic", "cluster/verified",
 }
 
 // impure lists, by import path, the identifiers that pure packages must not use. "*" forbids the
@@ -388,39 +393,93 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 	}
 }
 
-// largestTypes records the method counts of the largest types, so that they do not grow. Lower a
+// largeType is the count from which a type must be in largestTypes.
+const largeType = 90
+
+// largestTypes records the results of countOperations for the largest types, so that they do not grow. Lower a
 // count when its type shrinks, and never raise it.
 var largestTypes = map[string]int{
-	"scheduler.pass":            158,
-	"desired.builder":           144,
-	"cluster.Snapshot":          132,
-	"cmd/jacod/node.member":     92,
+	"desired.builder":           151,
+	"cluster.Snapshot":          137,
+	"cluster/diagnosis.Input":   136,
+	"scheduler.service":         106,
+	"desired.value":             105,
+	"signing.Trust":             98,
 	"cluster/verifier.Verifier": 96,
-	"scheduler.service":         94,
+	"scheduler/dryrun.planner":  93,
+	"scheduler.pass":            73,
+	"cmd/jacod/node.member":     61,
+}
+
+// ownerOf returns the type that a function operates on: that of its receiver, or else that of its first parameter.
+// It skips a leading context.
+func ownerOf(fn *ast.FuncDecl) string {
+	fields := fn.Type.Params.List
+	if fn.Recv != nil {
+		fields = fn.Recv.List
+	}
+	for _, field := range fields {
+		if name := strings.TrimPrefix(types.ExprString(field.Type), "*"); name != "context.Context" {
+			return name
+		}
+	}
+	return ""
+}
+
+// countOperations counts, by type, the methods and the functions of the same package whose first parameter is the type.
+func countOperations(files []source) map[string]int {
+	counts := map[string]int{}
+	for _, f := range files {
+		if !f.ours() || f.test || f.generated {
+			continue
+		}
+		for _, decl := range f.file.Decls {
+			fn, isFunction := decl.(*ast.FuncDecl)
+			if !isFunction {
+				continue
+			}
+			if owner := ownerOf(fn); token.IsIdentifier(owner) && types.Universe.Lookup(owner) == nil {
+				counts[f.directory+"."+owner]++
+			}
+		}
+	}
+	return counts
+}
+
+func TestFunctionsCountAsMethods(t *testing.T) {
+	const text = `package p
+func (b *builder) method(s *service) {}
+func function(b *builder, s *service) {}
+func withContext(ctx context.Context, b builder) {}
+func others(name string, b *builder) {}
+func foreign(s *cluster.Snapshot) {}
+`
+	file, err := parser.ParseFile(token.NewFileSet(), "p.go", text, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := countOperations([]source{{path: "p/p.go", directory: "p", file: file}})
+	if want := map[string]int{"p.builder": 3}; !maps.Equal(got, want) {
+		t.Errorf("counted %v, want %v", got, want)
+	}
 }
 
 func TestLargestTypes(t *testing.T) {
 	_, files := parseModule(t)
-	counts := map[string]int{}
-	for _, f := range files {
-		for _, decl := range f.file.Decls {
-			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil && f.ours() && !f.test && !f.generated {
-				counts[f.directory+"."+strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")]++
-			}
-		}
-	}
-	smallest := slices.Min(slices.Collect(maps.Values(largestTypes)))
+	counts := countOperations(files)
 	for name, recorded := range largestTypes {
 		switch count := counts[name]; {
 		case count > recorded:
-			t.Errorf("%s has grown from %d to %d methods: split the type, and do not raise its count in largestTypes", name, recorded, count)
+			t.Errorf("%s has grown from %d to %d methods and functions: split the type, and do not raise its count",
+				name, recorded, count)
 		case count < recorded:
-			t.Errorf("%s has shrunk from %d to %d methods: lower its count in largestTypes", name, recorded, count)
+			t.Errorf("%s has shrunk from %d to %d methods and functions: lower its count in largestTypes",
+				name, recorded, count)
 		}
 	}
 	for name, count := range counts {
-		if largestTypes[name] == 0 && count > smallest {
-			t.Errorf("%s has %d methods, and is now among the largest types: split the type", name, count)
+		if largestTypes[name] == 0 && count >= largeType {
+			t.Errorf("%s has %d methods and functions, and is now among the largest types: split the type", name, count)
 		}
 	}
 }

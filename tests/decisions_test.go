@@ -62,7 +62,13 @@ var decisions = []decision{
 			"cmd/jaco/restore/volumes.go", // asks whether a first start can still report a lost volume
 			"scheduler/receipt/period.go", // reads the past from the audit log
 		},
-		instead: "Deployment.Outcome, or a method in cluster/status/health.go",
+		instead: "Deployment.Outcome, or a method in cluster/status/deployment.go",
+	},
+	{
+		names:   []string{".SetOutcome"},
+		within:  []string{""},
+		except:  []string{"cluster/diagnosis/deployments.go", "cluster/status/outcome.go"},
+		instead: "Deployment.Outcome",
 	},
 }
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/proof"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -320,7 +320,7 @@ func TestRotationWaits(t *testing.T) {
 	c.settle(c.nodes[2])
 	c.settle(c.nodes[0], c.nodes[1], c.nodes[2], thief)
 	wantNoNewKey("after two machines announced keys for one node")
-	st := status.Build(status.Input{Snapshot: c.state.Read(), View: &c.view})
+	st := diagnosis.Build(diagnosis.Input{Snapshot: c.state.Read(), View: &c.view})
 	if reason := st.Keys.CA.Reason; !strings.Contains(reason, "two machines announced new keys as node-3") {
 		t.Errorf("status gives the reason %q", reason)
 	}

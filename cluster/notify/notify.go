@@ -35,7 +35,7 @@ type Views interface {
 // Statuses provides the current status.
 type Statuses interface {
 	Status() *status.Status
-	// StatusOf returns the part of the status that concerns some deployments; see status.BuildPart.
+	// StatusOf returns the part of the status that concerns some deployments; see diagnosis.BuildPart.
 	StatusOf(deployments []string) *status.Status
 }
 

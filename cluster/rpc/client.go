@@ -101,7 +101,7 @@ var errStop = errors.New("stop")
 // Status returns the current status.
 func (c *Client) Status(ctx context.Context) (*status.Status, error) { return c.StatusOf(ctx, "") }
 
-// StatusOf is like Status, but the result may be limited to one deployment; see status.BuildPart. The
+// StatusOf is like Status, but the result may be limited to one deployment; see diagnosis.BuildPart. The
 // name "" selects the whole status.
 func (c *Client) StatusOf(ctx context.Context, deployment string) (*status.Status, error) {
 	var first *status.Status

@@ -114,8 +114,8 @@ func (r readControl) Plan(stream grpc.ClientStreamingServer[jacov1.PlanRequest, 
 	return r.server.Plan(stream)
 }
 
-// Plan previews the changes that the cluster would make if the files were committed. It returns a
-// scheduler/preview.Plan as JSON.
+// Plan predicts the changes that the cluster would make if the files were committed. It returns a
+// scheduler/dryrun.Plan as JSON.
 func (c *Client) Plan(ctx context.Context, files []PlanFile) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

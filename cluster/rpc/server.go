@@ -39,7 +39,7 @@ type Joiner interface {
 type Member interface {
 	// Status returns the current status.
 	Status() *status.Status
-	// StatusOf returns the part of the status that concerns some deployments; see status.BuildPart.
+	// StatusOf returns the part of the status that concerns some deployments; see diagnosis.BuildPart.
 	StatusOf(deployments []string) *status.Status
 	// Changed returns two channels. The first is closed when the replicated state changes, and the
 	// second when the node's verified desired state changes. A status that is read after this call

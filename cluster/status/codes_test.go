@@ -72,8 +72,8 @@ func TestReplicaCode(t *testing.T) {
 }
 
 func TestWarningAboutTag(t *testing.T) {
-	var c Cluster
-	c.addWarnings([]Warning{{Code: CodeTagRefused, Tag: "rollback/shop/10", Message: "the tag rollback/shop/10 was refused"}})
+	refusal := Warning{Code: CodeTagRefused, Tag: "rollback/shop/10", Message: "the tag rollback/shop/10 was refused"}
+	c := Cluster{Warnings: []string{refusal.Message}, WarningDetails: []Warning{refusal}}
 	if got := c.WarningAboutTag("rollback/shop/1"); got != "" {
 		t.Errorf("got the warning of another tag: %s", got)
 	}

@@ -1,7 +1,8 @@
-// Package status builds the document that "jaco status" and the dashboard show. Build combines the
-// replicated state, the answering node's verified desired state and the leader's in-memory state,
-// and explains problems in text for people. It only reads its input, and takes the time as an
-// argument.
+// Package status defines the document that "jaco status" and the dashboard show, and the questions that a reader can
+// ask of it. Package diagnosis computes the document.
+//
+// The type of each field of Status is in the file of its name, together with the types that only it contains. For
+// example, deployment.go has Deployment and Rollback. The file codes.go lists the codes of all reasons and warnings.
 //
 // The JSON form of Status is a public interface (docs/reference/json.md): fields may be added, but never
 // renamed or removed.

@@ -79,3 +79,34 @@ func (s *Status) describeDeployments() string {
 	count := fmt.Sprintf("%d of %d %s healthy", healthy, total, cluster.OneOrMany(total, "deployment", "deployments"))
 	return cluster.JoinReasons(count, cluster.ListNames(affected))
 }
+
+// cutOffSummary describes a node for which Node.Running is set.
+const cutOffSummary = "the node is running, but its heartbeats do not reach the leader"
+
+// DescribeCutOff returns the reason for a node that is running, but whose heartbeats do not reach the leader.
+// The leader's name is "" if there is none. Set isLocal for the answering node, whose jacod is known to run.
+func DescribeCutOff(node string, leader Node, isLocal bool) string {
+	return cutOffSummary + ". " + cutOffAdvice(node, leader, isLocal)
+}
+
+// cutOffAdvice returns the possible reasons why a node cannot connect to the leader's control port.
+func cutOffAdvice(node string, leader Node, isLocal bool) string {
+	target := "the voters"
+	if leader.Name != "" {
+		target = fmt.Sprintf("the leader %s at %s", leader.Name, leader.Address)
+	}
+	text := fmt.Sprintf("A firewall may block the control port: allow TCP connections from %s to %s", node, target)
+	if !isLocal {
+		text += ". Or jacod may be stopped on " + node
+	}
+	return text
+}
+
+func (s *Status) cutOffProblem(n *Node) *Problem {
+	leader := Node{Name: s.Cluster.Leader}
+	if i := slices.IndexFunc(s.Nodes, func(other Node) bool { return other.Name == leader.Name }); i >= 0 {
+		leader = s.Nodes[i]
+	}
+	steps := []Step{{Text: cutOffAdvice(n.Name, leader, n.Name == s.Cluster.Node) + "."}}
+	return &Problem{Summary: cutOffSummary, Running: "Running now: " + s.describeDeployments(), Steps: steps}
+}

@@ -27,8 +27,8 @@ type Witness struct {
 	Cluster       cluster.Era
 	Format        uint32
 	Now           time.Time
-	// Preview is set if View is that of a planned commit, under which no node can have read a target.
-	Preview bool
+	// DryRun is set if View is that of a planned commit, under which no node can have read a target.
+	DryRun bool
 	// reported accepts the backups that a node has reported. The voters do not list the backups of a member's volume.
 	reported bool
 }
@@ -454,7 +454,7 @@ func passwordAdvice(record *cluster.Backup) string {
 // that the state backup lacks arrive in several steps, and each may reveal a name or target with newer backups.
 func (w *Witness) IsOutdated(record *cluster.Backup) bool {
 	listed := record.Listing.Claim
-	if w.Preview {
+	if w.DryRun {
 		listed++
 	}
 	return w.Cluster.Recovered && !record.Ended.After(w.Cluster.Since) && listed < w.View.Claim

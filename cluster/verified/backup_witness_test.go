@@ -264,7 +264,7 @@ func TestNoAdviceFromListingOfEarlierCommit(t *testing.T) {
 	for _, test := range []struct {
 		listedAs string
 		claim    uint64
-		preview  bool
+		dryRun   bool
 		unknown  bool
 	}{{"old", 4, false, true}, {"shop", 4, false, true}, {"shop", 5, false, false}, {"shop", 4, true, false}, {"shop", 3, true, true}} {
 		report := cluster.ReportBackupList{
@@ -275,7 +275,7 @@ func TestNoAdviceFromListingOfEarlierCommit(t *testing.T) {
 		w := Witness{
 			View:    &View{Claim: 5, Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
 			Records: []cluster.Backup{report.Update(cluster.Backup{})}, Cluster: cluster.Era{ID: "self", Since: recovery, Recovered: true},
-			Format: cluster.FormatRelease4, Now: recovery.Add(time.Hour), Preview: test.preview,
+			Format: cluster.FormatRelease4, Now: recovery.Add(time.Hour), DryRun: test.dryRun,
 		}
 		if advice := w.RestoreAdvice("shop", "data"); advice.Unknown != test.unknown || (advice.Restore == "") != test.unknown {
 			t.Errorf("%+v: advice %+v", test, advice)

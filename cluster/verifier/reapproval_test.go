@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -69,7 +70,7 @@ func (b *bench) wantCluster(zone, version string) {
 }
 
 func (b *bench) status() *status.Status {
-	return status.Build(status.Input{Snapshot: b.state.Read(), View: b.View(), Now: b.now, Soft: status.Soft{Quorum: true}})
+	return diagnosis.Build(diagnosis.Input{Snapshot: b.state.Read(), View: b.View(), Now: b.now, Soft: diagnosis.Soft{Quorum: true}})
 }
 
 func TestDelegatedClusterFile(t *testing.T) {

@@ -5,12 +5,13 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 // withBackups adds backups of the cluster's state, a volume whose backups have a warning, a
 // volume whose backup failed, and data without backups.
 func withBackups(s *status.Status) {
-	at := func(d time.Duration) *time.Time { t := noon.Add(d); return &t }
+	at := func(d time.Duration) *time.Time { t := signedlog.Noon.Add(d); return &t }
 	s.Unprotected = []status.Unprotected{{Deployment: "shop", HostPath: "/srv/db", Nodes: []string{"node-1"}}, {Deployment: "blog", Volume: "posts", SavedAt: at(0)}}
 	s.Backups = []status.Backup{
 		{
@@ -33,7 +34,7 @@ func withBackups(s *status.Status) {
 }
 
 // failedBackupStart is when the backup of withFailedVerification began.
-var failedBackupStart = noon.Add(-7 * time.Second)
+var failedBackupStart = signedlog.Noon.Add(-7 * time.Second)
 
 func withFailedVerification(s *status.Status) {
 	s.Backups = []status.Backup{{Deployment: "shop", Volume: "data", State: status.BackupUnproved, Reason: "pg_restore: exit status 1", BeganAt: &failedBackupStart}}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 // lostVolumes is the state of testdata/script/restore_volumes.txtar.
@@ -15,12 +16,13 @@ func lostVolumes(s *status.Status) {
 	add := func(deployment, volume string, lost status.LostVolume) {
 		lost.Listed = true
 		if volume != "empty" {
-			lost.Restore, lost.BackupAt = `{backup: "`+noon.Format("2006-01-02T15:04:05")+`", exact: true, from: main}`, &noon
+			lost.Restore, lost.BackupAt = `{backup: "`+signedlog.Noon.Format("2006-01-02T15:04:05")+`", exact: true, from: main}`, &signedlog.Noon
 		}
 		s.Backups = append(s.Backups, status.Backup{Deployment: deployment, Volume: volume, Target: "main", Lost: &lost})
 	}
 	add("blog", "posts", status.LostVolume{Remove: []string{"x-jaco-node"}})
-	s.Backups[0].Entries = []status.BackupEntry{{At: noon.Add(time.Hour), Verification: cluster.VerificationPending}}
+	s.Backups[0].Entries = []status.BackupEntry{{At: signedlog.Noon.Add(time.Hour),
+		Verification: cluster.VerificationPending}}
 	add("shop", "data", status.LostVolume{})
 	add("shop", "locked", status.LostVolume{Locked: "deployments/shop/0123", Advice: "no known password opens deployments/shop/0123"})
 	add("shop", "empty", status.LostVolume{})

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 // commandTable is the file with the table that runs each command on each kind of fleet.
@@ -31,7 +33,7 @@ func TestEveryCommandHasRow(t *testing.T) {
 			visit(cmd)
 		}
 	}
-	visit(newRoot())
+	visit(clitest.NewRoot())
 	for name := range rows {
 		t.Errorf("%s has a row for %q, which is not a command", commandTable, name)
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cmd/jaco/commands"
 	"github.com/jaco-sh/jaco/cmd/jaco/show"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 const (
@@ -24,7 +26,7 @@ var explainedCommands = []string{"status logs", "status plan", "bootstrap reanch
 
 // TestDocs checks that docs/reference/cli.md matches the commands. With -update it rewrites the page.
 func TestDocs(t *testing.T) {
-	root := newRoot()
+	root := clitest.NewRoot()
 	root.InitDefaultCompletionCmd()
 	want := docsHeader + commandReference(root)
 	if *update {
@@ -54,7 +56,7 @@ func commandReference(cmd *cobra.Command) string {
 	}
 	switch {
 	case !cmd.HasParent():
-		text, synopsis = text+"\n\n"+rightsHelp, synopsis+"\n"+exitCodesHelp+"\n"
+		text, synopsis = text+"\n\n"+commands.RightsHelp, synopsis+"\n"+commands.ExitCodesHelp+"\n"
 	case slices.Contains(explainedCommands, name):
 		text = cmd.Long
 	}

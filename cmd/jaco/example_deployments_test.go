@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 // exampleFleet returns a fleet repository with one example, completed as examples/README.md describes.
@@ -40,13 +41,13 @@ func TestExampleDeployments(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
-			root := newRoot()
+			root := clitest.NewRoot()
 			root.SetArgs([]string{"status", "plan", "--offline", "-o", "json", exampleFleet(t, name, example.allow, example.secrets)})
 			root.SetOut(&out)
 			if err := root.ExecuteContext(t.Context()); err != nil {
 				t.Fatalf("%v\n%s", err, &out)
 			}
-			var plan preview.Plan
+			var plan dryrun.Plan
 			check(t, json.Unmarshal(out.Bytes(), &plan))
 			if len(plan.Deployments) != 1 || len(plan.Deployments[0].Ignored) > 0 {
 				t.Errorf("the plan has the deployments %+v", plan.Deployments)

@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 // TestMonitoringExample checks that status plan accepts examples/monitoring with the privileges of
@@ -19,13 +20,13 @@ func TestMonitoringExample(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(dir, "trust.yaml"), []byte(planTrust+string(allow)), 0o600))
 	var out bytes.Buffer
-	root := newRoot()
+	root := clitest.NewRoot()
 	root.SetArgs([]string{"status", "plan", "--offline", "-o", "json", dir})
 	root.SetOut(&out)
 	if err := root.ExecuteContext(t.Context()); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
-	var plan preview.Plan
+	var plan dryrun.Plan
 	check(t, json.Unmarshal(out.Bytes(), &plan))
 	if len(plan.Deployments) != 2 {
 		t.Fatalf("the plan has the deployments %+v, want two", plan.Deployments)

@@ -16,7 +16,9 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/imagetags"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 const pipelines = "../../examples/ci"
@@ -50,7 +52,7 @@ func TestExamplePipelines(t *testing.T) {
 	check(t, os.WriteFile(reader, []byte(token.Text()), 0o600))
 	t.Setenv("JACO_SERVER", "https://127.0.0.1:1")
 	t.Setenv("JACO_TOKEN", token.Text())
-	t.Setenv(envSigningKey, "a key")
+	t.Setenv(imagetags.EnvSigningKey, "a key")
 	variables := []string{
 		"FLEET=" + dir, "CI_KEY=" + reader, "PREVIEW_KEY=" + reader, "RELEASE_KEY=" + reader,
 		"rev=" + commitA, "REVISION=" + commitA, "PR=7", "CI_MERGE_REQUEST_IID=7",
@@ -79,7 +81,7 @@ func TestExamplePipelines(t *testing.T) {
 			expand.Env = variables
 			args, err := expand.Output()
 			check(t, err)
-			root := newRoot()
+			root := clitest.NewRoot()
 			root.SetArgs(strings.Split(strings.TrimSpace(string(args)), "\n"))
 			root.SetOut(io.Discard)
 			if failure, found := errors.AsType[*cli.ExitCodeError](root.ExecuteContext(canceled)); found && failure.Code == cli.ExitUsage {

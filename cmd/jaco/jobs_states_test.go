@@ -5,14 +5,15 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 // withJobs adds scheduled jobs, a job that runs once per version, and on-demand jobs.
 func withJobs(s *status.Status) {
-	at := func(d time.Duration) *time.Time { t := noon.Add(d); return &t }
+	at := func(d time.Duration) *time.Time { t := signedlog.Noon.Add(d); return &t }
 	code := func(n int) *int { return &n }
 	asked := func(d time.Duration, tag string) *status.RunRequest {
-		return &status.RunRequest{Tag: "run/shop/" + tag, Signer: "alice", SignedAt: noon.Add(d)}
+		return &status.RunRequest{Tag: "run/shop/" + tag, Signer: "alice", SignedAt: signedlog.Noon.Add(d)}
 	}
 	s.Jobs = []status.Job{
 		{

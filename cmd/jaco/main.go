@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -13,29 +12,15 @@ import (
 	"syscall"
 	_ "time/tzdata" // for the schedules of jobs, on hosts without it
 
-	"github.com/spf13/cobra"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/show"
+	"github.com/jaco-sh/jaco/cmd/jaco/commands"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	buildversion "github.com/jaco-sh/jaco/cmd/version"
 )
 
 // version is set by the linker. Otherwise main derives it from the Go build information.
 var version = buildversion.Unknown
-
-const exitCodesHelp = `Exit codes:
-  0  success
-  1  error
-  2  invalid usage
-  3  not converged (--wait, --exit-code)
-  4  verification failed, or the plan has errors
-  5  token revoked`
-
-const rightsHelp = `On a node, members of the group jaco can run jaco without root. These bootstrap
-commands need root: check, init, join, repo, reanchor, recover, backup key, and
-the restore of a cluster.`
 
 func main() {
 	version = buildversion.Of(version, debug.ReadBuildInfo)
@@ -50,7 +35,7 @@ func main() {
 
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string) int {
-	root := newRoot()
+	root := commands.New(version)
 	root.SetArgs(args)
 	err := explainGuess(root, args)
 	if err == nil {
@@ -75,40 +60,3 @@ func run(ctx context.Context, args []string) int {
 }
 
 func printError(out io.Writer, err error) { terminal.Println(out, "jaco: "+err.Error(), "") }
-
-func newRoot() *cobra.Command {
-	var global cli.Flags
-	root := &cobra.Command{
-		Use:   "jaco",
-		Short: "Inspect, audit and set up a JACO cluster",
-		Long: `Inspect, audit and set up a JACO cluster.
-
-JACO runs the compose files of a signed git repository on Docker hosts. This
-command does not deploy anything: to change what runs, push a signed commit.
-
-` + describeCommonTasks() + "\n\n" + rightsHelp + "\n\n" + exitCodesHelp,
-		Version:       version,
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		Args:          cli.UsageArgs(cobra.NoArgs),
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	root.SetVersionTemplate("jaco {{.Version}}\n")
-	global.AddTo(root)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return &cli.ExitCodeError{Code: cli.ExitUsage, Err: cli.WithHelpHint(cmd, err)}
-	})
-	status := show.Command(&global)
-	status.AddCommand(newEvents(&global))
-	root.AddCommand(status, newAudit(&global), newBootstrap(&global), newVersion())
-	return root
-}
-
-func newVersion() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cli.UsageArgs(cobra.NoArgs),
-		Run:   func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "jaco", version) },
-	}
-}

@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -49,7 +50,7 @@ func TestScripts(t *testing.T) {
 
 // scriptParams returns the settings and commands for the scripts in a directory.
 func scriptParams(t *testing.T, dir string) testscript.Params {
-	signed := newSignedCluster(t)
+	signed := signedlog.New(t)
 	return testscript.Params{
 		Dir:                 dir,
 		RequireExplicitExec: true,
@@ -64,12 +65,12 @@ func scriptParams(t *testing.T, dir string) testscript.Params {
 			"serve": cmdServe, "change": cmdChange, "exits": cmdExits, "flip": cmdFlip, "listen": cmdListen,
 			"asked": func(ts *testscript.TestScript, _ bool, _ []string) { <-memberOf(ts).asked },
 			"bundle": func(ts *testscript.TestScript, _ bool, args []string) {
-				ts.Check(os.WriteFile(ts.MkAbs(args[0]), signed.bundle, 0o600))
+				ts.Check(os.WriteFile(ts.MkAbs(args[0]), signed.Bundle, 0o600))
 			},
 			"envfile": func(ts *testscript.TestScript, _ bool, args []string) {
 				ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile(args[1])))
 			},
-			"anchor": func(ts *testscript.TestScript, _ bool, args []string) { ts.Setenv(args[0], signed.anchor.String()) },
+			"anchor": func(ts *testscript.TestScript, _ bool, args []string) { ts.Setenv(args[0], signed.Anchor.String()) },
 		},
 	}
 }

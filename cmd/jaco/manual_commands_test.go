@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 var (
@@ -41,7 +43,7 @@ func TestManualFlags(t *testing.T) {
 // unknownFlags returns the flags in a command line that its command lacks.
 func unknownFlags(line string) (unknown []string) {
 	words := strings.Fields(line)
-	cmd, _, _ := newRoot().Find(words) // an unknown word is an argument
+	cmd, _, _ := clitest.NewRoot().Find(words) // an unknown word is an argument
 	cmd.InitDefaultHelpFlag()
 	flags := cmd.Flags()
 	flags.AddFlagSet(cmd.InheritedFlags())

@@ -19,11 +19,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
-// Times and commits of the fake cluster.
+// Commits of the fake cluster.
 var (
-	noon    = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	commitA = strings.Repeat("a1", 20)
 	commitB = strings.Repeat("b2", 20)
 	commitC = strings.Repeat("c3", 20)
@@ -31,7 +31,7 @@ var (
 
 // fakeMember serves an in-memory cluster whose status is selected from states.
 type fakeMember struct {
-	signed *signedCluster
+	signed *signedlog.Cluster
 	asked  chan struct{} // holds a value once Status has been called
 
 	mu      sync.Mutex // guards the fields below
@@ -49,7 +49,7 @@ var (
 	_ rpc.TokenIssuer = (*fakeMember)(nil)
 )
 
-func newFakeMember(signed *signedCluster) *fakeMember {
+func newFakeMember(signed *signedlog.Cluster) *fakeMember {
 	return &fakeMember{signed: signed, asked: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
@@ -116,7 +116,8 @@ func (m *fakeMember) IssueToken(_ context.Context, _ string, r rpc.TokenRequest)
 	}
 	token, err := newFakeToken(r.Kind, [32]byte{0xca})
 	stored := cluster.Token{ID: token.ID, Kind: r.Kind, Name: r.Name}
-	issued := &rpc.IssuedToken{Token: token, ExpiresAt: noon.Add(r.TTL), Name: stored.DisplayName(), Owner: r.Owner}
+	issued := &rpc.IssuedToken{Token: token, ExpiresAt: signedlog.Noon.Add(r.TTL), Name: stored.DisplayName(),
+		Owner: r.Owner}
 	if r.Owner == "" && r.Login == "bob" {
 		issued.Owner = r.Login
 	}
@@ -161,7 +162,7 @@ func (m *fakeMember) StatusOf([]string) *status.Status { return m.Status() }
 func (m *fakeMember) Status() *status.Status {
 	st := fullStatus()
 	if m.currentState() == "signed" {
-		st.Sync.Anchor = m.signed.anchor.String()
+		st.Sync.Anchor = m.signed.Anchor.String()
 	}
 	states[m.currentState()](st)
 	select {
@@ -232,7 +233,8 @@ func (m *fakeMember) Trace(_ context.Context, id string) (*proof.TraceReport, er
 		return nil, fmt.Errorf("no container or replica %s: %w", id, rpc.ErrNotFound)
 	}
 	return &proof.TraceReport{
-		Container: "c0ffee", Replica: "r1", Node: "node-1", Deployment: "shop", Service: "api", Slot: 1, CreatedAt: noon,
+		Container: "c0ffee", Replica: "r1", Node: "node-1", Deployment: "shop", Service: "api", Slot: 1,
+		CreatedAt: signedlog.Noon,
 		Facts: []proof.Fact{
 			{Name: "container", Value: "c0ffee", Source: proof.FactReported},
 			{Name: "signers", Value: "alice SHA256:abc", Source: proof.FactSigned},
@@ -247,18 +249,18 @@ func (m *fakeMember) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte, er
 
 // Export implements rpc.Member.
 func (m *fakeMember) Export(_ context.Context, w io.Writer) error {
-	_, err := w.Write(m.signed.bundle)
+	_, err := w.Write(m.signed.Bundle)
 	return err
 }
 
 // auditRecords is the audit log of the fake cluster.
 var auditRecords = []cluster.AuditRecord{
-	{Number: 1, Index: 3, Time: noon, Type: string(cluster.KindInitCluster), Actor: "operator uid:0@node-1", Message: "cluster test"},
-	{Number: 2, Index: 4, Time: noon.Add(time.Minute), Type: string(cluster.KindPutObjects), Actor: "node node-1", Message: "12 objects"},
-	{Number: 3, Index: 5, Time: noon.Add(2 * time.Minute), Type: string(cluster.KindAdvanceRevision), Actor: "node node-1", Revision: commitA, Message: "claim 1"},
-	{Number: 4, Index: 6, Time: noon.Add(3 * time.Minute), Type: string(cluster.EventInvalid), Actor: "node node-1", Deployment: "shop",
+	{Number: 1, Index: 3, Time: signedlog.Noon, Type: string(cluster.KindInitCluster), Actor: "operator uid:0@node-1", Message: "cluster test"},
+	{Number: 2, Index: 4, Time: signedlog.Noon.Add(time.Minute), Type: string(cluster.KindPutObjects), Actor: "node node-1", Message: "12 objects"},
+	{Number: 3, Index: 5, Time: signedlog.Noon.Add(2 * time.Minute), Type: string(cluster.KindAdvanceRevision), Actor: "node node-1", Revision: commitA, Message: "claim 1"},
+	{Number: 4, Index: 6, Time: signedlog.Noon.Add(3 * time.Minute), Type: string(cluster.EventInvalid), Actor: "node node-1", Deployment: "shop",
 		Service: "api", Node: "node-1", Revision: commitB, Message: "compose.yaml:3: no\nsecond line"},
-	{Number: 5, Index: 7, Time: noon.Add(time.Hour), Type: string(cluster.KindApplyPlan), Actor: "node node-1", Message: "stop 1", Outcome: "node moved on"},
+	{Number: 5, Index: 7, Time: signedlog.Noon.Add(time.Hour), Type: string(cluster.KindApplyPlan), Actor: "node node-1", Message: "stop 1", Outcome: "node moved on"},
 }
 
 // Audit implements rpc.Log.
@@ -315,3 +317,6 @@ func (m *fakeMember) Lines(_ context.Context, r rpc.LogsRequest, each func(rpc.L
 	}
 	return each(rpc.LogLine{Service: "n2", Text: []byte("lines of this node are missing: it sleeps"), Notice: true})
 }
+
+// Position implements rpc.Member.
+func (m *fakeMember) Position() rpc.Position { return rpc.Position{} }

@@ -12,42 +12,41 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
-// The tests in this file make the mistakes of a first day, and follow the printed advice.
-
 func TestAuthorCanEditSecretAfterAdvice(t *testing.T) {
-	m := newSecretsTeam(t, "{signers: [alice]}")
+	m := clitest.NewSecretsTeam(t, "{signers: [alice]}")
 	const file = "deployments/shop/root.sops.txt"
 	check(t, m.Write(map[string]string{file: "n3w-s3cr3t"}))
-	plan := strings.Join(strings.Fields(m.run("", "status plan --offline")), " ")
+	plan := strings.Join(strings.Fields(m.Run("", "status plan --offline")), " ")
 	command := regexp.MustCompile("`jaco ([^`]*) < " + file).FindStringSubmatch(plan)
 	if command == nil {
 		t.Fatalf("the plan has no command that encrypts the file:\n%s", plan)
 	}
-	m.run("n3w-s3cr3t", command[1])
-	wantParts(t, m.run("", "status plan --offline"), "!not encrypted")
-	wantParts(t, m.readableBy("alice"), file)
+	m.Run("n3w-s3cr3t", command[1])
+	wantParts(t, m.Run("", "status plan --offline"), "!not encrypted")
+	wantParts(t, m.ReadableBy("alice"), file)
 }
 
 func TestUnpushedCommitsAreReported(t *testing.T) {
-	m := newTeam(t, teamRules(1))
-	m.sh("git push -qu origin main")
+	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	m.Sh("git push -qu origin main")
 	warning := func() string { return cli.UnpushedWarning(t.Context(), m.Dir, "main") }
-	m.propose("deployments/shop/compose.yaml", "s/a0/a1/")
-	m.sh("git checkout -q pr && git branch -qu origin/main")
+	m.Propose("deployments/shop/compose.yaml", "s/a0/a1/")
+	m.Sh("git checkout -q pr && git branch -qu origin/main")
 	if got := warning(); got != "" {
 		t.Errorf("a commit on another branch gives the warning %q", got)
 	}
-	m.sh("git checkout -q main")
-	m.edit("deployments/shop/compose.yaml", "s/b0/b1/").edit("deployments/shop/compose.yaml", "s/b1/b2/")
+	m.Sh("git checkout -q main")
+	m.Edit("deployments/shop/compose.yaml", "s/b0/b1/").Edit("deployments/shop/compose.yaml", "s/b1/b2/")
 	wantParts(t, warning(), "2 commits on main that are not pushed")
-	m.obey(warning())
+	m.Obey(warning())
 	if got := warning(); got != "" {
 		t.Errorf("after the push, the warning is %q", got)
 	}
 
-	m.sh("git rm -q trust.yaml && git commit -qm 'Become another project'")
+	m.Sh("git rm -q trust.yaml && git commit -qm 'Become another project'")
 	for _, dir := range []string{m.Dir, t.TempDir()} {
 		if got := cli.UnpushedWarning(t.Context(), dir, "main"); got != "" {
 			t.Errorf("outside of a fleet repository, the warning is %q", got)
@@ -56,16 +55,16 @@ func TestUnpushedCommitsAreReported(t *testing.T) {
 }
 
 func TestReviewNamesWaitingCommand(t *testing.T) {
-	m := newTeam(t, teamRules(2))
-	m.node.actions = map[string][]status.Action{"shop": {
+	m := clitest.NewTeam(t, clitest.TeamRules(2))
+	m.Node.Actions = map[string][]status.Action{"shop": {
 		{Tag: "exec/shop/web/2", Action: signing.ActionExec, State: status.TagPending, Approve: "git tag -s …"},
 		{Tag: "exec/shop/web/1", Action: signing.ActionExec, State: status.TagDone},
 	}}
-	m.serve()
+	m.Serve()
 	for _, line := range []string{"audit review", "audit review shop --sign"} {
-		wantParts(t, m.run("", line), "The tag exec/shop/web/2 waits for approval", "run: jaco status shop", "!web/1", "!Nothing to approve", "!error")
+		wantParts(t, m.Run("", line), "The tag exec/shop/web/2 waits for approval", "run: jaco status shop", "!web/1", "!Nothing to approve", "!error")
 	}
-	wantParts(t, m.run("", "audit review cluster"), "Nothing to approve")
+	wantParts(t, m.Run("", "audit review cluster"), "Nothing to approve")
 }
 
 func TestUnselectedContextIsNamed(t *testing.T) {
@@ -79,7 +78,7 @@ func TestUnselectedContextIsNamed(t *testing.T) {
 	if command == nil {
 		t.Fatalf("the error does not select the stored context:\n%s", hint)
 	}
-	root := newRoot()
+	root := clitest.NewRoot()
 	root.SetArgs(strings.Fields(command[1]))
 	root.SetOut(t.Output())
 	check(t, root.ExecuteContext(t.Context()))

@@ -10,23 +10,24 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 // planFor computes a plan as a node would, for an in-memory cluster of two nodes that has accepted
 // acceptedFiles.
 func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
-	var tree []preview.File
+	var tree []dryrun.File
 	for _, f := range files {
-		tree = append(tree, preview.File{Path: f.Path, Mode: preview.Mode(f.Mode), Data: f.Data})
+		tree = append(tree, dryrun.File{Path: f.Path, Mode: dryrun.Mode(f.Mode), Data: f.Data})
 	}
-	in := preview.Input{ClusterName: "test", Now: noon}
+	in := dryrun.Input{ClusterName: "test", Now: signedlog.Noon}
 	var err error
-	if in.Tree, err = preview.NewTree(tree); err != nil {
+	if in.Tree, err = dryrun.NewTree(tree); err != nil {
 		return nil, err
 	}
-	accepted, err := preview.NewTree(acceptedFiles)
+	accepted, err := dryrun.NewTree(acceptedFiles)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +51,7 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 		}
 		view.Deployments[name] = &verified.Accepted{Name: name, Revision: accepted.Root, Claim: 1, Desired: d}
 	}
-	in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: noon, View: view, Nodes: []cluster.Node{
+	in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: signedlog.Noon, View: view, Nodes: []cluster.Node{
 		{Name: "node-1", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 		{Name: "node-2", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 	}}
@@ -58,10 +59,10 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	for i, node := range in.State.Inventories {
 		in.State.Volumes = append(in.State.Volumes, cluster.Volume{
 			Node: node.Node, DockerName: "jaco_web_data", Deployment: "web", Name: "data", Service: "web", Slot: i + 1,
-			State: cluster.VolumePresent, Size: 3 << 29, UsedAt: noon.Add(-time.Hour),
+			State: cluster.VolumePresent, Size: 3 << 29, UsedAt: signedlog.Noon.Add(-time.Hour),
 		})
 	}
-	plan, err := preview.Compute(ctx, in)
+	plan, err := dryrun.Compute(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 
 // acceptedObjects is a signing.Source for one commit and its tree.
 type acceptedObjects struct {
-	*preview.Tree
+	*dryrun.Tree
 	id     signing.Hash
 	commit signing.Object
 }
@@ -84,11 +85,11 @@ func (a acceptedObjects) Object(id signing.Hash) (signing.Object, error) {
 }
 
 // acceptedFiles is the content of the fake cluster's accepted commit.
-var acceptedFiles = []preview.File{
-	{Path: "trust.yaml", Mode: preview.Plain, Data: []byte(planTrust)},
-	{Path: "deployments/web/compose.yaml", Mode: preview.Plain, Data: []byte("services:\n  web:\n    image: web:1\n    deploy: {replicas: 3}\n" +
+var acceptedFiles = []dryrun.File{
+	{Path: "trust.yaml", Mode: dryrun.Plain, Data: []byte(planTrust)},
+	{Path: "deployments/web/compose.yaml", Mode: dryrun.Plain, Data: []byte("services:\n  web:\n    image: web:1\n    deploy: {replicas: 3}\n" +
 		"    volumes: [\"data:/data\"]\n  old:\n    image: old:1\nvolumes:\n  data: {x-jaco-prune: true}\n")},
-	{Path: "deployments/misc/compose.yaml", Mode: preview.Plain, Data: []byte("services: {misc: {image: \"misc:1\"}}\n")},
+	{Path: "deployments/misc/compose.yaml", Mode: dryrun.Plain, Data: []byte("services: {misc: {image: \"misc:1\"}}\n")},
 }
 
 // planTrust is a trust policy in which deployments need the approval of both alice and bob.

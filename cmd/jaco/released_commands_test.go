@@ -10,13 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
 var pinCommands = flag.String("pin-commands", "", "write the commands and flags to testdata/commands/`RELEASE`.txt")
 
 // TestReleasedCommands checks that jaco still has every command and flag of each release.
 func TestReleasedCommands(t *testing.T) {
-	root := newRoot()
+	root := clitest.NewRoot()
 	root.InitDefaultCompletionCmd()
 	current := commandsAndFlags(root)
 	folder := filepath.Join("testdata", "commands")

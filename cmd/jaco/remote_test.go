@@ -14,43 +14,10 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
-// noPeers stubs the node-to-node services of the control port. The scripts act only as readers and
-// never call them.
-type noPeers struct {
-	rpc.PeerLog
-	rpc.PeerLiveness
-	rpc.PeerData
-	rpc.PeerSecrets
-	rpc.PeerRecovery
-}
-
-// noSync stubs rpc.PeerSync.
-type noSync struct{ rpc.PeerSync }
-
-// noJoinServer stubs the service for joining nodes.
-type noJoinServer struct{ rpc.JoinServer }
-
-// readTokens holds the fake cluster's tokens by ID.
-type readTokens map[string]*cluster.Token
-
-var _ rpc.ReadTokens = readTokens(nil)
-
-// Check implements rpc.ReadTokens.
-func (t readTokens) Check(_ context.Context, id string, secret rpc.Secret) (*cluster.Token, error) {
-	now := time.Now()
-	if err := rpc.CheckToken(t[id], id, secret, cluster.TokenRead, now); err != nil {
-		return nil, err
-	}
-	return t[id], nil
-}
-
-// WaitRevoked implements rpc.ReadTokens.
-func (readTokens) WaitRevoked(ctx context.Context, _ string) error {
-	<-ctx.Done()
-	return nil
-}
+var _ rpc.ReadTokens = clitest.ReadTokens(nil)
 
 // cmdListen opens a control port with real TLS. Its certificates use the real time, because jaco
 // verifies them against this machine's clock.
@@ -63,9 +30,9 @@ func cmdListen(ts *testscript.TestScript, _ bool, _ []string) {
 	nobody := func([32]byte) (string, bool) { return "", false }
 	listener, err := rpc.Listen(context.Background(), "127.0.0.1:0", id.ServerConfig(nobody), slog.New(slog.DiscardHandler))
 	ts.Check(err)
-	tokens := readTokens{}
+	tokens := clitest.ReadTokens{}
 	network := rpc.Network{
-		Identity: id, Members: nobody, Log: noPeers{}, Liveness: noPeers{}, Sync: noSync{}, Data: noPeers{}, Secrets: noPeers{}, Recovery: noPeers{}, Join: noJoinServer{},
+		Identity: id, Members: nobody, Log: clitest.NoPeers{}, Liveness: clitest.NoPeers{}, Sync: clitest.NoSync{}, Data: clitest.NoPeers{}, Secrets: clitest.NoPeers{}, Recovery: clitest.NoPeers{}, Join: clitest.NoJoinServer{},
 		Tokens: tokens, Control: member.server,
 	}
 	for name, token := range map[string]struct {

@@ -7,12 +7,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 // fullStatus returns the status of a converged cluster. It sets as many fields as possible, so that
 // the golden file covers them.
 func fullStatus() *status.Status {
-	at := noon
+	at := signedlog.Noon
 	cpu, memory, disk, age, offset := 12.5, 40.25, 61.0, 0.4, -1.25
 	index, lag := uint64(40), uint64(2)
 	return &status.Status{
@@ -106,10 +107,11 @@ var states = map[string]func(*status.Status){
 		s.Sync.State, s.Sync.Reason, s.Sync.Accepted = cluster.SyncStalled, "unsigned: commit b2b2b2b2b2b2: it has no signature", commitA
 		s.Sync.Refused = []status.Refusal{
 			{
-				Revision: commitC, Reason: "it has no signature", At: noon, Head: commitB, Code: "unsigned",
+				Revision: commitC, Reason: "it has no signature", At: signedlog.Noon, Head: commitB, Code: "unsigned",
 				Advice: "drop the commit:\n  git rebase --onto c3c3c3c3c3c3^ c3c3c3c3c3c3",
 			},
-			{Revision: commitA, Reason: "long ago", At: noon.Add(-time.Hour), Head: commitC, Code: "tampered", Advice: "over"},
+			{Revision: commitA, Reason: "long ago", At: signedlog.Noon.Add(-time.Hour), Head: commitC, Code: "tampered",
+				Advice: "over"},
 		}
 	},
 	"invalid": func(s *status.Status) {
@@ -207,7 +209,7 @@ var states = map[string]func(*status.Status){
 	"down": func(s *status.Status) {
 		s.Nodes[1].State, s.Nodes[1].HeartbeatAge, s.Nodes[1].Reason = cluster.NodeDown, new(90.5), "the whole reason"
 		shop(s).Health = status.HealthMissing
-		s.Backups = []status.Backup{{Deployment: "shop", Volume: "data", Node: "node-2", SavedAt: new(noon)}}
+		s.Backups = []status.Backup{{Deployment: "shop", Volume: "data", Node: "node-2", SavedAt: new(signedlog.Noon)}}
 		s.Unprotected = []status.Unprotected{{Deployment: "shop", HostPath: "/srv/uploads", Nodes: []string{"node-2"}}}
 	},
 	"blocked": func(s *status.Status) {

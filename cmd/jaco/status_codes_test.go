@@ -8,12 +8,12 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // TestEveryReasonHasACode walks the JSON of jaco status and of jaco status plan.
 func TestEveryReasonHasACode(t *testing.T) {
-	fields := append(fieldsOfType(reflect.TypeFor[status.Status](), ""), fieldsOfType(reflect.TypeFor[preview.Plan](), "plan.")...)
+	fields := append(fieldsOfType(reflect.TypeFor[status.Status](), ""), fieldsOfType(reflect.TypeFor[dryrun.Plan](), "plan.")...)
 	fields = append(fields, fieldsOfType(reflect.TypeFor[review.Outcome](), "plan.approvals[].")...)
 	// These objects were released with a code under another name.
 	codeNames := map[string]string{

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,29 +14,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/approve"
+	"github.com/jaco-sh/jaco/cmd/jaco/audit"
 	"github.com/jaco-sh/jaco/cmd/jaco/show"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
-
-// openTerminal returns both ends of a pseudo-terminal.
-func openTerminal(t *testing.T) (person, program *os.File) {
-	t.Helper()
-	person = rig.Must[*os.File](t)(os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0))
-	t.Cleanup(func() { person.Close() })
-	check(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))
-	number := rig.Must[uint32](t)(unix.IoctlGetUint32(int(person.Fd()), unix.TIOCGPTN))
-	program = rig.Must[*os.File](t)(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0))
-	t.Cleanup(func() { program.Close() })
-	return person, program
-}
 
 // printNarrow returns the text that a function writes to a terminal of 80 columns. It checks that each line fits.
 func printNarrow(t *testing.T, write func(out io.Writer)) string {
 	t.Helper()
 	const columns = 80
 	t.Setenv("NO_COLOR", "1")
-	screen, out := openTerminal(t)
+	screen, out := clitest.OpenTerminal(t)
 	check(t, unix.IoctlSetWinsize(int(out.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
 	printed := make(chan []byte, 1)
 	go func() {
@@ -57,8 +45,8 @@ func printNarrow(t *testing.T, write func(out io.Writer)) string {
 }
 
 func TestPlanAndStatusFitTerminal(t *testing.T) {
-	m := newTeam(t, teamRules(1), "prod", "staging", "preview-amber", "preview-blue", "preview-coral")
-	m.as("alice").serve()
+	m := clitest.NewTeam(t, clitest.TeamRules(1), "prod", "staging", "preview-amber", "preview-blue", "preview-coral")
+	m.As("alice").Serve()
 	check(t, m.Write(map[string]string{
 		"deployments/bookkeeping/compose.yaml": "services:\n  db: {image: postgres:17, volumes: ['ledger-database:/data']}\n" +
 			"volumes: {ledger-database: {}}\n",
@@ -66,7 +54,7 @@ func TestPlanAndStatusFitTerminal(t *testing.T) {
 	}))
 	text := printNarrow(t, func(out io.Writer) {
 		for _, args := range [][]string{{"status"}, {"status", "plan", "--offline"}} {
-			if err := m.execute(t, nil, out, args); err != nil {
+			if err := m.Execute(t, nil, out, args); err != nil {
 				t.Errorf("jaco %s: %v", args, err)
 			}
 		}
@@ -78,13 +66,13 @@ func TestPlanAndStatusFitTerminal(t *testing.T) {
 }
 
 func TestRefusalsAndErrorsFitTerminal(t *testing.T) {
-	m := newTeam(t, teamRules(1))
-	m.as("alice").serve()
+	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	m.As("alice").Serve()
 	mount := "/srv/" + strings.Repeat("a-long-directory-name/", 3) + "data:/data"
 	const command = "git revert --no-edit 71ba8e6741ce ab8b64d60bfc 0123456789ab && git push origin"
 	text := printNarrow(t, func(out io.Writer) {
 		check(t, m.Write(map[string]string{"deployments/blog/compose.yaml": "services: {web: {image: web:1, volumes: ['/srv/blog:/data']}}\n"}))
-		err := m.execute(t, nil, out, []string{"status", "plan", "--offline"})
+		err := m.Execute(t, nil, out, []string{"status", "plan", "--offline"})
 		printError(out, fmt.Errorf("%w%s\n%s\nTo undo it, run: %[3]s", err, strings.Repeat(", and more", 10), command))
 		table := terminal.NewTable(out, "SERVICE", "FIELDS")
 		table.WrapLast()
@@ -114,7 +102,7 @@ func printWideRecords(t *testing.T, out io.Writer) {
 		SavedAt: at, BeganAt: at, EndedAt: at, ProvedAt: at, Next: at,
 	}}}, false))
 	approve.RenderOutcome(out, review.Outcome{Notes: []string{strings.Repeat("A long note. ", 20)}}, "")
-	check(t, printRecords(out, []cluster.AuditRecord{{
+	check(t, audit.PrintRecords(out, []cluster.AuditRecord{{
 		Number: 1, Time: *at, Type: "rolled-back", Actor: "node:server-1", Deployment: "wordpress", Revision: "71ba8e6741ce",
 		Message: "revision 71ba8e6741ce was rolled back to ab8b64d60bfc",
 	}}, "table", true))

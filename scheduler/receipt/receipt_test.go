@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -126,7 +126,7 @@ func (s *soak) failClients(unserved bool, period time.Duration) {
 }
 
 func (s *soak) draft() (*signing.Receipt, error) {
-	return Draft(status.Input{Snapshot: s.state.Read(), View: s.view, Now: s.now}, "shop")
+	return Draft(diagnosis.Input{Snapshot: s.state.Read(), View: s.view, Now: s.now}, "shop")
 }
 
 func TestReceiptPeriod(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -178,7 +178,7 @@ func writeImport(ctx context.Context, global *cli.Flags, dir, scriptName string,
 }
 
 // plan returns the plan for the written files.
-func (f *importFlags) plan(ctx context.Context, global *cli.Flags, dir string, result *stackimport.Result) (*preview.Plan, error) {
+func (f *importFlags) plan(ctx context.Context, global *cli.Flags, dir string, result *stackimport.Result) (*dryrun.Plan, error) {
 	files, err := cli.ReadTree(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -197,8 +197,8 @@ func (f *importFlags) plan(ctx context.Context, global *cli.Flags, dir string, r
 }
 
 // ownRefusals removes the refusals of deployments in which the import has written no file.
-func ownRefusals(refusals []preview.Refusal, written []string) []preview.Refusal {
-	return slices.DeleteFunc(refusals, func(r preview.Refusal) bool {
+func ownRefusals(refusals []dryrun.Refusal, written []string) []dryrun.Refusal {
+	return slices.DeleteFunc(refusals, func(r dryrun.Refusal) bool {
 		rest, isDeployment := strings.CutPrefix(r.File, "deployments/")
 		folder, _, _ := strings.Cut(rest, "/")
 		isInFolder := func(name string) bool { return strings.HasPrefix(name, "deployments/"+folder+"/") }
@@ -208,11 +208,11 @@ func ownRefusals(refusals []preview.Refusal, written []string) []preview.Refusal
 
 // trimImportPlan removes the refusals that the printed steps avoid by committing the privileges first. It also
 // removes the warnings about recipients, which an offline import reports once.
-func trimImportPlan(plan *preview.Plan) {
+func trimImportPlan(plan *dryrun.Plan) {
 	plan.SetWarnings(slices.DeleteFunc(plan.CodedWarnings(), func(w status.Warning) bool {
 		return w.Code == status.CodeTrustFirst || w.Code == status.CodeRecipient
 	}))
-	plan.Refused = slices.DeleteFunc(plan.Refused, func(r preview.Refusal) bool {
+	plan.Refused = slices.DeleteFunc(plan.Refused, func(r dryrun.Refusal) bool {
 		return r.Reason == string(signing.ReasonTrust) && r.Unit != signing.TrustUnit
 	})
 }

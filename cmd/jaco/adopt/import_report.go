@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // summaryItems limits each list of the summary, so that the summary fits on one screen.
@@ -26,7 +26,7 @@ type importReport struct {
 	clone  string
 	script string // the name of the cutover's script
 	// plan is nil if no deployment was written.
-	plan *preview.Plan
+	plan *dryrun.Plan
 }
 
 // summaryList is a section of the summary. A long one is also printed in full among the details.

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 func TestImportEndsWithOneScreen(t *testing.T) {
-	report := importReport{Result: &stackimport.Result{}, clone: "/root/fleet", script: "cutover.sh", plan: &preview.Plan{}}
+	report := importReport{Result: &stackimport.Result{}, clone: "/root/fleet", script: "cutover.sh", plan: &dryrun.Plan{}}
 	for i := range 100 {
 		name := fmt.Sprint("app-", i)
 		report.Stacks = append(report.Stacks, stackimport.Stack{Deployment: name, WithoutBackup: []string{"data"}})
@@ -45,8 +45,8 @@ func TestImportEndsWithOneScreen(t *testing.T) {
 }
 
 func TestImportIgnoresRefusalsOfOtherDeployments(t *testing.T) {
-	own := []preview.Refusal{{File: "deployments/shop/compose.yaml"}, {File: "cluster.yaml"}, {Message: "unsigned"}}
-	all := append([]preview.Refusal{{File: "deployments/shop2/compose.yaml"}}, own...)
+	own := []dryrun.Refusal{{File: "deployments/shop/compose.yaml"}, {File: "cluster.yaml"}, {Message: "unsigned"}}
+	all := append([]dryrun.Refusal{{File: "deployments/shop2/compose.yaml"}}, own...)
 	if got := ownRefusals(all, []string{"deployments/shop/jaco.yaml"}); !slices.Equal(got, own) {
 		t.Errorf("the refusals are %+v, want %+v", got, own)
 	}

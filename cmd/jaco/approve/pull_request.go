@@ -244,3 +244,52 @@ func (r *pullRequestReviewer) deploymentBehind(ctx context.Context, m fleet.Chan
 	}
 	return d, nil
 }
+
+// pullRequestTask reviews the merge of the commit head into the branch base.
+type pullRequestTask struct{ head, base string }
+
+func (t pullRequestTask) review(ctx context.Context, s *reviewSession) error {
+	s.repeatAnswer = s.unattended
+	base, err := s.repo.Branch(ctx, t.base)
+	if err != nil {
+		return err
+	}
+	if base.Revision == "origin/"+base.Name {
+		s.repo.FetchApprovals(ctx, base.Name)
+	} else {
+		s.repo.FetchApprovals(ctx, "")
+	}
+	if base, err = s.repo.Branch(ctx, t.base); err != nil { // the fetch may have moved the branch
+		return err
+	}
+	fork, head, err := s.repo.Fork(ctx, base, t.head)
+	if err != nil {
+		return err
+	}
+	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, cli.NodePosition(ctx, s.global)); err != nil {
+		return err
+	}
+	r := pullRequestReviewer{branch: s.branch, fork: fork}
+	if st := nodeStatus(ctx, s.global, s.branch.Node); st != nil {
+		r.useStatus(st)
+	}
+	groups, err := r.reviews(ctx, s.name)
+	if err == nil {
+		_, err = s.present(ctx, groups)
+	}
+	return err
+}
+
+// nodeStatus returns the status of the cluster whose state is known, or nil.
+func nodeStatus(ctx context.Context, global *cli.Flags, node *rpc.Position) (st *status.Status) {
+	if node == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cli.NodeTimeout)
+	defer cancel()
+	_ = cli.WithClient(global, func(client *rpc.Client) (err error) { // the review states that it lacks the status
+		st, err = client.Status(ctx)
+		return err
+	})
+	return st
+}

@@ -38,24 +38,20 @@ type releaseDraft struct {
 	open   []openRelease
 }
 
-// checkPromotion checks --promote-from for a deployment such as shop@prod, and sets f.promotion.
-func (f *reviewFlags) checkPromotion(name, output string) error {
-	hasOtherAction := f.request != nil || f.rollback || f.withdraw || f.head != ""
-	switch {
-	case f.promoteFrom == "" && f.revision != "":
-		return cli.Usagef("--revision requires --promote-from")
-	case f.promoteFrom == "":
-		return nil
-	case hasOtherAction || output == "json" || output == "yaml":
-		return cli.Usagef("--promote-from cannot be combined with another action, --head or --output")
-	}
-	folder, to := signing.SplitQualifiedName(name)
-	p, err := images.ParsePromotion(folder + "/" + f.promoteFrom + ":" + to)
-	if err != nil {
-		return cli.Usagef("--promote-from requires a deployment in another environment, as in: jaco audit review shop@prod --promote-from staging")
-	}
-	f.promotion = &p
-	return nil
+// releaseTask releases the images that another environment runs, or those of a revision.
+type releaseTask struct {
+	promotion images.Promotion
+	revision  string
+}
+
+func (t releaseTask) review(ctx context.Context, s *reviewSession) error {
+	return cli.WithClient(s.global, func(client *rpc.Client) error {
+		r, err := newReleaser(ctx, client, s.repo, t.promotion, t.revision, s.out)
+		if err != nil {
+			return err
+		}
+		return s.reviewRelease(ctx, r)
+	})
 }
 
 // newReleaser asks the cluster which commit the source environment runs. Unless it is "", the revision selects another commit.

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// request is a restart, a retry, a backup or a one-off command that the flags ask for.
+// request is the task of a restart, a retry, a backup or a one-off command.
 type request struct {
 	action  signing.Action
 	service string // for a restart or a command

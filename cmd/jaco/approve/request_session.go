@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -76,35 +75,8 @@ func checkRequestKey(b *branchForecaster, tag reviewTag, id signing.Hash) error 
 	return nil
 }
 
-// newRequest returns the request that the flags select, or nil. The parameter service is the argument's part after the slash.
-func (f *reviewFlags) newRequest(service string) (*request, error) {
-	var actions []signing.Action
-	for action, isSet := range map[signing.Action]bool{
-		signing.ActionRestart: f.restart, signing.ActionRetry: f.retry, signing.ActionBackup: f.backup, signing.ActionExec: f.hasExec,
-	} {
-		if isSet {
-			actions = append(actions, action)
-		}
-	}
-	needsService := f.restart || f.hasExec
-	switch {
-	case len(actions) > 1, len(actions) == 1 && (f.rollback || f.head != ""):
-		return nil, cli.Usagef("only one of --restart, --retry, --backup, --exec, --rollback and --head can be used")
-	case f.timeout != 0 && !f.hasExec:
-		return nil, cli.Usagef("--timeout requires --exec")
-	case needsService && service == "":
-		return nil, cli.Usagef("--%s requires DEPLOYMENT/SERVICE", actions[0])
-	case !needsService && service != "":
-		return nil, cli.Usagef("only --restart and --exec take a service")
-	case len(actions) == 0:
-		return nil, nil
-	}
-	q := &request{action: actions[0], service: service}
-	if f.hasExec {
-		var err error
-		if q.command, err = signing.NewCommand(f.exec, f.timeout.Round(time.Second)); err != nil {
-			return nil, cli.Usagef("invalid --exec: %v", err)
-		}
-	}
-	return q, nil
+func (q *request) review(ctx context.Context, s *reviewSession) error {
+	return s.inCluster(ctx, false, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+		return s.reviewRequest(ctx, client, r, q)
+	})
 }

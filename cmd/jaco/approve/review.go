@@ -11,7 +11,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,24 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/gitsync/images"
 )
-
-// reviewFlags holds the flags of "jaco audit review".
-type reviewFlags struct {
-	repo, head, base, to string
-	sign, yes, rollback  bool
-	withdraw             bool
-	hold                 bool
-
-	restart, retry, backup, hasExec bool
-	exec                            string
-	timeout                         time.Duration
-	request                         *request // set by check
-
-	promoteFrom, revision string
-	promotion             *images.Promotion // set by check
-}
 
 // Command returns the command "audit review". The parameter output points to the value of --output.
 func Command(global *cli.Flags, output *string) *cobra.Command {
@@ -86,9 +68,11 @@ request does not complete. It is 0 if there is nothing to approve.`,
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			name, service, _ := strings.Cut(append(args, "")[0], "/")
+			flags.name, flags.service, _ = strings.Cut(append(args, "")[0], "/")
 			flags.hasExec = cmd.Flags().Changed("exec")
-			if err := flags.check(name, service, *output); err != nil {
+			flags.output = *output
+			task, err := flags.selectTask()
+			if err != nil {
 				return err
 			}
 			repo, err := cli.OpenClone(cmd.Context(), flags.repo, cmd.ErrOrStderr())
@@ -97,6 +81,8 @@ request does not complete. It is 0 if there is nothing to approve.`,
 			}
 			defer func() { err = errors.Join(err, repo.Close()) }()
 			s := reviewSession{
+				global:     global,
+				name:       flags.name,
 				repo:       repo,
 				in:         bufio.NewReader(cmd.InOrStdin()),
 				out:        cmd.OutOrStdout(),
@@ -105,11 +91,7 @@ request does not complete. It is 0 if there is nothing to approve.`,
 				yes:        flags.yes,
 				unattended: flags.yes || !terminal.IsTerminal(cmd.InOrStdin()),
 			}
-			if flags.head == "" {
-				return cli.WithClient(global, func(client *rpc.Client) error { return s.reviewCluster(cmd.Context(), client, name, &flags) })
-			}
-			s.repeatAnswer = s.unattended
-			return s.reviewPullRequest(cmd.Context(), global, name, &flags)
+			return task.review(cmd.Context(), &s)
 		},
 	}
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
@@ -131,36 +113,10 @@ request does not complete. It is 0 if there is nothing to approve.`,
 	return cmd
 }
 
-func (f *reviewFlags) check(name, service, output string) (err error) {
-	switch f.request, err = f.newRequest(service); {
-	case err != nil:
-		return err
-	case f.request != nil && name == "":
-		return cli.Usagef("--%s requires a deployment", f.request.action)
-	case f.request != nil && (output == "json" || output == "yaml"):
-		return cli.Usagef("--%s cannot be combined with --output %s", f.request.action, output)
-	case f.rollback && (name == "" || f.head != ""):
-		return cli.Usagef("--rollback requires a deployment, and cannot be combined with --head")
-	case f.to != "" && !f.rollback:
-		return cli.Usagef("--to requires --rollback")
-	case f.withdraw && name == "":
-		return cli.Usagef("--withdraw requires a deployment")
-	case f.withdraw && (f.request != nil || f.rollback || f.head != "" || output == "json" || output == "yaml"):
-		return cli.Usagef("--withdraw cannot be combined with another action, --head or --output")
-	case f.hold && !f.rollback:
-		return cli.Usagef("--hold requires --rollback")
-	case f.base != "" && f.head == "":
-		return cli.Usagef("--base requires --head")
-	case f.yes && !f.sign:
-		return cli.Usagef("--yes requires --sign")
-	case f.sign && (output == "json" || output == "yaml"):
-		return cli.Usagef("--sign cannot be combined with --output %s", output)
-	}
-	return f.checkPromotion(name, output)
-}
-
 // reviewSession shows reviews to a person, and pushes the tags that they confirm.
 type reviewSession struct {
+	global *cli.Flags
+	name   string // the selected deployment, or "" for all
 	repo   *cli.Clone
 	in     *bufio.Reader
 	out    io.Writer
@@ -180,89 +136,40 @@ type reviewSession struct {
 	repeatAnswer bool
 }
 
-// reviewPullRequest reviews the commit that --head names. An empty name selects all changes.
-func (s *reviewSession) reviewPullRequest(ctx context.Context, global *cli.Flags, name string, flags *reviewFlags) error {
-	base, err := s.repo.Branch(ctx, flags.base)
-	if err != nil {
-		return err
-	}
-	if base.Revision == "origin/"+base.Name {
-		s.repo.FetchApprovals(ctx, base.Name)
-	} else {
-		s.repo.FetchApprovals(ctx, "")
-	}
-	if base, err = s.repo.Branch(ctx, flags.base); err != nil { // the fetch may have moved the branch
-		return err
-	}
-	fork, head, err := s.repo.Fork(ctx, base, flags.head)
-	if err != nil {
-		return err
-	}
-	if s.branch, err = newPullRequestForecaster(ctx, s.repo, base, head, cli.NodePosition(ctx, global)); err != nil {
-		return err
-	}
-	r := pullRequestReviewer{branch: s.branch, fork: fork}
-	if st := nodeStatus(ctx, global, s.branch.Node); st != nil {
-		r.useStatus(st)
-	}
-	groups, err := r.reviews(ctx, name)
-	if err == nil {
-		_, err = s.present(ctx, groups)
-	}
-	return err
-}
+// clusterReview is the part of a task that needs the cluster's status.
+type clusterReview func(context.Context, *rpc.Client, *clusterReviewer) error
 
-// reviewCluster reviews the waiting changes and commands of a cluster, or a request. An empty name selects all changes.
-func (s *reviewSession) reviewCluster(ctx context.Context, client *rpc.Client, name string, flags *reviewFlags) error {
-	if flags.promotion != nil {
-		r, err := newReleaser(ctx, client, s.repo, *flags.promotion, flags.revision, s.out)
+// inCluster connects to the cluster, and calls run. An urgent task waits neither for a poll of the repository nor for
+// the approval tags.
+func (s *reviewSession) inCluster(ctx context.Context, isUrgent bool, run clusterReview) error {
+	return cli.WithClient(s.global, func(client *rpc.Client) error {
+		if !isUrgent {
+			cli.AwaitHead(ctx, client)
+		}
+		st, err := client.Status(ctx)
 		if err != nil {
 			return err
 		}
-		return s.reviewRelease(ctx, r)
-	}
-	if !flags.rollback {
-		cli.AwaitHead(ctx, client)
-	}
-	st, err := client.Status(ctx)
-	if err != nil {
-		return err
-	}
-	node, _ := client.Position(ctx) // nil from a node of an earlier release
-	mayWait := len(st.Sync.Pending)+len(st.Sync.Outdated)+len(st.Sync.Releases) > 0
-	if needsTags := node == nil || !flags.rollback && mayWait; needsTags {
-		s.repo.FetchApprovals(ctx, "")
-	}
-	r, err := newClusterReviewer(ctx, s.repo, st, node, name)
-	if err != nil {
-		return err
-	}
-	s.branch = r.branch
-	switch {
-	case flags.request != nil:
-		return s.reviewRequest(ctx, client, r, flags.request)
-	case flags.withdraw:
-		return s.reviewWithdrawal(ctx, client, r)
-	case flags.rollback:
-		return s.reviewRollback(ctx, client, r, flags)
-	}
-	return s.reviewWaiting(ctx, client, r)
+		node, _ := client.Position(ctx) // nil from a node of an earlier release
+		mayWait := len(st.Sync.Pending)+len(st.Sync.Outdated)+len(st.Sync.Releases) > 0
+		if needsTags := node == nil || !isUrgent && mayWait; needsTags {
+			s.repo.FetchApprovals(ctx, "")
+		}
+		r, err := newClusterReviewer(ctx, s.repo, st, node, s.name)
+		if err != nil {
+			return err
+		}
+		s.branch = r.branch
+		return run(ctx, client, r)
+	})
 }
 
-func (s *reviewSession) reviewRollback(ctx context.Context, client *rpc.Client, r *clusterReviewer, flags *reviewFlags) error {
-	groups, err := r.rollback(ctx, flags.to, flags.hold)
-	if err != nil {
-		return err
-	}
-	pushed, err := s.present(ctx, groups)
-	if err != nil || len(pushed) == 0 {
-		return err
-	}
-	return followRequest(ctx, client, pushed[0].name, rollbackTimeout, s.out)
-}
+// waitingTask reviews the changes and commands that wait for approval.
+type waitingTask struct{}
 
-// rollbackTimeout limits how long the command follows a rollback.
-const rollbackTimeout = 5 * time.Minute
+func (waitingTask) review(ctx context.Context, s *reviewSession) error {
+	return s.inCluster(ctx, false, s.reviewWaiting)
+}
 
 // reviewWaiting reviews the waiting changes, and then the waiting commands. It stops once a change is approved,
 // because that makes the commands of its deployment obsolete.
@@ -273,7 +180,7 @@ func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r
 	}
 	s.requests = waitingRequests(r.status, r.unit)
 	commands := waitingCommands(r.status, r.unit)
-	if s.output == "json" || s.output == "yaml" {
+	if isEncoded(s.output) {
 		commands = nil
 	} else {
 		s.requests = append(s.requests, waitingReleases(ctx, client, r)...)
@@ -315,7 +222,7 @@ var errNotSigned = errors.New("nothing was signed")
 // present prints each group and, with --sign, asks whether to sign it. It returns the tags that it has pushed.
 func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (pushed []reviewTag, err error) {
 	s.key = s.repo.ConfiguredKey(ctx)
-	if s.output == "json" || s.output == "yaml" {
+	if isEncoded(s.output) {
 		return nil, s.encode(groups)
 	}
 	for _, line := range s.requests {
@@ -390,18 +297,4 @@ func (s *reviewSession) encode(groups []reviewGroup) error {
 	}
 	_, err := cli.EncodeOutput(s.out, s.output, all)
 	return err
-}
-
-// nodeStatus returns the status of the cluster whose state is known, or nil.
-func nodeStatus(ctx context.Context, global *cli.Flags, node *rpc.Position) (st *status.Status) {
-	if node == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, cli.NodeTimeout)
-	defer cancel()
-	_ = cli.WithClient(global, func(client *rpc.Client) (err error) { // the review states that it lacks the status
-		st, err = client.Status(ctx)
-		return err
-	})
-	return st
 }

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -192,3 +194,26 @@ func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deploymen
 	}
 	return slices.Insert(lines, 0, "To choose another release, add one of:")
 }
+
+// rollbackTask returns a deployment to the release at the commit "to", or else to its previous release.
+type rollbackTask struct {
+	to   string
+	hold bool
+}
+
+func (t rollbackTask) review(ctx context.Context, s *reviewSession) error {
+	return s.inCluster(ctx, true, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+		groups, err := r.rollback(ctx, t.to, t.hold)
+		if err != nil {
+			return err
+		}
+		pushed, err := s.present(ctx, groups)
+		if err != nil || len(pushed) == 0 {
+			return err
+		}
+		return followRequest(ctx, client, pushed[0].name, rollbackTimeout, s.out)
+	})
+}
+
+// rollbackTimeout limits how long the command follows a rollback.
+const rollbackTimeout = 5 * time.Minute

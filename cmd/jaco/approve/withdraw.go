@@ -146,3 +146,10 @@ func (w *withdrawal) describe() []string {
 	}
 	return lines
 }
+
+// withdrawalTask removes the unapproved image tags that hold back a deployment's other changes.
+type withdrawalTask struct{}
+
+func (withdrawalTask) review(ctx context.Context, s *reviewSession) error {
+	return s.inCluster(ctx, false, s.reviewWithdrawal)
+}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // TestPlanReadsWhatGitWouldCommit uses a clone with the settings of Git for Windows: CRLF line
@@ -63,7 +63,7 @@ func TestPlanReadsWhatGitWouldCommit(t *testing.T) {
 	if diff := cmp.Diff(before, state()); diff != "" {
 		t.Errorf("the plan changed the repository:\n%s", diff)
 	}
-	tree, err := preview.NewTree(files)
+	tree, err := dryrun.NewTree(files)
 	check(t, err)
 	git(clone, "add", "--all")
 	if want := git(clone, "write-tree"); tree.Root.String() != want {

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // TrustFile is the path of the trust policy in the fleet repository.
@@ -22,7 +22,7 @@ func fleetPaths() []string {
 }
 
 // ReadTree reads the files in dir that affect a cluster.
-func ReadTree(ctx context.Context, dir string) ([]preview.File, error) {
+func ReadTree(ctx context.Context, dir string) ([]dryrun.File, error) {
 	t := treeReader{dir: dir}
 	tops := fleetPaths()
 	staged, err := t.readStaged(ctx, tops)
@@ -41,8 +41,8 @@ func ReadTree(ctx context.Context, dir string) ([]preview.File, error) {
 
 type treeReader struct {
 	dir    string
-	files  []preview.File
-	limits preview.Limits
+	files  []dryrun.File
+	limits dryrun.Limits
 }
 
 // walk reads the files below the given paths as they are on disk.
@@ -64,18 +64,18 @@ func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
 	if err != nil {
 		return err
 	}
-	f := preview.File{Path: filepath.ToSlash(name), Mode: preview.Plain}
+	f := dryrun.File{Path: filepath.ToSlash(name), Mode: dryrun.Plain}
 	switch {
 	case entry.Name() == ".git" && entry.IsDir():
 		return filepath.SkipDir
-	case entry.Name() == ".git" || entry.IsDir() || !preview.Relevant(f.Path): // a worktree's .git is a file
+	case entry.Name() == ".git" || entry.IsDir() || !dryrun.Relevant(f.Path): // a worktree's .git is a file
 		return nil
 	case entry.Type()&fs.ModeSymlink != 0:
 		target, err := os.Readlink(path)
 		if err != nil {
 			return err
 		}
-		f.Mode, f.Data = preview.Symlink, []byte(filepath.ToSlash(target))
+		f.Mode, f.Data = dryrun.Symlink, []byte(filepath.ToSlash(target))
 		t.files = append(t.files, f)
 		return t.limits.Add(f.Path, int64(len(target)))
 	case !entry.Type().IsRegular():
@@ -89,7 +89,7 @@ func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
 		return err
 	}
 	if info.Mode()&0o100 != 0 {
-		f.Mode = preview.Executable
+		f.Mode = dryrun.Executable
 	}
 	// Read no more than the size that was counted against the limits, in case the file grows.
 	if f.Data, err = ReadLimited(path, info.Size()); err != nil {
@@ -137,8 +137,8 @@ func FleetRoot(dir string) (string, error) {
 }
 
 // OpenFiles returns the tree of the files that ReadTree has returned.
-func OpenFiles(files []preview.File) (*fleet.Tree, error) {
-	tree, err := preview.NewTree(files)
+func OpenFiles(files []dryrun.File) (*fleet.Tree, error) {
+	tree, err := dryrun.NewTree(files)
 	if err != nil {
 		return nil, err
 	}

@@ -11,12 +11,12 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // GitModes maps the modes in git's index to the modes of a plan. It lacks only the mode of a nested
 // repository.
-var GitModes = map[string]preview.Mode{"100644": preview.Plain, "100755": preview.Executable, "120000": preview.Symlink}
+var GitModes = map[string]dryrun.Mode{"100644": dryrun.Plain, "100755": dryrun.Executable, "120000": dryrun.Symlink}
 
 // readStaged reads the files below the top-level paths as "git add --all" would stage them. A
 // commit can differ from the files on disk: git converts line endings, skips ignored files, and
@@ -69,7 +69,7 @@ func refuseHidingAttributes(ctx context.Context, index localgit.ScratchIndex, to
 		return err
 	}
 	for fields := range slices.Chunk(strings.Split(strings.TrimSuffix(out, "\x00"), "\x00"), 3) { // path, attribute, value
-		if len(fields) == 3 && fields[2] != "unspecified" && fields[2] != "unset" && preview.Relevant(fields[0]) {
+		if len(fields) == 3 && fields[2] != "unspecified" && fields[2] != "unset" && dryrun.Relevant(fields[0]) {
 			return fmt.Errorf("%q has the git attribute %s, which can hide parts of the file from you and from the plan: "+
 				"remove the attribute from .gitattributes, and check the file with `git show HEAD:FILE`", fields[0], fields[1])
 		}
@@ -83,13 +83,13 @@ func (t *treeReader) readEntries(ctx context.Context, index localgit.ScratchInde
 	if err != nil {
 		return err
 	}
-	var files []preview.File
+	var files []dryrun.File
 	var ids strings.Builder
 	for entry := range strings.FieldsFuncSeq(entries, func(r rune) bool { return r == 0 }) {
 		meta, path, _ := strings.Cut(entry, "\t")
 		mode, rest, _ := strings.Cut(meta, " ")
 		id, _, _ := strings.Cut(rest, " ")
-		if !preview.Relevant(path) {
+		if !dryrun.Relevant(path) {
 			continue
 		}
 		if GitModes[mode] == "" {
@@ -98,14 +98,14 @@ func (t *treeReader) readEntries(ctx context.Context, index localgit.ScratchInde
 			}
 			continue
 		}
-		files = append(files, preview.File{Path: path, Mode: GitModes[mode]})
+		files = append(files, dryrun.File{Path: path, Mode: GitModes[mode]})
 		ids.WriteString(id + "\n")
 	}
 	return index.ReadObjects(ctx, ids.String(), func(out *bufio.Reader) error { return t.readBlobs(out, files) })
 }
 
 // readBlobs reads the content of each file from the output of "git cat-file --batch".
-func (t *treeReader) readBlobs(out *bufio.Reader, files []preview.File) error {
+func (t *treeReader) readBlobs(out *bufio.Reader, files []dryrun.File) error {
 	for _, f := range files {
 		var id string
 		var size int64

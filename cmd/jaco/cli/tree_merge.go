@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -17,7 +17,7 @@ var ErrNoMerge = errors.New("git cannot merge it with your changes")
 // necessary. The working tree alone would seem to undo the newer commits of the branch.
 //
 // It returns nil if HEAD contains the accepted commit, or has no common history with it.
-func ReadMerge(ctx context.Context, dir string, accepted signing.Hash) ([]preview.File, error) {
+func ReadMerge(ctx context.Context, dir string, accepted signing.Hash) ([]dryrun.File, error) {
 	if !isBehind(ctx, &Clone{Dir: dir}, accepted) {
 		return nil, nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -67,7 +67,7 @@ func newPlan(r *request, policy *policyedit.Edit, node *rpc.Position) (*plan, er
 	return p, nil
 }
 
-func readDrafts(files []preview.File, environments []string) (map[string]fleet.Draft, error) {
+func readDrafts(files []dryrun.File, environments []string) (map[string]fleet.Draft, error) {
 	tree, err := cli.OpenFiles(files)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (p *plan) checkDomains(existing map[string]fleet.Draft) error {
 			added = append(added, d.Name)
 		}
 	}
-	if clashes := preview.DomainClashes(all, added); len(clashes) > 0 {
+	if clashes := dryrun.DomainClashes(all, added); len(clashes) > 0 {
 		return policyedit.Refuse(strings.Join(clashes, "\n"), "Choose another domain, as in "+p.exampleDomain()+".")
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -32,7 +32,7 @@ func (p *plan) print(out io.Writer, result *worktree.Result) {
 	r.List("Its volumes start empty, and have no backups. It also differs from production in these ways:", p.differences(first))
 	r.List("These settings now have its own domain in place of production's:", first.replaced)
 	r.List(fmt.Sprintf("These settings are inherited, and may point at production. Override them in %s:", p.ownFiles(p.folder.override)),
-		preview.InheritedRisks(first.deployment, p.production))
+		dryrun.InheritedRisks(first.deployment, p.production))
 	r.List("Note:", p.notes(first))
 	r.List("These services restart, because they mount an edited file:", result.Restarts)
 	if len(result.Restarts) == 0 {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -26,12 +26,12 @@ func TestPlansRemedyUpdatesAStaleDigest(t *testing.T) {
 			c.write("deployments/shop/env/staging/.gitkeep", "")
 			file := "deployments/shop/" + test.file
 			old := c.publish("1")
-			withTag := func(tag string) *preview.Tree {
+			withTag := func(tag string) *dryrun.Tree {
 				c.write(file, fmt.Sprintf(test.format, tag+"@"+old))
-				return rig.Must[*preview.Tree](t)(preview.NewTree(rig.Must[[]preview.File](t)(cli.ReadTree(t.Context(), c.Dir))))
+				return rig.Must[*dryrun.Tree](t)(dryrun.NewTree(rig.Must[[]dryrun.File](t)(cli.ReadTree(t.Context(), c.Dir))))
 			}
 			before := withTag("1")
-			plan := rig.Must[*preview.Plan](t)(preview.ComputeOffline(t.Context(), preview.Input{
+			plan := rig.Must[*dryrun.Plan](t)(dryrun.ComputeOffline(t.Context(), dryrun.Input{
 				Trust:    rig.Must[*fleet.Tree](t)(fleet.OpenTree(before, before.Root)).Written,
 				Accepted: before, Base: before.Root, Tree: withTag("2"), Now: time.Now(),
 			}))

@@ -11,13 +11,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // Result is a plan with the details that only the clone has. Its JSON form is the output of `jaco status plan -o json`.
 type Result struct {
-	*preview.Plan
+	*dryrun.Plan
 	// Approvals holds the predicted state of each committed change, once HEAD reaches the branch.
 	Approvals []review.Outcome `json:"approvals,omitempty"`
 

@@ -13,18 +13,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // verifyCommits verifies the commits between the cluster's accepted commit and HEAD, as the nodes
 // would. It adds errors and warnings to the plan. If strict is set, a commit that is unsigned or cannot
 // be verified is an error, unless a merge may replace it.
-func verifyCommits(ctx context.Context, repo *cli.Clone, node *rpc.Position, plan *preview.Plan, strict bool) {
+func verifyCommits(ctx context.Context, repo *cli.Clone, node *rpc.Position, plan *dryrun.Plan, strict bool) {
 	unverified := func(format string, args ...any) {
 		message := "commit signatures were not verified: " + fmt.Sprintf(format, args...)
 		if strict {
-			plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(signing.ReasonUnsigned), Message: message})
+			plan.Refused = append(plan.Refused, dryrun.Refusal{Reason: string(signing.ReasonUnsigned), Message: message})
 		} else {
 			plan.SetWarnings(slices.Insert(plan.CodedWarnings(), 0, status.Warning{Code: status.CodePlanIncomplete, Message: message}))
 		}
@@ -72,7 +72,7 @@ func verifyCommits(ctx context.Context, repo *cli.Clone, node *rpc.Position, pla
 		plan.Warn(status.CodeUnsignedCommits, message+"\nThe cluster accepts these changes only in a squash merge by "+strings.Join(forges, " or ")+".")
 		return
 	}
-	plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(refusal.Reason), Message: message +
+	plan.Refused = append(plan.Refused, dryrun.Refusal{Reason: string(refusal.Reason), Message: message +
 		"\nIf the commit is yours, sign it before merging, with a key that trust.yaml lists. Do not sign someone else's commit: that approves it." +
 		"\nIf the commit is already on the deployed branch, `jaco status sync` prints the repair."})
 }

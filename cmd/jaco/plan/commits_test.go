@@ -6,7 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -39,7 +39,7 @@ func TestCommitsOfAnOlderPolicy(t *testing.T) {
 		refused int
 		warning string
 	}{1: {1, ""}, 2: {0, "older version 1 of trust.yaml"}} {
-		plan := &preview.Plan{Against: accepted, TrustVersion: version}
+		plan := &dryrun.Plan{Against: accepted, TrustVersion: version}
 		verifyCommits(t.Context(), repo, nil, plan, false)
 		if warnings := strings.Join(plan.Warnings, "\n"); len(plan.Refused) != want.refused || !strings.Contains(warnings, want.warning) || want.warning == "" && warnings != "" {
 			t.Errorf("under version %d: refused %+v, warnings %q", version, plan.Refused, warnings)

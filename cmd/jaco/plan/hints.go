@@ -12,22 +12,22 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/desired/sops"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // unreadFiles returns warnings about files in the working tree that docker compose would read, but that
 // the cluster never gets: ignored files of a changed deployment, and compose files outside of deployments/.
-func unreadFiles(ctx context.Context, dir string, files []preview.File, plan *preview.Plan) (warnings []string) {
+func unreadFiles(ctx context.Context, dir string, files []dryrun.File, plan *dryrun.Plan) (warnings []string) {
 	for _, name := range localgit.IgnoredFiles(ctx, dir, "deployments") {
 		folder, _, _ := strings.Cut(strings.TrimPrefix(name, "deployments/"), "/")
-		concerned := slices.ContainsFunc(plan.Units, func(u preview.Unit) bool { return strings.HasPrefix(u.Unit+"--", folder+"--") }) ||
-			slices.ContainsFunc(plan.Refused, func(r preview.Refusal) bool { return strings.HasPrefix(r.File, "deployments/"+folder+"/") })
+		concerned := slices.ContainsFunc(plan.Units, func(u dryrun.Unit) bool { return strings.HasPrefix(u.Unit+"--", folder+"--") }) ||
+			slices.ContainsFunc(plan.Refused, func(r dryrun.Refusal) bool { return strings.HasPrefix(r.File, "deployments/"+folder+"/") })
 		if concerned && path.Ext(name) == ".env" {
 			warnings = append(warnings, name+" is ignored by git, so the cluster does not get its variables; encrypt its secrets, and commit it with git add --force")
 		}
 	}
-	if slices.ContainsFunc(files, func(f preview.File) bool { return strings.HasPrefix(f.Path, "deployments/") }) {
+	if slices.ContainsFunc(files, func(f dryrun.File) bool { return strings.HasPrefix(f.Path, "deployments/") }) {
 		return warnings
 	}
 	for _, depth := range []string{"", "*", "*/*"} {
@@ -39,7 +39,7 @@ func unreadFiles(ctx context.Context, dir string, files []preview.File, plan *pr
 }
 
 // unreadSettings warns about each result of fleet.Tree.UnreadFiles that the change adds, edits or stops reading.
-func unreadSettings(ctx context.Context, dir string, files []preview.File, plan *preview.Plan) (warnings []string) {
+func unreadSettings(ctx context.Context, dir string, files []dryrun.File, plan *dryrun.Plan) (warnings []string) {
 	tree, err := cli.OpenFiles(files)
 	if err != nil {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -52,7 +52,7 @@ func (f *PatchFlags) check(cmd *cobra.Command) error {
 // patchProblems lists the problems of one cluster that a patch may fix. A node supplies them, so they are untrusted.
 type patchProblems struct {
 	environments []string
-	waits        []preview.DataWait
+	waits        []dryrun.DataWait
 	// refused lists the units that were refused. The clone's files determine which privileges they lack.
 	refused []string
 	// refusedFields lists the refused fields of each unit. For a status, it has only the fields of restores.
@@ -113,7 +113,7 @@ func problemsInStatus(st *status.Status, name string) patchProblems {
 			continue
 		}
 		for _, verdict := range d.DataWaits {
-			p.waits, p.needs = append(p.waits, preview.DataWait{Deployment: d.Name, Verdict: verdict}), append(p.needs, d.Target)
+			p.waits, p.needs = append(p.waits, dryrun.DataWait{Deployment: d.Name, Verdict: verdict}), append(p.needs, d.Target)
 		}
 		if d.Sync == status.AxisInvalid {
 			p.refused = append(p.refused, d.Name)
@@ -137,7 +137,7 @@ func (p *patchProblems) addWaitingPolicy(st *status.Status, report bool) {
 	}
 }
 
-func problemsInPlan(plan *preview.Plan) patchProblems {
+func problemsInPlan(plan *dryrun.Plan) patchProblems {
 	p := patchProblems{environments: plan.Environments, waits: plan.DataWaits, refusedFields: map[string][]string{}}
 	if !plan.Against.IsZero() {
 		p.needs, p.policy = []string{plan.Against.String()}, plan.Against.String()
@@ -150,7 +150,7 @@ func problemsInPlan(plan *preview.Plan) patchProblems {
 }
 
 // planProblems returns the problems of each cluster that a plan covers.
-func planProblems(ctx context.Context, global *cli.Flags, tree *patchTree, how Options, plan *preview.Plan) ([]patchProblems, error) {
+func planProblems(ctx context.Context, global *cli.Flags, tree *patchTree, how Options, plan *dryrun.Plan) ([]patchProblems, error) {
 	if !how.Offline {
 		p := problemsInPlan(plan)
 		err := cli.WithClient(global, func(client *rpc.Client) error {
@@ -209,7 +209,7 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 			return err
 		}
 	}
-	job.otherWaits = slices.DeleteFunc(problemsInStatus(st, "").waits, func(w preview.DataWait) bool { return t.Deployment == "" || w.Deployment == t.Deployment })
+	job.otherWaits = slices.DeleteFunc(problemsInStatus(st, "").waits, func(w dryrun.DataWait) bool { return t.Deployment == "" || w.Deployment == t.Deployment })
 	return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
 
@@ -290,7 +290,7 @@ type patchJob struct {
 	clusters []patchProblems
 	choices  []int
 	// otherWaits lists the waits of deployments that the patch does not cover. They may compete for the same data.
-	otherWaits []preview.DataWait
+	otherWaits []dryrun.DataWait
 	// scope is nil if the problems are already limited to a deployment that the user has named.
 	scope *patchScope
 	// node is set if the patch replaces outdated bot rules.
@@ -307,7 +307,7 @@ func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
 	if _, err := j.limit(ctx); err != nil {
 		return
 	}
-	hasEdit := func(w preview.DataWait) bool { return slices.ContainsFunc(w.Remedies, status.IsEdit) }
+	hasEdit := func(w dryrun.DataWait) bool { return slices.ContainsFunc(w.Remedies, status.IsEdit) }
 	exists := slices.ContainsFunc(j.clusters, func(p patchProblems) bool { return slices.ContainsFunc(p.waits, hasEdit) })
 	if !exists && j.tree != nil {
 		steps, err := patchTrust(ctx, j.tree, j.clusters)

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // resetValue is the value with which a remedy cancels a key of an earlier compose file.
@@ -44,7 +44,7 @@ type remedyOption struct {
 }
 
 // newRemedyMenu numbers the edits. It ignores the files that a remedy names, and finds the deployment in the clone.
-func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []preview.DataWait) (menu remedyMenu, err error) {
+func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []dryrun.DataWait) (menu remedyMenu, err error) {
 	seen, count := map[string]bool{}, 0
 	for _, p := range clusters {
 		if len(p.waits) == 0 {
@@ -102,7 +102,7 @@ func volumeEditOf(r verified.Remedy, unit fleet.Draft) composeedit.VolumeEdit {
 
 // hasDefault reports whether the first remedy of a wait is a complete edit, no other remedy keeps the data too, and no other
 // volume is offered the same data. The parameter all includes the wait.
-func hasDefault(wait preview.DataWait, all []preview.DataWait) bool {
+func hasDefault(wait dryrun.DataWait, all []dryrun.DataWait) bool {
 	if len(wait.Remedies) == 0 {
 		return false
 	}
@@ -111,7 +111,7 @@ func hasDefault(wait preview.DataWait, all []preview.DataWait) bool {
 	if !keepsData(first) || first.Note != "" || slices.ContainsFunc(wait.Remedies[1:], keepsData) {
 		return false
 	}
-	return !slices.ContainsFunc(all, func(other preview.DataWait) bool {
+	return !slices.ContainsFunc(all, func(other dryrun.DataWait) bool {
 		return slices.ContainsFunc(other.Remedies, func(r verified.Remedy) bool {
 			isOtherVolume := other.Deployment != wait.Deployment || r.Volume != first.Volume
 			return isOtherVolume && len(first.Set) > 0 && first.Set[0].Value != resetValue && slices.Contains(r.Set, first.Set[0])
@@ -120,7 +120,7 @@ func hasDefault(wait preview.DataWait, all []preview.DataWait) bool {
 }
 
 // isNewWriter reports whether the clone itself has shown that a deployment would write to another deployment's host path.
-func isNewWriter(wait preview.DataWait, p patchProblems) bool {
+func isNewWriter(wait dryrun.DataWait, p patchProblems) bool {
 	return wait.Code == verified.WouldShareData && len(p.withheld[wait.Deployment]) > 0
 }
 

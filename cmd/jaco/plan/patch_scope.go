@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -82,7 +82,7 @@ func (j *patchJob) limit(ctx context.Context) (notes []string, err error) {
 			leaveOut(signing.TrustUnit, "")
 		}
 		all := slices.Clone(p.waits)
-		p.waits = slices.DeleteFunc(p.waits, func(w preview.DataWait) bool {
+		p.waits = slices.DeleteFunc(p.waits, func(w dryrun.DataWait) bool {
 			draft, isDeployment := work.drafts[w.Deployment] // otherwise the menu reports the error
 			if !isDeployment {
 				return false

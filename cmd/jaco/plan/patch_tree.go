@@ -19,19 +19,19 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // patchTree holds the files of a clone, and the edits of a patch. It never writes to the clone.
 type patchTree struct {
 	dir      string
-	original []preview.File
-	files    map[string]preview.File // with the edits, by path
+	original []dryrun.File
+	files    map[string]dryrun.File // with the edits, by path
 }
 
-func newPatchTree(dir string, files []preview.File) *patchTree {
-	t := &patchTree{dir: dir, original: files, files: map[string]preview.File{}}
+func newPatchTree(dir string, files []dryrun.File) *patchTree {
+	t := &patchTree{dir: dir, original: files, files: map[string]dryrun.File{}}
 	for _, f := range files {
 		t.files[f.Path] = f
 	}
@@ -61,7 +61,7 @@ func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
 }
 
 func (t *patchTree) write(path string, data []byte) {
-	t.files[path] = preview.File{Path: path, Mode: cmp.Or(t.files[path].Mode, preview.Plain), Data: data}
+	t.files[path] = dryrun.File{Path: path, Mode: cmp.Or(t.files[path].Mode, dryrun.Plain), Data: data}
 }
 
 // folder returns the regular files below a folder.

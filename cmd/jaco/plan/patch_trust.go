@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -149,7 +149,7 @@ func trustFilesDiffer(ctx context.Context, tree *patchTree, base signing.Hash) (
 	for entry := range strings.FieldsFuncSeq(listing, func(r rune) bool { return r == 0 }) {
 		before = append(before, entry)
 	}
-	modes := map[preview.Mode]string{}
+	modes := map[dryrun.Mode]string{}
 	for number, mode := range cli.GitModes {
 		modes[mode] = number
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -59,7 +59,7 @@ func (p *patchProblems) addSecondWriters(drafts map[string]fleet.Draft) {
 		}
 		for _, c := range writers.Conflicts(d, drafts[name].Granted) {
 			p.withheld[name] = append(p.withheld[name], d.MissingMount(c.Own.Volume, c.Own.HostPath, drafts[name].Granted).Privilege)
-			p.waits = append(p.waits, preview.DataWait{Deployment: name, Verdict: c.Verdict(p.environments, d)})
+			p.waits = append(p.waits, dryrun.DataWait{Deployment: name, Verdict: c.Verdict(p.environments, d)})
 		}
 		if len(p.withheld[name]) == 0 {
 			writers.Others[name] = d

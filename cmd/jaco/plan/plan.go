@@ -1,4 +1,4 @@
-// Package plan implements "jaco status plan", which previews a commit of the working tree, and the flag --patch,
+// Package plan implements "jaco status plan", which simulates a commit of the working tree, and the flag --patch,
 // which prints the edit that fixes a problem. It never changes the working tree.
 package plan
 
@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -130,8 +130,8 @@ nothing else needs an edit, it limits the reach of that deployment's previews.`,
 }
 
 // Compute returns the plan for the files of the clone in dir.
-func Compute(ctx context.Context, global *cli.Flags, dir string, files []preview.File, how Options) (_ *Result, err error) {
-	var plan *preview.Plan
+func Compute(ctx context.Context, global *cli.Flags, dir string, files []dryrun.File, how Options) (_ *Result, err error) {
+	var plan *dryrun.Plan
 	if how.Offline {
 		plan, err = planOffline(ctx, dir, files, how.environments, how.base)
 	} else {
@@ -150,7 +150,7 @@ func Compute(ctx context.Context, global *cli.Flags, dir string, files []preview
 
 // RefusedError returns an error with the exit code cli.ExitVerification if the cluster would refuse any
 // part of the planned commit. Otherwise it returns nil.
-func RefusedError(plan *preview.Plan) error {
+func RefusedError(plan *dryrun.Plan) error {
 	switch n := len(plan.Refused); {
 	case n == 0:
 		return nil
@@ -164,7 +164,7 @@ func RefusedError(plan *preview.Plan) error {
 }
 
 // planOnlineOrMerge returns the cluster's plan, and the files that it is for. See cli.ReadMerge for the case of a merge.
-func planOnlineOrMerge(ctx context.Context, global *cli.Flags, dir string, files []preview.File) (*preview.Plan, []preview.File, error) {
+func planOnlineOrMerge(ctx context.Context, global *cli.Flags, dir string, files []dryrun.File) (*dryrun.Plan, []dryrun.File, error) {
 	plan, err := planOnline(ctx, global, files)
 	if err != nil {
 		return nil, nil, err
@@ -185,7 +185,7 @@ func planOnlineOrMerge(ctx context.Context, global *cli.Flags, dir string, files
 	return plan, merged, nil
 }
 
-func planOnline(ctx context.Context, global *cli.Flags, files []preview.File) (plan *preview.Plan, err error) {
+func planOnline(ctx context.Context, global *cli.Flags, files []dryrun.File) (plan *dryrun.Plan, err error) {
 	sent := make([]rpc.PlanFile, len(files))
 	for i, f := range files {
 		sent[i] = rpc.PlanFile{Path: f.Path, Mode: string(f.Mode), Data: f.Data}
@@ -195,7 +195,7 @@ func planOnline(ctx context.Context, global *cli.Flags, files []preview.File) (p
 		if err != nil {
 			return err
 		}
-		plan = new(preview.Plan)
+		plan = new(dryrun.Plan)
 		if err := json.Unmarshal(data, plan); err != nil {
 			return fmt.Errorf("decode plan: %w", err)
 		}
@@ -206,12 +206,12 @@ func planOnline(ctx context.Context, global *cli.Flags, files []preview.File) (p
 
 // planOffline computes a plan without a cluster. It uses the trust policy of the commit base, if given, or of
 // HEAD. If HEAD has no valid trust policy, it uses the trust policy among the given files.
-func planOffline(ctx context.Context, dir string, files []preview.File, environments []string, base string) (plan *preview.Plan, err error) {
-	tree, err := preview.NewTree(files)
+func planOffline(ctx context.Context, dir string, files []dryrun.File, environments []string, base string) (plan *dryrun.Plan, err error) {
+	tree, err := dryrun.NewTree(files)
 	if err != nil {
 		return nil, err
 	}
-	in := preview.Input{Tree: tree, Environments: environments, Now: time.Now()}
+	in := dryrun.Input{Tree: tree, Environments: environments, Now: time.Now()}
 	head, err := localgit.OpenHead(ctx, dir)
 	if errors.Is(err, localgit.ErrNoHead) && base == "" {
 		return planFirstCommit(ctx, in, "there is no git commit to compare with")
@@ -229,11 +229,11 @@ func planOffline(ctx context.Context, dir string, files []preview.File, environm
 	}
 	in.Trust = committed.Written
 	in.Accepted, in.Against, in.Base = head, head.Commit, head.Tree
-	return preview.ComputeOffline(ctx, in)
+	return dryrun.ComputeOffline(ctx, in)
 }
 
 // planSince computes an offline plan of the changes since HEAD forked from a commit, under that commit's trust policy.
-func planSince(ctx context.Context, repo *cli.Clone, in preview.Input, base string) (*preview.Plan, error) {
+func planSince(ctx context.Context, repo *cli.Clone, in dryrun.Input, base string) (*dryrun.Plan, error) {
 	tip, err := repo.Branch(ctx, base)
 	if err != nil {
 		return nil, err
@@ -256,7 +256,7 @@ func planSince(ctx context.Context, repo *cli.Clone, in preview.Input, base stri
 		return nil, err
 	}
 	in.Accepted, in.Against, in.Base = repo, fork, commit.Tree
-	plan, err := preview.ComputeOffline(ctx, in)
+	plan, err := dryrun.ComputeOffline(ctx, in)
 	if doubt := policy.Doubt(); err == nil && doubt != "" {
 		plan.Warnf(status.CodePlanIncomplete, "this plan uses version %d of trust.yaml, but %s", in.Trust.Version, doubt)
 	}
@@ -265,13 +265,13 @@ func planSince(ctx context.Context, repo *cli.Clone, in preview.Input, base stri
 
 // planFirstCommit computes an offline plan in which all files are new, under the working tree's
 // trust policy. The parameter why explains the lack of a commit to compare with.
-func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *preview.Plan, err error) {
+func planFirstCommit(ctx context.Context, in dryrun.Input, why string) (plan *dryrun.Plan, err error) {
 	tree, err := fleet.OpenTree(in.Tree, in.Tree.Root)
 	if err != nil {
 		return nil, &cli.ExitCodeError{Code: cli.ExitVerification, Err: err}
 	}
 	in.Trust = tree.Written
-	if plan, err = preview.ComputeOffline(ctx, in); err == nil {
+	if plan, err = dryrun.ComputeOffline(ctx, in); err == nil {
 		plan.Warn(status.CodePlanIncomplete, why+", so all files count as new and the trust.yaml in this directory applies")
 	}
 	return plan, err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -18,7 +18,7 @@ func TestUnsignedCommitsCanBeSquashed(t *testing.T) {
 	hub := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "hub", "ed25519"))
 	policy := strings.Replace(trustText, "\nsigners:\n", "\nsigners:\n  hub: {class: forge, commits: propose, keys: [keys/hub.pub]}\n", 1)
 	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"trust.yaml": policy, "keys/hub.pub": hub.Public}, rig.CommitOptions{Message: "trust"}))
-	plan := &preview.Plan{Against: rig.Must[signing.Hash](t)(localgit.ReadID(t.Context(), fleet.Dir, "rev-parse", "HEAD")), TrustVersion: 1}
+	plan := &dryrun.Plan{Against: rig.Must[signing.Hash](t)(localgit.ReadID(t.Context(), fleet.Dir, "rev-parse", "HEAD")), TrustVersion: 1}
 	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
 	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), fleet.Dir, nil))
 	defer repo.Close()

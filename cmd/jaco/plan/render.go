@@ -12,13 +12,13 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // renderPlan prints a plan: first the reasons why the commit would be refused, then the required
 // signatures, then the changes.
-func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
+func renderPlan(out io.Writer, p *dryrun.Plan, wide bool) error {
 	terminal.Println(out, planTitle(p), "  ")
 	for _, w := range p.Warnings {
 		terminal.Println(out, "! "+w, "  ")
@@ -44,7 +44,7 @@ func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	if err := renderUnits(out, p, wide); err != nil {
 		return err
 	}
-	parts := []func(io.Writer, *preview.Plan, bool) error{
+	parts := []func(io.Writer, *dryrun.Plan, bool) error{
 		renderChanges,
 		renderUnpinned,
 		renderIgnoredFields,
@@ -59,7 +59,7 @@ func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	return nil
 }
 
-func planTitle(p *preview.Plan) string {
+func planTitle(p *dryrun.Plan) string {
 	against := "an empty tree"
 	if !p.Against.IsZero() {
 		against = p.Against.Short()
@@ -75,7 +75,7 @@ func planTitle(p *preview.Plan) string {
 }
 
 // RefusalLine formats a refusal as "FILE:LINE: FIELD: MESSAGE", and omits the parts that it lacks.
-func RefusalLine(r preview.Refusal) string {
+func RefusalLine(r dryrun.Refusal) string {
 	if strings.HasPrefix(r.Message, r.File) {
 		return r.Message // the error concerns no file, or the message already starts with the file name
 	}
@@ -94,7 +94,7 @@ func RefusalLine(r preview.Refusal) string {
 
 // renderUnits prints the signatures that each changed unit (a deployment or cluster.yaml) needs,
 // with one line per applicable rule of the trust policy.
-func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
+func renderUnits(out io.Writer, p *dryrun.Plan, wide bool) error {
 	if len(p.Units) == 0 {
 		return nil
 	}
@@ -136,7 +136,7 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 	return t.Flush()
 }
 
-func renderChanges(out io.Writer, p *preview.Plan, wide bool) error {
+func renderChanges(out io.Writer, p *dryrun.Plan, wide bool) error {
 	if len(p.Deployments) == 0 {
 		return nil
 	}
@@ -191,7 +191,7 @@ func shortValue(value, other string) string {
 }
 
 // planName returns the name of a deployment or another unit in a plan, as users write it.
-func planName(p *preview.Plan, unit, environment string) string {
+func planName(p *dryrun.Plan, unit, environment string) string {
 	if environment == "" && !p.Offline && unit != signing.ClusterUnit {
 		return (&status.Cluster{Environments: p.Environments}).DisplayName(unit)
 	}
@@ -199,7 +199,7 @@ func planName(p *preview.Plan, unit, environment string) string {
 }
 
 // renderUnpinned prints a line for each deployment with new image references that have no digest.
-func renderUnpinned(out io.Writer, p *preview.Plan, _ bool) error {
+func renderUnpinned(out io.Writer, p *dryrun.Plan, _ bool) error {
 	prefix := "\n"
 	for _, d := range p.Deployments {
 		if len(d.Unpinned) == 0 {
@@ -215,7 +215,7 @@ func renderUnpinned(out io.Writer, p *preview.Plan, _ bool) error {
 }
 
 // renderIgnoredFields prints the fields that JACO ignores in the changed deployments.
-func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
+func renderIgnoredFields(out io.Writer, p *dryrun.Plan, _ bool) error {
 	prefix := "\nIgnored:\n"
 	for _, d := range p.Deployments {
 		for _, n := range d.Ignored {
@@ -232,7 +232,7 @@ func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
 
 // renderReplicaChanges prints how many replicas of each service are created, replaced, moved and
 // removed. In wide output, it lists each replica and its nodes instead.
-func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
+func renderReplicaChanges(out io.Writer, p *dryrun.Plan, wide bool) error {
 	if p.Offline {
 		return nil
 	}
@@ -259,7 +259,7 @@ func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 			continue
 		}
 		row := []terminal.Cell{terminal.TextCell(planName(p, r.Deployment, "") + "/" + r.Service)}
-		for _, action := range []preview.Action{preview.ActionCreate, preview.ActionReplace, preview.ActionMove, preview.ActionRemove} {
+		for _, action := range []dryrun.Action{dryrun.ActionCreate, dryrun.ActionReplace, dryrun.ActionMove, dryrun.ActionRemove} {
 			row = append(row, terminal.TextCell(strconv.Itoa(p.Count(r.Deployment, r.Service, action))))
 		}
 		t.Add(append(row, terminal.TextCell(strings.Join(affectedNodes(p, r.Deployment, r.Service), ", ")))...)
@@ -268,7 +268,7 @@ func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 }
 
 // affectedNodes returns the sorted names of the nodes that a service's replica changes affect.
-func affectedNodes(p *preview.Plan, deployment, service string) []string {
+func affectedNodes(p *dryrun.Plan, deployment, service string) []string {
 	var nodes []string
 	for _, r := range p.Replicas {
 		if r.Deployment == deployment && r.Service == service {
@@ -280,7 +280,7 @@ func affectedNodes(p *preview.Plan, deployment, service string) []string {
 	return slices.Compact(nodes)
 }
 
-func renderVolumeChanges(out io.Writer, p *preview.Plan, wide bool) error {
+func renderVolumeChanges(out io.Writer, p *dryrun.Plan, wide bool) error {
 	if len(p.Volumes) == 0 {
 		return nil
 	}
@@ -295,7 +295,7 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	var notes strings.Builder
 	for _, v := range p.Volumes {
 		colour := terminal.NoColour
-		if v.Action == preview.VolumePrune || v.Action == preview.VolumeLeave {
+		if v.Action == dryrun.VolumePrune || v.Action == dryrun.VolumeLeave {
 			colour = terminal.Red
 		}
 		var data []string
@@ -306,19 +306,19 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, wide bool) error {
 			data = append(data, "to "+v.To)
 		}
 		action, note := string(v.Action), volumeNote(v.Action)
-		if v.Action == preview.VolumeMake {
+		if v.Action == dryrun.VolumeMake {
 			action = "create"
 		}
 		switch _, previewID := desired.PreviewOfVolume(v.Engine); {
-		case v.Action == preview.VolumePrune && previewID != "":
+		case v.Action == dryrun.VolumePrune && previewID != "":
 			note = "deleted with its data, because its preview ends"
 		case v.Restored:
 			note = "restored from a backup"
-		case v.HostPath != "" && v.Action == preview.VolumeMake:
+		case v.HostPath != "" && v.Action == dryrun.VolumeMake:
 			note = "copied from host path " + v.HostPath + " while its services are stopped; the path is kept"
 		case v.HostPath != "":
 			note = "has the files of host path " + v.HostPath
-		case v.Action == preview.VolumeUse || v.Action == preview.VolumeMake:
+		case v.Action == dryrun.VolumeUse || v.Action == dryrun.VolumeMake:
 			note = cmp.Or(uncertainDataNote(&v, p.Offline), note)
 		}
 		name := cli.EnvironmentPrefix(v.Environment) + v.Engine
@@ -337,31 +337,31 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, wide bool) error {
 }
 
 // uncertainDataNote returns the note for a volume whose data the plan has not found, or "".
-func uncertainDataNote(v *preview.Volume, offline bool) string {
+func uncertainDataNote(v *dryrun.Volume, offline bool) string {
 	switch unchecked := offline || len(v.Unchecked) > 0; {
-	case unchecked && v.Action == preview.VolumeMake:
+	case unchecked && v.Action == dryrun.VolumeMake:
 		return "created empty; existing volumes not checked"
 	case unchecked:
 		return "needs the existing data; not checked"
-	case v.Action == preview.VolumeUse && len(v.Data) == 0:
+	case v.Action == dryrun.VolumeUse && len(v.Data) == 0:
 		return "needs existing data, but no node has it"
 	}
 	return ""
 }
 
-func volumeNote(a preview.VolumeAction) string {
+func volumeNote(a dryrun.VolumeAction) string {
 	switch a {
-	case preview.VolumeMake:
+	case dryrun.VolumeMake:
 		return "created empty on each node that needs it"
-	case preview.VolumeUse:
+	case dryrun.VolumeUse:
 		return "the new replica mounts the existing volume"
-	case preview.VolumeKeep:
+	case dryrun.VolumeKeep:
 		return "no longer used; stays on its nodes"
-	case preview.VolumePrune:
+	case dryrun.VolumePrune:
 		return "deleted with its data (x-jaco-prune: true)"
-	case preview.VolumeMove:
+	case dryrun.VolumeMove:
 		return "The volume is copied to the node in x-jaco-node while the service runs.\nThe service stops only while the last changes are copied."
-	case preview.VolumeLeave:
+	case dryrun.VolumeLeave:
 		return "The volume's node is removed, so its services will wait until you give up the volume.\nTo keep the data, move the volume with x-jaco-node first."
 	}
 	return ""

@@ -13,13 +13,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // addOldValues replaces the values that a node has withheld from a plan with those in the clone. A value stays
 // withheld if the clone does not have its commit.
-func addOldValues(head *localgit.Head, plan *preview.Plan) {
+func addOldValues(head *localgit.Head, plan *dryrun.Plan) {
 	revisions := fleet.Cluster{Source: head, Environments: plan.Environments}
 	for i := range plan.Deployments {
 		d := &plan.Deployments[i]
@@ -37,7 +37,7 @@ func addOldValues(head *localgit.Head, plan *preview.Plan) {
 }
 
 // showConfig prints the merged configuration of a deployment in the working tree. The name may include an environment.
-func showConfig(out io.Writer, files []preview.File, name string) error {
+func showConfig(out io.Writer, files []dryrun.File, name string) error {
 	tree, err := cli.OpenFiles(files)
 	if err != nil {
 		return err

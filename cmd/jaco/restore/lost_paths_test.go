@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 func TestLostHostPaths(t *testing.T) {
@@ -24,7 +24,7 @@ func TestLostHostPaths(t *testing.T) {
 		HostPaths: []status.HostPath{{Node: "n2", Path: "/srv/files", State: status.HostPathLive}, {Node: "n1", Path: "/srv/logs", State: status.HostPathLive}},
 	}
 	lost := findLostVolumes(st)
-	files := []preview.File{{Path: "deployments/shop/compose.yaml", Mode: preview.Plain, Data: []byte(
+	files := []dryrun.File{{Path: "deployments/shop/compose.yaml", Mode: dryrun.Plain, Data: []byte(
 		"services:\n  db:\n    image: db:1\n    volumes:\n      - {type: bind, source: /srv/db, target: /d, x-jaco-backup: {schedule: '0 3 * * *'}}\n",
 	)}}
 	drafts, err := worktree.Drafts(files, nil)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/show"
 	"github.com/jaco-sh/jaco/desired"
@@ -95,7 +95,7 @@ func TestRestoreAfterRename(t *testing.T) {
 				}
 			}
 			f := newRestoreFixture(t, "", map[string]string{"compose.yaml": strings.Replace(restoreCompose, "    driver: local\n", test.settings, 1)})
-			f.status.Backups = status.Build(status.Input{Snapshot: state.Read(), View: f.view(), Now: noon}).Backups
+			f.status.Backups = diagnosis.Build(diagnosis.Input{Snapshot: state.Read(), View: f.view(), Now: noon}).Backups
 			f.status.Backups[0].Lost = nil
 			var out strings.Builder
 			check(t, show.RenderBackups(&out, f.status, true))

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // Cluster identifies the cluster that a command has asked.
@@ -107,7 +107,7 @@ func (d *Deployment) effects() (all []Effect) {
 }
 
 // changedDeployments compiles the deployments of the old files that have other content in the new files.
-func changedDeployments(oldFiles, newFiles []preview.File, cluster *Cluster) (changed []Deployment, err error) {
+func changedDeployments(oldFiles, newFiles []dryrun.File, cluster *Cluster) (changed []Deployment, err error) {
 	before, errBefore := declaredDrafts(oldFiles, cluster)
 	after, errAfter := declaredDrafts(newFiles, cluster)
 	if errBefore != nil || errAfter != nil { // an invalid trust.yaml must not delay a restore, or its own repair
@@ -143,8 +143,8 @@ func changedDeployments(oldFiles, newFiles []preview.File, cluster *Cluster) (ch
 }
 
 // Drafts returns the deployments that a cluster has among some files. It does not read their trust.yaml.
-func Drafts(files []preview.File, environments []string) (map[string]fleet.Draft, error) {
-	tree, err := preview.NewTree(files)
+func Drafts(files []dryrun.File, environments []string) (map[string]fleet.Draft, error) {
+	tree, err := dryrun.NewTree(files)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func Drafts(files []preview.File, environments []string) (map[string]fleet.Draft
 
 // declaredDrafts returns the cluster's deployments, and those of every other environment that trust.yaml declares. The
 // cluster may be nil.
-func declaredDrafts(files []preview.File, cluster *Cluster) (map[string]fleet.Draft, error) {
+func declaredDrafts(files []dryrun.File, cluster *Cluster) (map[string]fleet.Draft, error) {
 	tree, err := cli.OpenFiles(files)
 	if err != nil {
 		return nil, err

@@ -17,14 +17,14 @@ import (
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
 // Tree holds the files of a clone as git would stage them. They can differ from the files on disk, for example in their
 // line endings.
 type Tree struct {
 	Dir   string
-	Files []preview.File
+	Files []dryrun.File
 	// Unreadable is the error of Open. Such a tree reads its files from disk, and cannot tell the effects of an edit.
 	Unreadable error
 }
@@ -37,7 +37,7 @@ func Open(ctx context.Context, dir string) (*Tree, error) {
 
 // ReadFile returns the content of a file. It reads a file from disk if git ignores it, or if it does not affect a cluster.
 func (t *Tree) ReadFile(name string) ([]byte, error) {
-	if at := slices.IndexFunc(t.Files, func(f preview.File) bool { return f.Path == name }); at >= 0 {
+	if at := slices.IndexFunc(t.Files, func(f dryrun.File) bool { return f.Path == name }); at >= 0 {
 		return slices.Clone(t.Files[at].Data), nil
 	}
 	return os.ReadFile(filepath.Join(t.Dir, name))
@@ -47,7 +47,7 @@ func (t *Tree) ReadFile(name string) ([]byte, error) {
 func (t *Tree) Folder(prefix string) composeedit.Files {
 	files := composeedit.Files{}
 	for _, f := range t.Files {
-		if name, found := strings.CutPrefix(f.Path, prefix+"/"); found && f.Mode != preview.Symlink {
+		if name, found := strings.CutPrefix(f.Path, prefix+"/"); found && f.Mode != dryrun.Symlink {
 			files[name] = f.Data
 		}
 	}
@@ -71,16 +71,16 @@ func (t *Tree) FolderChanges(prefix string, files composeedit.Files) (changes []
 }
 
 // with returns the files after the changes.
-func (t *Tree) with(changes []cli.FileChange) []preview.File {
-	files := map[string]preview.File{}
+func (t *Tree) with(changes []cli.FileChange) []dryrun.File {
+	files := map[string]dryrun.File{}
 	for _, f := range t.Files {
 		files[f.Path] = f
 	}
 	for _, c := range changes {
 		if c.Remove {
 			delete(files, c.Path)
-		} else if preview.Relevant(c.Path) {
-			files[c.Path] = preview.File{Path: c.Path, Mode: cmp.Or(files[c.Path].Mode, preview.Plain), Data: c.Data}
+		} else if dryrun.Relevant(c.Path) {
+			files[c.Path] = dryrun.File{Path: c.Path, Mode: cmp.Or(files[c.Path].Mode, dryrun.Plain), Data: c.Data}
 		}
 	}
 	return slices.Collect(maps.Values(files))

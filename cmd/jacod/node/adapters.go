@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -79,8 +80,8 @@ func (r reporter) BackupResult(ctx context.Context, report *cluster.ReportBackup
 // NodeState implements agent.Reporter. The status is sent with heartbeats, and the leader derives
 // the node's state from it.
 func (r reporter) NodeState(_ context.Context, status agent.NodeStatus) error {
-	r.member.engineStatus.Store(&status)
-	r.member.triggerHeartbeat()
+	r.member.heartbeats.engineStatus.Store(&status)
+	r.member.heartbeats.trigger()
 	return nil
 }
 
@@ -102,24 +103,33 @@ func (r reporter) Copy(ctx context.Context, report *cluster.ReportCopy) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 
-// checkRequest implements agent.Deps.VerifyTag.
-func (m *member) checkRequest(q *cluster.TagRequest) error {
-	if err := m.verifier.VerifyRequest(q); err != nil {
-		return markTooEarly(explainLag(m.info.Node, m.diskFault(), err))
+// requestChecker verifies the tags that request a job run, a backup, an action or a command.
+type requestChecker struct {
+	node      string
+	verifier  *verifier.Verifier
+	replay    *replayGuard
+	diskFault func() error
+}
+
+// check implements agent.Deps.VerifyTag.
+func (c *requestChecker) check(q *cluster.TagRequest) error {
+	if err := c.verifier.VerifyRequest(q); err != nil {
+		return markTooEarly(explainLag(c.node, c.diskFault(), err))
 	}
 	if q.Job != "" {
-		return m.replay.check(q.SignedAt)
+		return c.replay.check(q.SignedAt)
 	}
 	return nil
 }
 
 // verifyCommand implements agent.Deps.VerifyCommand.
-func (m *member) verifyCommand(q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error) {
-	command, tags, err := m.verifier.VerifyCommand(q, approvals)
+func (c *requestChecker) verifyCommand(q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command,
+	[]cluster.RunID, error) {
+	command, tags, err := c.verifier.VerifyCommand(q, approvals)
 	if err != nil {
 		return command, tags, markTooEarly(err)
 	}
-	return command, tags, m.replay.check(approvedAt(q, approvals, tags))
+	return command, tags, c.replay.check(approvedAt(q, approvals, tags))
 }
 
 // markTooEarly makes the agent check a tag again later if the tag is dated in the future.
@@ -132,7 +142,7 @@ func markTooEarly(err error) error {
 
 // fetchNewest implements agent.Deps.Fetch.
 func (m *member) fetchNewest(ctx context.Context) {
-	if !m.isCurrent() {
+	if !m.catchUp.isCurrent() {
 		return
 	}
 	if _, _, err := m.repo.Refresh(ctx, ""); err != nil {

@@ -18,9 +18,9 @@ func TestRaftConnectionFollowsTheServer(t *testing.T) {
 	owner := m.info.Node
 	dialer := address.RaftDialer{
 		Servers: func() []consensus.Server { return []consensus.Server{{Name: owner, Address: old}} },
-		Members: m.knownMembers, DialTCP: m.machine.Dial,
+		Members: m.roster.members, DialTCP: m.machine.Dial,
 		Config: func(node string) *tls.Config {
-			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.memberName)
+			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.roster.nameOf)
 		},
 	}
 	conn, err := dialer.Dial(t.Context(), old)

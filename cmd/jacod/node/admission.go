@@ -93,7 +93,7 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 		return nil, fmt.Errorf("%w: node %s is marked as removed in cluster.yaml: delete that setting in a signed commit, then join again",
 			cluster.ErrInvalid, request.Name)
 	}
-	unlock, err := m.lockAdmission(ctx)
+	unlock, err := t.leadership.lockAdmission(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -133,10 +133,10 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 
 // lockAdmission serializes admitting a node and raising the log format, because each decision
 // depends on the other. A caller that has given up does not wait for its turn.
-func (m *member) lockAdmission(ctx context.Context) (unlock func(), err error) {
+func (l *leadership) lockAdmission(ctx context.Context) (unlock func(), err error) {
 	select {
-	case m.admitting <- struct{}{}:
-		return func() { <-m.admitting }, nil
+	case l.admitting <- struct{}{}:
+		return func() { <-l.admitting }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

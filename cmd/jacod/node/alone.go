@@ -83,7 +83,7 @@ func (m *member) prepareAlone(ctx context.Context) (bool, error) {
 	if m.addresses.Change() != nil || mayHaveQuorum(ctx, m.machine.Dial, m.info.Node, m.consensus.Servers()) {
 		return false, nil
 	}
-	if !m.isCurrent() {
+	if !m.catchUp.isCurrent() {
 		if err := m.consensus.Replay(); err != nil {
 			return false, err
 		}

@@ -17,7 +17,7 @@ func (f *signedFleet) reportWrongTime(claim cluster.Claim) {
 	command := &cluster.RecordEvents{Events: []cluster.Event{
 		{Type: cluster.EventLeaderMisbehaviour, Node: "worker", Revision: claim.Commit, Timing: timing, Message: timing.Message()},
 	}}
-	check(f.t, f.member().permit("worker", command))
+	check(f.t, f.member().logGate.permit("worker", command))
 	check(f.t, f.member().raftLog.Propose(f.t.Context(), command))
 }
 

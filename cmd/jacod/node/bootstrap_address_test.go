@@ -86,7 +86,7 @@ func TestInitKeepsAddressBehindNAT(t *testing.T) {
 	if address := n.waitLeader(t).Nodes[0].Address; address != n.at("203.0.113.1") {
 		t.Errorf("after a restart, the address is %s", address)
 	}
-	saved := n.daemon.member.Load().saved.Load()
+	saved := n.daemon.member.Load().roster.saved.Load()
 	here, err := n.daemon.machine.Addresses()
 	if change := nodeaddress.FindChange(n.config, netip.MustParseAddrPort(saved.Address), saved.LocalAddress, here); change != nil || err != nil {
 		t.Errorf("the node reports an address change: %+v, %v", change, err)

@@ -86,7 +86,8 @@ func (g *genesis) run(ctx context.Context) (awaitExit func() error, err error) {
 		return nil, errors.Join(err, awaitExit())
 	}
 	// The running member may already have changed its membership, so g.info must not overwrite it.
-	if err := errors.Join(m.updateSaved(func(*datadir.Membership) {}), datadir.EndInit(d.config.DataDir)); err != nil {
+	if err := errors.Join(m.roster.updateSaved(func(*datadir.Membership) {}),
+		datadir.EndInit(d.config.DataDir)); err != nil {
 		stop()
 		return nil, errors.Join(err, awaitExit())
 	}

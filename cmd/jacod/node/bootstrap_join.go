@@ -176,7 +176,7 @@ func (m *member) awaitReplication(ctx context.Context) []string {
 		if problem := m.verifier.Problem(); errors.Is(problem, verifier.ErrForeignHistory) {
 			return []string{"This node will not run any containers: " + problem.Error()}
 		}
-		if view := m.verifier.View(); view != nil && m.isCurrent() {
+		if view := m.verifier.View(); view != nil && m.catchUp.isCurrent() {
 			return []string{fmt.Sprintf("This node has verified the history up to commit %s.", view.Commit.Short())}
 		}
 		select {
@@ -184,16 +184,7 @@ func (m *member) awaitReplication(ctx context.Context) []string {
 			return []string{"This node is still catching up with the cluster. Check its progress with `jaco status nodes`."}
 		case <-state:
 		case <-views:
-		case <-m.current:
+		case <-m.catchUp.current:
 		}
-	}
-}
-
-func (m *member) isCurrent() bool {
-	select {
-	case <-m.current:
-		return true
-	default:
-		return false
 	}
 }

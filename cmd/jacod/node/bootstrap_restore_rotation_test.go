@@ -1,4 +1,4 @@
-//go:build !race || testing
+//go:build !race
 
 package node
 
@@ -78,7 +78,7 @@ func TestRestoreAfterRotation(t *testing.T) {
 			t.Errorf("the restored cluster lacks password %d of the target file", i)
 		}
 	}
-	if f.member().saved.Load().Recovery.Passwords != nil {
+	if f.member().roster.saved.Load().Recovery.Passwords != nil {
 		t.Error("the membership file still holds the passwords")
 	}
 }

@@ -1,4 +1,4 @@
-//go:build !race || testing
+//go:build !race
 
 // These tests run kopia, whose key derivation takes ten times as long under the race detector.
 // They run with it only in the short form, whose build tag "testing" turns that derivation off.

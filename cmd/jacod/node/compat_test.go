@@ -138,7 +138,7 @@ func TestDataOf813dd17(t *testing.T) {
 				t.Errorf("%s: the state does not know commit %s of replica %s", opening, r.Revision.Short(), r.ID)
 			}
 		}
-		got := controlService{m}.Status()
+		got := m.api.Status()
 		if got.Cluster.ID != want.Cluster.ID || got.Cluster.Name != want.Cluster.Name || got.Cluster.Index < want.Cluster.Index {
 			t.Errorf("%s: cluster %+v, want %+v", opening, got.Cluster, want.Cluster)
 		}
@@ -295,7 +295,7 @@ func checkReleasedStatus(t *testing.T, m *member, dir string) {
 	t.Helper()
 	var want, got map[string]any
 	readJSON(t, filepath.Join(dir, "status.json"), &want)
-	current := controlService{m}.Status()
+	current := m.api.Status()
 	for i := range current.Deployments {
 		// No edge runs here, so a converged deployment with a route keeps waiting for it.
 		outcome := &current.Deployments[i].Outcome
@@ -357,7 +357,7 @@ func checkReleasedAudit(t *testing.T, m *member, dir string) {
 		t.Errorf("audit log (-want +got):\n%s", diff)
 	}
 	var bundle bytes.Buffer
-	check(t, controlService{m}.Export(t.Context(), &bundle))
+	check(t, m.api.Export(t.Context(), &bundle))
 	verifyBundle(t, dir, &bundle)
 }
 

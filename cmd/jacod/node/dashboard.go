@@ -29,7 +29,7 @@ var _ dashboard.Source = dashboardSource{}
 // Changed implements dashboard.Source.
 func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 	if m := r.member.Load(); m != nil {
-		return controlService{m}.Changed()
+		return m.api.Changed()
 	}
 	return nil, nil
 }
@@ -37,7 +37,7 @@ func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 // Audit implements dashboard.Source.
 func (r dashboardSource) Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error {
 	if m := r.member.Load(); m != nil {
-		return controlService{m}.Audit(ctx, filter, false, each)
+		return m.api.Audit(ctx, filter, false, each)
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (r dashboardSource) Logs(ctx context.Context, request rpc.LogsRequest, each
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return controlService{m}.Lines(ctx, request, each)
+	return m.api.Lines(ctx, request, each)
 }
 
 // Usage returns a deployment's resource usage over the last day, on all nodes.
@@ -169,7 +169,7 @@ func (r dashboardSource) Usage(ctx context.Context, deployment string) (*status.
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return controlService{m}.Usage(ctx, deployment)
+	return m.api.Usage(ctx, deployment)
 }
 
 // ingressTokens verifies the tokens of readers on the dashboard's domain. Unlike the control port,

@@ -4,8 +4,9 @@
 // repository (reposync) or providing secrets (secrets). It receives only the dependencies that it
 // needs, and never the member.
 //
-// Node is the daemon. Once it belongs to a cluster it runs a member, which owns the stores and the
-// background loops. While the member leads, it also runs a term.
+// Node is the daemon. Once it belongs to a cluster it runs a member, which opens the stores, connects
+// the parts and runs their loops. A new part gets its own type, which holds its state, and a line in member.open.
+// While the member leads, it also runs a term.
 //
 // The package follows two rules:
 //   - It connects the packages that make the decisions (state, verifier, scheduler, agent and

@@ -32,7 +32,7 @@ func (m *member) openFeed() error {
 func (m *member) feedDeps() edgefeed.Deps {
 	var cache edgestate.Cache // the feed calls Build from one goroutine
 	return edgefeed.Deps{
-		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current, Alone: m.isolation.first,
+		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.catchUp.current, Alone: m.isolation.first,
 		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), guardedViews{m.guard}.Changed() },
 		Index:   func() uint64 { return m.state.Read().Index() },
 		Claim: func() uint64 {
@@ -60,7 +60,7 @@ func (m *member) feedDeps() edgefeed.Deps {
 			}
 			return m.raftLog.Propose(ctx, &r)
 		},
-		Record: reporter{m}.Record, Recorded: m.isRecorded, Beat: m.triggerHeartbeat,
+		Record: reporter{m}.Record, Recorded: m.isRecorded, Beat: m.heartbeats.trigger,
 		OnTrial: func() bool { return m.upgradeStatus().OnTrial() },
 		Clock:   m.clock, Jitter: m.machine.Random, Logger: m.logger.With("component", "feed"),
 	}
@@ -81,9 +81,9 @@ func (m *member) isRecorded(event cluster.Event) bool {
 	return false
 }
 
-// openCertificates creates the member's certificate storage.
-func (m *member) openCertificates() {
-	m.certificates = certstore.New(certstore.Deps{
+// newCertificateStore returns the certificate storage that the member serves to the edge.
+func (m *member) newCertificateStore() *certstore.Store {
+	return certstore.New(certstore.Deps{
 		Node: m.info.Node, Socket: m.config.Edge.Socket, Serve: m.machine.Certificates, State: m.state, ViewChanged: m.verifier.Changed, Open: m.identity.Open,
 		Recipients: m.ingressKeys, UserCertificate: m.secrets.UserCertificate, PasswordFile: m.secrets.PasswordFile,
 		Secret: m.secrets.IngressSecret, Propose: m.raftLog.Propose, ReadIndex: m.raftLog.ReadIndex, ReadTimeout: certstore.DefaultReadTimeout,

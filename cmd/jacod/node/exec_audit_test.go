@@ -16,5 +16,5 @@ func TestExecsWaitForUpgrade(t *testing.T) {
 	if err := r.member.recordExecs(t.Context(), events); !errors.Is(err, cluster.ErrFormat) {
 		t.Errorf("got error %v, want ErrFormat", err)
 	}
-	check(t, r.member.permitEvents("worker", events))
+	check(t, (&logGate{node: "n1", state: r.member.state}).permitEvents("worker", events))
 }

@@ -98,7 +98,7 @@ func answersOverMesh(own *edgestate.MeshStatus, down cluster.Node) bool {
 // a timeout or "host unreachable" counts. Any other dial error may be a local problem.
 func (m *member) machineUnreachable(ctx context.Context, node string) bool {
 	address := ""
-	for _, peer := range m.knownMembers() {
+	for _, peer := range m.roster.members() {
 		if peer.Name == node {
 			address = peer.Address
 		}

@@ -1,20 +1,17 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/diskstore"
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster/backfill"
 	"github.com/jaco-sh/jaco/cluster/liveness"
-	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/fence"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 )
 
@@ -38,9 +35,28 @@ const (
 	leaderIndexInterval = 30 * time.Second
 )
 
-// heartbeatSender sends this node's heartbeats to the leader.
+// heartbeatSender sends this node's heartbeats to the leader. It holds the reports that the node's other parts make for
+// the next heartbeat; see build.
 type heartbeatSender struct {
-	member    *member
+	member   *member
+	instance uint32 // see liveness.Heartbeat.Instance
+	contact  *fence.Contact
+	reserve  *resources.ReserveKeeper
+	backfill *backfill.Keeper
+	findings *atomic.Pointer[string] // points to Node.findings
+
+	engineStatus   atomic.Pointer[agent.NodeStatus]        // the agent's latest report on the engine
+	prefetch       atomic.Pointer[liveness.PrefetchStatus] // the agent's latest report on image prefetching
+	metricsProblem atomic.Pointer[string]                  // why the metrics listener cannot start, or nil or ""
+	pressure       agent.PressureGauge
+	resources      resources.Gauge
+	stopping       atomic.Bool
+	shutdown       atomic.Bool // jacod is stopping because the machine is shutting down
+
+	beatNow chan struct{}             // triggers an immediate heartbeat
+	beatAt  atomic.Pointer[time.Time] // time of the last heartbeat
+
+	// Only run uses the remaining fields.
 	startedAt time.Time // when run started
 	// leader and term identify the last leader that was asked for its index. The next request to that
 	// leader is due at askAt.
@@ -68,17 +84,17 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 	for {
 		views := p.member.verifier.Changed()
 		now := time.Now()
-		p.member.beatAt.Store(&now)
+		p.beatAt.Store(&now)
 		latest.Reset(maxHeartbeatInterval)
 		p.send(ctx)
 		p.probeDiskIfStuck(now)
-		p.member.contact.WakeIfOverdue()
+		p.contact.WakeIfOverdue()
 		p.member.recovery.trackContinuity()
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-latest.C:
-		case <-p.member.beatNow:
+		case <-p.beatNow:
 		case <-views:
 		}
 	}
@@ -114,26 +130,26 @@ func (p *heartbeatSender) send(ctx context.Context) {
 	if term := m.consensus.Term(); leader != p.sentLeader || term != p.sentTerm {
 		p.sentRound, p.sentLeader, p.sentTerm = noRound, leader, term
 	}
-	hb, sent := m.heartbeat(p.sentRound), m.contact.SendTime()
+	hb, sent := p.build(p.sentRound), p.contact.SendTime()
 	hb.Responses = m.feed.TakeResponses()
 	if leader == m.info.Node {
 		if t := m.term.Load(); t != nil {
 			t.handleHeartbeat(hb)
 			p.sentRound = hb.Mesh.PeersAt
-			m.contact.Confirm(ctx, leader, sent)
+			p.contact.Confirm(ctx, leader, sent)
 			m.repairIfListed(t.findDiverged())
 		}
 		return
 	}
 	// A node that has just started does not know its engine's status. Until it does, the recorded
 	// node state is more accurate than a heartbeat.
-	if m.engineStatus.Load() != nil || m.clock().Sub(p.startedAt) > engineStatusTimeout {
+	if p.engineStatus.Load() != nil || m.clock().Sub(p.startedAt) > engineStatusTimeout {
 		if _, err := m.peers.Heartbeat(ctx, leader, hb); err != nil {
 			m.logger.Debug("cannot send a heartbeat to the leader", "leader", leader, "error", err)
 			return
 		}
 		p.sentRound = hb.Mesh.PeersAt
-		m.contact.Confirm(ctx, leader, sent)
+		p.contact.Confirm(ctx, leader, sent)
 	}
 	p.fetchLeaderIndex(ctx, leader)
 }
@@ -145,7 +161,7 @@ func (p *heartbeatSender) sendToAnyLeader(ctx context.Context, known string) boo
 	m := p.member
 	ctx, cancel := context.WithTimeout(ctx, heartbeatInterval/2)
 	defer cancel()
-	hb := m.heartbeat(noRound)
+	hb := p.build(noRound)
 	var accepted atomic.Bool
 	var calls sync.WaitGroup
 	for _, voter := range m.raftLog.Voters() {
@@ -185,144 +201,35 @@ func (p *heartbeatSender) fetchLeaderIndex(ctx context.Context, leader string) {
 	m.repairIfListed(soft.Diverged)
 }
 
-// catchUp holds the raft index that this node's state must reach to count as caught up. A follower
-// receives the index from the leader, and a leader uses the index at the start of its term. A new
-// value replaces the previous value, because an earlier leader may have lied.
-type catchUp struct {
-	index chan uint64 // holds the latest value until awaitCurrent receives it
-}
-
-func newCatchUp() catchUp { return catchUp{make(chan uint64, 1)} }
-
-// setTarget sets the index without blocking.
-func (c catchUp) setTarget(index uint64) {
-	for {
-		select {
-		case c.index <- index:
-			return
-		default:
-		}
-		select {
-		case <-c.index: // discard the unread value
-		default:
-		}
-	}
-}
-
-// awaitCurrent closes member.current once the state is safe to act on and has reached the catchUp
-// index. Until then, no container is started or removed as a stray.
-func (m *member) awaitCurrent(ctx context.Context) error {
-	index, known := uint64(0), false
-	for {
-		state, views := m.state.Changed(), m.guard.views.Changed()
-		snapshot := m.state.Read()
-		if known && snapshot.Index() >= index && m.guard.problem(snapshot) == nil {
-			m.guard.read()
-			close(m.current)
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case index = <-m.catchUp.index:
-			known = true
-		case <-state:
-		case <-views:
-		}
-	}
-}
-
-// heartbeat builds this node's heartbeat. The parameter knownRound is the round of mesh probe results
-// that the receiver already has.
-func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
-	snapshot := m.state.Read()
-	head := snapshot.AuditHead()
-	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(),
-		SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
-		Format: cluster.FormatNewest, Features: []string{liveness.FeatureCertificates}, Upgrade: m.upgradeStatus(),
-		Audit: liveness.AuditHead{Number: head.Number, Hash: head.Hash[:]}, Instance: m.instance}
-	if view := m.verifier.View(); view != nil {
-		hb.Commit, hb.Claim = view.Commit, view.Claim
-		hb.SetRefusal(view.Refusal)
-	}
-	if problem := m.verifier.Problem(); problem != nil {
-		hb.Refusal, hb.RefusalReason, hb.CatchingUp = problem.Error(), "", errors.Is(problem, verifier.ErrWaiting)
-	}
-	if fault := m.diskFault(); fault != nil {
-		hb.Fault = fault.Error()
-	}
-	hb.Reason = "the Docker engine has not been checked yet"
-	if status := m.engineStatus.Load(); status != nil {
-		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
-		hb.CPU, hb.Memory = status.Info.CPU, status.Info.Memory
-		hb.DiskFull, hb.DiskLow = status.DiskFull, status.DiskLow
-		foreign := m.agent.ForeignWriter()
-		hb.ForeignWriter, hb.ForeignWriterOf = foreign.Warning, foreign.Deployment
-		hb.Unreported = m.agent.Unreported()
-	}
-	if m.reserve.Check() && !hb.DiskFull {
-		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,
-			"almost no space left on device, so the node takes no new replicas: "+diskstore.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
-	}
-	if problem := m.feed.Problem(); problem != "" {
-		if hb.Reason != "" {
-			problem += "; " + hb.Reason
-		}
-		hb.Ready, hb.Reason = false, problem
-	}
-	if text := m.preflightFindings(); text != "" {
-		hb.Reason = strings.TrimPrefix(hb.Reason+"; "+text, "; ")
-	}
-	if text := m.metricsProblem.Load(); text != nil && *text != "" {
-		hb.Reason = strings.TrimPrefix(hb.Reason+"; "+*text, "; ")
-	}
-	if m.term.Load() == nil {
-		hb.IgnoredTags = m.repo.IgnoredTags().OfWaitingChanges()
-		hb.SOPSWarnings = m.repo.SOPSWarnings()
-	}
-	hb.Images = m.prefetch.Load()
-	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(knownRound), m.feed.Traffic()
-	var err error
-	if hb.CPUPressure, hb.MemoryPressure, err = m.pressure.Read(m.machine.Proc, time.Now()); err != nil {
-		m.logger.Debug("cannot read the machine's CPU and memory pressure", "error", err)
-	}
-	hb.History.Missing, hb.History.Damaged = m.backfill.Gaps()
-	hb.DiskUsed = resources.DiskUsed(m.config.DataDir)
-	hb.Resources = m.resources.Read(m.machine.Proc, m.config.DataDir, time.Now())
-	return hb
-}
-
-// diskFault returns why this node cannot store the raft log or the commits that it accepts, or nil.
-func (m *member) diskFault() error { return cmp.Or(m.consensus.Fault(), m.verifier.Fault()) }
-
 // onRaftHeartbeat is called for each raft heartbeat, and triggers a node heartbeat if one is due.
-func (m *member) onRaftHeartbeat() {
-	if last := m.beatAt.Load(); last != nil && time.Since(*last) >= heartbeatInterval-heartbeatSlack {
-		m.triggerHeartbeat()
+func (p *heartbeatSender) onRaftHeartbeat() {
+	if last := p.beatAt.Load(); last != nil && time.Since(*last) >= heartbeatInterval-heartbeatSlack {
+		p.trigger()
 	}
 }
 
-// triggerHeartbeat triggers an immediate heartbeat.
-func (m *member) triggerHeartbeat() {
-	wait.Wake(m.beatNow)
+// trigger causes an immediate heartbeat.
+func (p *heartbeatSender) trigger() {
+	wait.Wake(p.beatNow)
 }
 
 // announceStop announces a planned stop, so that the cluster does not treat this node as lost.
-func (m *member) announceStop(ctx context.Context) {
-	m.shutdown.Store(m.machine.ShuttingDown(ctx))
-	m.stopping.Store(true)
+func (p *heartbeatSender) announceStop(ctx context.Context) {
+	m := p.member
+	p.shutdown.Store(m.machine.ShuttingDown(ctx))
+	p.stopping.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	leader, _ := m.consensus.Leader()
 	t := m.term.Load()
 	switch {
-	case leader == "" || len(m.knownMembers()) < 2:
+	case leader == "" || len(m.roster.members()) < 2:
 	case leader != m.info.Node:
-		if _, err := m.peers.Heartbeat(ctx, leader, m.heartbeat(noRound)); err != nil {
+		if _, err := m.peers.Heartbeat(ctx, leader, p.build(noRound)); err != nil {
 			m.logger.Debug("cannot announce the shutdown to the cluster", "error", err)
 		}
 	case t != nil:
-		t.handleHeartbeat(m.heartbeat(noRound))
+		t.handleHeartbeat(p.build(noRound))
 		if _, _, err := t.assessNodes(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			m.logger.Debug("cannot announce the shutdown to the cluster", "error", err)
 		}

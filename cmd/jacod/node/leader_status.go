@@ -55,7 +55,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 	}
 	brief := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Diverged: t.lastDiverged()}
 	if query.Alerts {
-		brief.Nodes = m.alerts.get("", func() (map[string]liveness.LastHeartbeat, int) {
+		brief.Nodes = t.alerts.get("", func() (map[string]liveness.LastHeartbeat, int) {
 			all := t.soft()
 			return liveness.AlertHeartbeats(all), len(all)
 		})
@@ -63,7 +63,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 		brief.Traffic = slices.DeleteFunc(t.traffic.summaries(), func(s traffic.Summary) bool { return s.Fault() == "" })
 	}
 	if version := query.UpgradeVersion; version != "" {
-		brief.UpgradeTurn = m.upgradeTurn.get(version, func() (*liveness.UpgradeTurn, int) {
+		brief.UpgradeTurn = t.upgradeTurn.get(version, func() (*liveness.UpgradeTurn, int) {
 			situation := m.situationWith(t.status())
 			node, reason := upgrade.Turn(situation, version)
 			return &liveness.UpgradeTurn{Version: version, Node: node, Reason: reason}, len(situation.Nodes)

@@ -17,7 +17,8 @@ const leaderTransferCooldown = 5 * time.Minute
 func (t *term) transferIfUnfit(ctx context.Context) {
 	m := t.member
 	why, to := t.transferReason()
-	if why == "" || !m.lastTransfer.IsZero() && time.Since(m.lastTransfer) < leaderTransferCooldown {
+	last := t.leadership.lastTransfer
+	if why == "" || !last.IsZero() && time.Since(last) < leaderTransferCooldown {
 		return
 	}
 	err := consensus.ErrNotVoter
@@ -32,7 +33,7 @@ func (t *term) transferIfUnfit(ctx context.Context) {
 		m.logger.Debug("cannot transfer the leadership", "error", err)
 		return
 	}
-	m.lastTransfer = time.Now()
+	t.leadership.lastTransfer = time.Now()
 	m.logger.Warn("transferred the leadership", "reason", why)
 }
 

@@ -39,7 +39,7 @@ func (t *term) raiseFormat(ctx context.Context) error {
 // on an upgrade trial. No node can join while it runs.
 func (t *term) tryRaiseFormat(ctx context.Context) error {
 	m := t.member
-	unlock, err := m.lockAdmission(ctx)
+	unlock, err := t.leadership.lockAdmission(ctx)
 	if err != nil {
 		return err
 	}

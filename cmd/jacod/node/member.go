@@ -11,7 +11,6 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/checkout"
 	"github.com/jaco-sh/jaco/agent/credhelper"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/backfill"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/identity"
@@ -36,12 +34,9 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/agentstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
-	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/fence"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/logs"
-	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
-	"github.com/jaco-sh/jaco/cmd/jacod/node/quota"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
@@ -51,115 +46,125 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// member is this node as part of a cluster. It owns the stores and the background loops.
+// member is this node as part of a cluster. It opens the stores, connects the parts, and runs their loops. Each part
+// owns its state. A part that no other part calls appears only in loops.
 type member struct {
-	config   config.Config
-	info     datadir.Membership
-	saved    atomic.Pointer[datadir.Membership] // the membership file, with the last known members
-	saving   sync.Mutex                         // held by updateSaved
-	members  atomic.Pointer[memberList]         // the last result of memberList
-	logger   *slog.Logger
-	clock    func() time.Time
-	instance uint32 // see liveness.Heartbeat.Instance
+	config  config.Config
+	info    datadir.Membership
+	machine Machine
+	logger  *slog.Logger
+	clock   func() time.Time
 
+	// The stores, and the replicated state.
 	identity  *identity.Identity
 	objects   *diskstore.DiskObjects
 	segments  *diskstore.DiskSegments
-	backfill  *backfill.Keeper
 	state     *cluster.State
 	guard     *stateGuard // shields the agent, edge and scheduler from a bad cluster state
+	catchUp   *catchUp
 	consensus *consensus.Consensus
 	raftLog   *raftlog.Client
 	verifier  *verifier.Verifier
-	agent     *agent.Agent
-	engine    Engine
-	feed      *edgefeed.Feed    // connection to the edge
-	usage     *logs.UsageRecord // resource usage of this node's replicas and routes
-	upgrader  *upgrade.Upgrader // nil if Machine.Process is nil
-	// certificates serves the certificate storage to the edge.
-	certificates *certstore.Store
-	tokens       *tokens.Service
-	repo         *reposync.Service
-	secrets      *secrets.Keeper
-	control      *rpc.Listener
-	peers        *rpc.Peers
-	operator     *rpc.Server // the local socket's server; its read-only part is also served remotely
-	machine      Machine
-	findings     *atomic.Pointer[string] // points to Node.findings
 
-	metricsSources metrics.Sources
-	metricsProblem atomic.Pointer[string] // why the metrics listener cannot start; nil or "" if there is no problem
+	// The other nodes.
+	control    *rpc.Listener
+	peers      *rpc.Peers
+	roster     *roster
+	raftGate   *raftGate
+	logGate    *logGate
+	heartbeats *heartbeatSender
+	isolation  isolation
+	addresses  *address.Keeper
+	recovery   *recovery
 
-	// lastTransfer is when this node last transferred the leadership (transferIfUnfit). Only the
-	// leader's reconcile loop uses it.
-	lastTransfer time.Time
+	// The work of every node.
+	agent    *agent.Agent
+	engine   Engine
+	feed     *edgefeed.Feed    // connection to the edge
+	usage    *logs.UsageRecord // resource usage of this node's replicas and routes
+	upgrader *upgrade.Upgrader // nil if Machine.Process is nil
+	tokens   *tokens.Service
+	repo     *reposync.Service
+	secrets  *secrets.Keeper
+	api      controlService
+
 	// term is set while this node is the leader and has applied all entries of earlier terms.
-	term atomic.Pointer[term]
-	// quotas limits what other nodes add to the log while this node leads.
-	quotas quota.Tracker
-	// alerts and upgradeTurn cache parts of the soft state while this node leads.
-	alerts      summary[map[string]liveness.LastHeartbeat]
-	upgradeTurn summary[*liveness.UpgradeTurn]
-	// engineStatus is the agent's latest report on the engine.
-	engineStatus atomic.Pointer[agent.NodeStatus]
-	// prefetch is the agent's latest report on image prefetching.
-	prefetch  atomic.Pointer[liveness.PrefetchStatus]
-	pressure  agent.PressureGauge
-	resources resources.Gauge
-	reserve   *resources.ReserveKeeper
-	beatNow   chan struct{}             // triggers an immediate heartbeat
-	beatAt    atomic.Pointer[time.Time] // time of the last heartbeat
-	stopping  atomic.Bool
-	shutdown  atomic.Bool // jacod is stopping because the machine is shutting down
-	catchUp   catchUp
-	contact   *fence.Contact
-	replay    *replayGuard
-	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
-	// were committed when this node started. Until then, no container is started or removed as a
-	// stray.
-	current      chan struct{}
-	isolation    isolation
-	misbehaved   chan struct{}
-	planning     chan struct{} // semaphore that allows one plan preview at a time
-	admitting    chan struct{} // semaphore; see lockAdmission
-	reopen       chan struct{} // stops this member, so that Node opens a new one
-	activeMember func() *member
-
-	recovery    *recovery
-	addresses   *address.Keeper
-	addressBook address.Book
-	refusedRaft atomic.Pointer[refusedPeer]
+	term   atomic.Pointer[term]
+	loops  []loop
+	reopen chan struct{} // stops this member, so that Node opens a new one
 }
 
-// openMember opens a member's stores and creates its components. Nothing runs until Run is called.
+// loop is the background work of a part. If it returns an error, the member stops.
+type loop func(context.Context) error
+
+// openMember opens a member's stores and creates its parts. Nothing runs until Run is called.
 // The member takes ownership of the control port.
 func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, error) {
 	m := &member{
-		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
-		usage: logs.NewUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
-		planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load,
-		admitting: make(chan struct{}, 1), isolation: isolation{first: make(chan struct{})},
-		metricsSources: d.metricsSources(), instance: uint32(d.machine.Random()*math.MaxUint32) | 1,
+		config: d.config, info: info, logger: d.logger, clock: d.clock, machine: d.machine,
+		usage: logs.NewUsageRecord(), catchUp: newCatchUp(), reopen: make(chan struct{}, 1),
+		isolation: isolation{first: make(chan struct{})},
 	}
-	m.contact = fence.NewContact(fence.Deps{
-		Cluster: info.Cluster, Node: info.Node, Directory: filepath.Dir(m.config.Socket), Proc: m.machine.Proc, Beat: m.triggerHeartbeat, Logger: m.logger,
-		// m.open sets m.state and m.raftLog later.
-		State:     func() *cluster.Snapshot { return m.state.Read() },
-		ReadIndex: func(ctx context.Context, leader string) (uint64, error) { return m.raftLog.ReadIndexFrom(ctx, leader) },
-	})
-	m.replay = newReplayGuard(m.info.Node, m.machine.Proc, m.clock)
-	m.reserve = newReserveKeeper(m)
-	m.saved.Store(&info)
-	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
-	m.peers.Dial = m.machine.Dial
-	if err := m.open(port); err != nil {
+	m.api = controlService{member: m, planning: make(chan struct{}, 1), active: d.member.Load}
+	if err := m.open(d, port); err != nil {
 		_ = port.Close() // the member may not own it yet
 		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
 }
 
-func (m *member) open(port net.Listener) (err error) {
+// open creates the parts, and lists their loops.
+func (m *member) open(d *Node, port net.Listener) error {
+	m.heartbeats = m.newHeartbeatSender(&d.findings) // first, because it starts the fencing timer
+	replay := newReplayGuard(m.info.Node, m.machine.Proc, m.clock)
+	misbehaved := make(chan struct{}, 1)
+	if err := m.openStores(misbehaved); err != nil {
+		return err
+	}
+	m.openNetwork(port)
+	m.heartbeats.backfill = m.newBackfill()
+	if err := m.openConsensus(); err != nil {
+		return err
+	}
+	requests := &requestChecker{node: m.info.Node, verifier: m.verifier, replay: replay, diskFault: m.diskFault}
+	m.openServices(requests)
+	m.guard = &stateGuard{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
+	m.openUpgrader()
+	if err := m.openFeed(); err != nil {
+		return err
+	}
+	if err := m.openAgent(requests); err != nil {
+		return err
+	}
+	certificates := m.newCertificateStore()
+	keys := ownKeys{member: m, store: datadir.Identity(m.config.DataDir, m.clock)}
+	leader := &leadership{member: m, admitting: make(chan struct{}, 1)}
+	misbehaviour := &misbehaviourReporter{
+		node: m.info.Node, state: m.state, verifier: m.verifier, term: m.consensus.Term,
+		record: m.raftLog.RecordEvents, noted: misbehaved, logger: m.logger,
+	}
+	current, original := m.catchUp.current, m.addresses.Original()
+	m.loops = []loop{
+		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.feed.Run, leader.run, keys.run,
+		m.heartbeats.run, m.heartbeats.backfill.Run, m.heartbeats.reserve.Run, m.repo.ForwardPokes, replay.run,
+		certificates.Serve, certificates.MaintainRecipients, m.newMetricsListener(d.metricsSources()).Run,
+		m.upgrade, m.recordUsage, m.adoptHostMounts, m.auditExecs,
+		m.recovery.sendCutOffs, m.recovery.confirmContinuity, m.addresses.Watch, m.addresses.Exchange,
+		func(ctx context.Context) error { return m.serveMembers(ctx, d.control) },
+		func(ctx context.Context) error { return m.roster.watch(ctx, m.control, m.peers) },
+		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
+		after(original, func(ctx context.Context) error { return m.catchUp.run(ctx, m.guard) }),
+		after(original, func(ctx context.Context) error {
+			return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger)
+		}),
+		after(current, m.repo.SyncOwn), after(current, misbehaviour.run), after(current, m.tokens.Run),
+		after(m.reopen, func(context.Context) error { return errReopen }),
+	}
+	return nil
+}
+
+// openStores opens the data directory. The verifier signals misbehaved for each record of leader misbehaviour.
+func (m *member) openStores(misbehaved chan struct{}) (err error) {
 	dir := func(name string) string { return filepath.Join(m.config.DataDir, name) }
 	if m.identity, err = datadir.Identity(m.config.DataDir, m.clock).Load(); err != nil {
 		return err
@@ -171,52 +176,76 @@ func (m *member) open(port net.Listener) (err error) {
 		return err
 	}
 	m.state = cluster.NewState(m.objects, m.segments)
-	m.backfill = m.newBackfill()
 	m.verifier, err = verifier.Open(verifier.Config{
 		Directory: dir(datadir.TrustDirectory), Disk: m.machine.Disk, State: m.state, Objects: m.objects, Branch: m.info.Branch,
 		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"),
-		Misbehaviour: func(cluster.Event) { wait.Wake(m.misbehaved) }, // the event is already in the verifier's journal
+		Misbehaviour: func(cluster.Event) { wait.Wake(misbehaved) }, // the event is already in the verifier's journal
 	})
-	if err != nil {
-		return err
+	return err
+}
+
+// openNetwork creates the parts that connect this node to the other members. The functions that it passes to them use
+// parts that are created later.
+func (m *member) openNetwork(port net.Listener) {
+	m.roster = &roster{
+		node: m.info.Node, dataDir: m.config.DataDir, state: m.state, identity: m.identity, catchUp: m.catchUp,
+		unknownKey: func(keyHash [32]byte) { m.recovery.handleUnknownKey(keyHash) }, logger: m.logger,
 	}
-	m.control = rpc.NewListener(port, m.identity.ServerConfig(m.memberName), m.logger.With("component", "control"))
-	if err := m.openConsensus(dir(datadir.RaftDirectory)); err != nil {
-		return err
+	m.roster.saved.Store(new(m.info))
+	m.peers = rpc.NewPeers(m.roster.peerConfig, m.logger.With("component", "peers"))
+	m.peers.Dial = m.machine.Dial
+	m.control = rpc.NewListener(port, m.identity.ServerConfig(m.roster.nameOf), m.logger.With("component", "control"))
+	m.raftGate = &raftGate{
+		node: m.info.Node, dataDir: m.config.DataDir, roster: m.roster, peers: m.peers, clock: m.clock,
+		voters:    func() []string { return m.raftLog.Voters() },
+		hasQuorum: func() bool { return m.consensus.Quorum() },
 	}
-	m.openServices()
-	m.guard = &stateGuard{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
-	m.openUpgrader()
-	if err := m.openFeed(); err != nil {
-		return err
+}
+
+func (m *member) newHeartbeatSender(findings *atomic.Pointer[string]) *heartbeatSender {
+	p := &heartbeatSender{
+		member: m, instance: uint32(m.machine.Random()*math.MaxUint32) | 1, findings: findings,
+		reserve: newReserveKeeper(m), beatNow: make(chan struct{}, 1),
 	}
-	m.openCertificates()
-	return m.openAgent()
+	p.contact = fence.NewContact(fence.Deps{
+		Cluster: m.info.Cluster, Node: m.info.Node, Directory: filepath.Dir(m.config.Socket), Proc: m.machine.Proc,
+		Beat: p.trigger, Logger: m.logger,
+		// m.open sets m.state and m.raftLog later.
+		State: func() *cluster.Snapshot { return m.state.Read() },
+		ReadIndex: func(ctx context.Context, leader string) (uint64, error) {
+			return m.raftLog.ReadIndexFrom(ctx, leader)
+		},
+	})
+	return p
 }
 
 // openServices creates the components that write to the raft log on this node's behalf.
-func (m *member) openServices() {
+func (m *member) openServices(requests *requestChecker) {
+	m.logGate = &logGate{node: m.info.Node, state: m.state, view: m.verifier.View, requests: requests, clock: m.clock}
 	m.raftLog = &raftlog.Client{Deps: raftlog.Deps{
 		Node: m.info.Node, State: m.state, Consensus: m.consensus, Peers: m.peers, Leading: func() bool { return m.term.Load() != nil },
-		Permit: m.permit, OwnReadIndex: peerLogService{m}.ReadIndex, Clock: m.clock, Random: m.machine.Random, Logger: m.logger,
+		Permit: m.logGate.permit, OwnReadIndex: peerLogService{m}.ReadIndex, Clock: m.clock, Random: m.machine.Random, Logger: m.logger,
 	}}
+	m.logGate.raftLog = m.raftLog
 	m.secrets = secrets.New(secrets.Deps{
 		Node: m.info.Node, Files: m.config.SecretFiles, State: m.state, Objects: m.objects, Verifier: m.verifier, Identity: m.identity,
 		Peers: m.peers, RaftLog: m.raftLog, Clock: m.clock, Logger: m.logger,
 	})
 	m.tokens = tokens.New(tokens.Deps{
 		Node: m.info.Node, DataDir: m.config.DataDir, State: m.state, Verifier: m.verifier, Identity: m.identity, Consensus: m.consensus,
-		Peers: m.peers, RaftLog: m.raftLog, Current: m.current, Clock: m.clock, Logger: m.logger,
+		Peers: m.peers, RaftLog: m.raftLog, Current: m.catchUp.current, Clock: m.clock, Logger: m.logger,
 	})
 	m.repo = reposync.New(reposync.Deps{
 		Node: m.info.Node, DataDir: m.config.DataDir, PollOnly: m.machine.PollOnly, State: m.state, Objects: m.objects, Verifier: m.verifier,
 		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, LeaderStatus: m.leaderStatus,
-		Recipients: m.secrets, CheckReplay: m.replay.check, Clock: m.clock, Logger: m.logger,
+		Recipients: m.secrets, CheckReplay: requests.replay.check, Clock: m.clock, Logger: m.logger,
 	})
 	m.addresses = address.NewKeeper(address.Deps{
-		Node: m.info.Node, Cluster: m.info.Cluster, Instance: m.instance, Config: m.config, Identity: m.identity, State: m.state,
-		Consensus: m.consensus, RaftLog: m.raftLog, Peers: m.peers, Book: &m.addressBook, Saved: m.saved.Load, UpdateSaved: m.updateSaved,
-		Members: m.knownMembers, MemberName: m.memberName, IsCurrent: m.isCurrent, Dial: m.machine.Dial, Interfaces: m.machine.Addresses, Logger: m.logger,
+		Node: m.info.Node, Cluster: m.info.Cluster, Instance: m.heartbeats.instance, Config: m.config, Identity: m.identity, State: m.state,
+		Consensus: m.consensus, RaftLog: m.raftLog, Peers: m.peers, Book: &m.roster.addresses, Saved: m.roster.saved.Load,
+		UpdateSaved: m.roster.updateSaved,
+		Members:     m.roster.members, MemberName: m.roster.nameOf, IsCurrent: m.catchUp.isCurrent, Dial: m.machine.Dial,
+		Interfaces: m.machine.Addresses, Logger: m.logger,
 		Reports: func() *address.Reports {
 			if t := m.term.Load(); t != nil {
 				return &t.addresses
@@ -226,24 +255,28 @@ func (m *member) openServices() {
 	})
 	m.recovery = newRecovery(recoveryDeps{
 		node: m.info.Node, address: m.info.Address, dataDir: m.config.DataDir, identity: m.identity, state: m.state, consensus: m.consensus,
-		raftLog: m.raftLog, verifier: m.verifier, peers: m.peers, saved: m.saved.Load, updateSaved: m.updateSaved, knownMembers: m.knownMembers,
+		raftLog: m.raftLog, verifier: m.verifier, peers: m.peers, saved: m.roster.saved.Load,
+		updateSaved: m.roster.updateSaved, knownMembers: m.roster.members,
 		pollingNode: m.repo.PollingNode, reopen: m.reopen, dial: m.machine.Dial, clock: m.clock, logger: m.logger,
 	})
 }
 
-func (m *member) openConsensus(directory string) (err error) {
+func (m *member) openConsensus() (err error) {
+	directory := filepath.Join(m.config.DataDir, datadir.RaftDirectory)
 	settings := consensus.DefaultConfig()
 	settings.Dir, settings.Node, settings.Address = directory, m.info.Node, m.info.Address
 	settings.Clock, settings.Logger, settings.Disk = m.clock, m.logger, m.machine.LogDisk
 	setTimers(&settings, m.config.Raft)
-	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.onRaftHeartbeat
+	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.heartbeats.onRaftHeartbeat
 	dialer := address.RaftDialer{
-		Servers: func() []consensus.Server { return m.consensus.Servers() }, Members: m.knownMembers, DialTCP: m.machine.Dial,
+		Servers: func() []consensus.Server { return m.consensus.Servers() }, Members: m.roster.members,
+		DialTCP: m.machine.Dial,
 		Config: func(node string) *tls.Config {
-			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.memberName)
+			return m.identity.ClientConfig(node, identity.ProtocolRaft, m.roster.nameOf)
 		},
 	}
-	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{Listener: m.control.Raft(), Dial: dialer.Dial, Authorize: m.authorizeRaft})
+	m.consensus, err = consensus.New(settings, m.state,
+		consensus.Stream{Listener: m.control.Raft(), Dial: dialer.Dial, Authorize: m.raftGate.authorize})
 	if err != nil {
 		return err
 	}
@@ -263,15 +296,15 @@ func setTimers(settings *consensus.Config, timers config.Raft) {
 	settings.CommitTimeout = cmp.Or(timers.Commit, settings.CommitTimeout)
 }
 
-func (m *member) openAgent() (err error) {
-	m.prefetch.Store(new(liveness.PrefetchStatus)) // empty until the agent's first report
+func (m *member) openAgent(requests *requestChecker) (err error) {
+	m.heartbeats.prefetch.Store(new(liveness.PrefetchStatus)) // empty until the agent's first report
 	if m.engine, err = m.machine.Engine(m.config.Engine, m.info.Cluster); err != nil {
 		return err
 	}
 	dataDir, helpers := m.config.DataDir, m.credentialHelpers()
 	m.agent, err = agent.New(agent.Deps{
 		Engine: m.engine, State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m},
-		Ready: m.current, Log: m.logger.With("component", "agent"), Jitter: m.machine.Random,
+		Ready: m.catchUp.current, Log: m.logger.With("component", "agent"), Jitter: m.machine.Random,
 		ContainerDeps: agent.ContainerDeps{
 			Gate:              m.feed,
 			Traffic:           releaser{m},
@@ -287,8 +320,8 @@ func (m *member) openAgent() (err error) {
 			RouteLocally:      m.feed.SetLocal,
 		},
 		RequestDeps: agent.RequestDeps{
-			VerifyTag:       m.checkRequest,
-			VerifyCommand:   m.verifyCommand,
+			VerifyTag:       requests.check,
+			VerifyCommand:   requests.verifyCommand,
 			StartedCommands: agentstore.StartedCommands{DataDir: dataDir},
 			Misbehaviour:    m.recordBadAssignment,
 		},
@@ -300,8 +333,8 @@ func (m *member) openAgent() (err error) {
 			HelperAccount: helpers.Account,
 			HelperHint:    helpers.Hint,
 			ReportPrefetch: func(beat *liveness.PrefetchStatus) {
-				m.prefetch.Store(beat)
-				m.triggerHeartbeat()
+				m.heartbeats.prefetch.Store(beat)
+				m.heartbeats.trigger()
 			},
 		},
 		DataDeps: agent.DataDeps{
@@ -315,14 +348,14 @@ func (m *member) openAgent() (err error) {
 			ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: dataDir},
 			Fetch:           m.fetchNewest,
 			Copies:          copies{m.peers},
-			Contact:         m.contact,
+			Contact:         m.heartbeats.contact,
 		},
 	}, agent.DefaultConfig(m.info.Node, m.info.Cluster))
 	return err
 }
 
-// after delays a component until start is closed or signalled.
-func after(start <-chan struct{}, run func(context.Context) error) func(context.Context) error {
+// after delays a loop until start is closed or signalled.
+func after(start <-chan struct{}, run loop) loop {
 	return func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
@@ -356,22 +389,12 @@ func (m *member) Run(ctx context.Context) error {
 	partsContext, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	group, partsContext := errgroup.WithContext(partsContext)
-	for _, part := range []func(context.Context) error{
-		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead, (&heartbeatSender{member: m}).run,
-		m.watchMembers, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.feed.Run, m.certificates.Serve, m.certificates.MaintainRecipients,
-		m.upgrade, m.recordUsage, m.adoptHostMounts, m.auditExecs, m.serveMetrics, m.reserve.Run, m.replay.run,
-		m.recovery.sendCutOffs, m.recovery.confirmContinuity, m.addresses.Watch, m.addresses.Exchange,
-		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
-		after(m.addresses.Original(), m.awaitCurrent),
-		after(m.addresses.Original(), func(ctx context.Context) error { return m.isolation.run(ctx, m.consensus, m.prepareAlone, m.logger) }),
-		after(m.current, m.repo.SyncOwn), after(m.current, m.reportMisbehaviour), after(m.current, m.tokens.Run),
-		after(m.reopen, func(context.Context) error { return errReopen }),
-	} {
-		group.Go(func() error { return part(partsContext) })
+	for _, run := range m.loops {
+		group.Go(func() error { return run(partsContext) })
 	}
 	select {
 	case <-ctx.Done():
-		m.announceStop(context.WithoutCancel(ctx))
+		m.heartbeats.announceStop(context.WithoutCancel(ctx))
 		stop()
 	case <-partsContext.Done():
 	}
@@ -391,7 +414,7 @@ func (m *member) notReady() string {
 	if err := m.consensus.Halted(); err != nil {
 		return err.Error()
 	}
-	if !m.isCurrent() {
+	if !m.catchUp.isCurrent() {
 		return "this node has not caught up with the cluster state yet"
 	}
 	if err := m.guard.problem(m.state.Read()); err != nil {
@@ -410,7 +433,7 @@ func (m *member) notReady() string {
 	case node.State != cluster.NodeReady:
 		return fmt.Sprintf("%s: %s", node.State, node.Reason)
 	}
-	if problem := startProblem(m.engineStatus.Load(), m.feed.Problem()); problem != "" { // only a leader updates the record
+	if problem := startProblem(m.heartbeats.engineStatus.Load(), m.feed.Problem()); problem != "" { // only a leader updates the record
 		return fmt.Sprintf("%s: %s", cluster.NodeNotReady, problem)
 	}
 	return ""
@@ -440,7 +463,7 @@ func newReserveKeeper(m *member) *resources.ReserveKeeper {
 			seen = snapshot.VolumesVersion()
 			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.IsFollowing() && v.Source == m.info.Node })
 		}
-		syncer, engine := m.repo.Syncer(), m.engineStatus.Load()
+		syncer, engine := m.repo.Syncer(), m.heartbeats.engineStatus.Load()
 		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
 	}
 	return resources.NewReserveKeeper(deps)
@@ -462,3 +485,6 @@ func (m *member) archiveConfig() backupstore.Config {
 		HasQuorum: func() bool { return m.consensus.Quorum() },
 	}
 }
+
+// diskFault returns why this node cannot store the raft log or the commits that it accepts, or nil.
+func (m *member) diskFault() error { return cmp.Or(m.consensus.Fault(), m.verifier.Fault()) }

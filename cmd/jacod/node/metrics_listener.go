@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"net"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -27,17 +26,17 @@ func (d *Node) metricsStatus() *status.Status {
 	if m == nil {
 		return nil
 	}
-	return scheduler.Status(controlService{m}.statusInput(liveness.StatusQuery{Brief: true, Alerts: true}))
+	return scheduler.Status(m.api.statusInput(liveness.StatusQuery{Brief: true, Alerts: true}))
 }
 
-// serveMetrics runs the metrics listener. It takes the listener's clients from the edge's
+// newMetricsListener returns the metrics listener. It takes its clients from the edge's
 // configuration, so that the listener and the firewall admit the same containers.
-func (m *member) serveMetrics(ctx context.Context) error {
+func (m *member) newMetricsListener(sources metrics.Sources) *metrics.Listener {
 	logger := m.logger.With("component", "metrics")
-	listener := metrics.Listener{
+	return &metrics.Listener{
 		Config: m.feed.Metrics, Listen: m.machine.Listen, Logger: logger,
 		Handler: metrics.NewScrapeHandler(metrics.ScrapeDeps{
-			Node: m.info.Node, Metrics: m.metricsSources.Handler(), Dial: new(net.Dialer).DialContext,
+			Node: m.info.Node, Metrics: sources.Handler(), Dial: new(net.Dialer).DialContext,
 			Access: func() *edgestate.Metrics {
 				access, _ := m.feed.Metrics()
 				return access
@@ -54,9 +53,8 @@ func (m *member) serveMetrics(ctx context.Context) error {
 			if problem != "" {
 				logger.Warn("cannot open a port; retrying", "reason", problem)
 			}
-			m.metricsProblem.Store(&problem)
-			m.triggerHeartbeat()
+			m.heartbeats.metricsProblem.Store(&problem)
+			m.heartbeats.trigger()
 		},
 	}
-	return listener.Run(ctx)
 }

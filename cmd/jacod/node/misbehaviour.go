@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -19,18 +20,29 @@ const (
 	termPollInterval = time.Second
 )
 
-// reportMisbehaviour copies this node's records of leader misbehaviour from the verifier's journal
+// misbehaviourReporter brings this node's records of leader misbehaviour into the audit log.
+type misbehaviourReporter struct {
+	node     string
+	state    *cluster.State
+	verifier *verifier.Verifier
+	term     func() uint64
+	record   func(context.Context, []cluster.Event) error
+	noted    <-chan struct{} // signals a new record
+	logger   *slog.Logger
+}
+
+// run copies this node's records of leader misbehaviour from the verifier's journal
 // to the raft log, unless they are already there (see verifier.Unreported). If the leader drops a
-// report, reportMisbehaviour retries, also with the next leader. The state must have caught up first,
+// report, run retries, also with the next leader. The state must have caught up first,
 // because the comparison needs the complete log.
-func (m *member) reportMisbehaviour(ctx context.Context) error {
+func (r *misbehaviourReporter) run(ctx context.Context) error {
 	for {
-		term := m.consensus.Term()
-		left, err := m.reportAll(ctx)
+		term := r.term()
+		left, err := r.reportAll(ctx)
 		if err != nil && ctx.Err() == nil {
-			m.logger.Warn("cannot copy this node's reports of leader misbehaviour to the audit log; retrying", "entries", left, "error", err)
+			r.logger.Warn("cannot copy this node's reports of leader misbehaviour to the audit log; retrying", "entries", left, "error", err)
 		}
-		if !m.awaitReport(ctx, term, left > 0) {
+		if !r.awaitReport(ctx, term, left > 0) {
 			return nil
 		}
 	}
@@ -39,16 +51,16 @@ func (m *member) reportMisbehaviour(ctx context.Context) error {
 // awaitReport waits until reports should be sent again. If the parameter left is true, some reports
 // are still missing from the log, and awaitReport waits for a new term or for
 // misbehaviourRetryDelay. Otherwise it waits for new misbehaviour. It returns false if ctx is done.
-func (m *member) awaitReport(ctx context.Context, term uint64, left bool) bool {
+func (r *misbehaviourReporter) awaitReport(ctx context.Context, term uint64, left bool) bool {
 	if !left {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-m.misbehaved:
+		case <-r.noted:
 			return true
 		}
 	}
-	for waited := time.Duration(0); waited < misbehaviourRetryDelay && m.consensus.Term() == term; waited += termPollInterval {
+	for waited := time.Duration(0); waited < misbehaviourRetryDelay && r.term() == term; waited += termPollInterval {
 		if !wait.Sleep(ctx, termPollInterval) {
 			return false
 		}
@@ -58,25 +70,25 @@ func (m *member) awaitReport(ctx context.Context, term uint64, left bool) bool {
 
 // reportAll sends the outstanding misbehaviour reports one by one, and stops if a report fails to
 // appear in the raft log. It returns the number of reports that are still outstanding.
-func (m *member) reportAll(ctx context.Context) (left int, err error) {
-	journal, err := m.verifier.Refused()
+func (r *misbehaviourReporter) reportAll(ctx context.Context) (left int, err error) {
+	journal, err := r.verifier.Refused()
 	if err != nil {
 		return 0, err
 	}
 	for {
-		unreported, err := verifier.Unreported(m.state.Read(), m.info.Node, journal)
+		unreported, err := verifier.Unreported(r.state.Read(), r.node, journal)
 		if err != nil || len(unreported) == 0 || left == len(unreported) {
 			return len(unreported), err
 		}
 		left = len(unreported)
-		if err := m.reportEvent(ctx, unreported[0]); err != nil {
+		if err := r.reportEvent(ctx, unreported[0]); err != nil {
 			return left, err
 		}
 	}
 }
 
-func (m *member) reportEvent(ctx context.Context, event cluster.Event) error {
+func (r *misbehaviourReporter) reportEvent(ctx context.Context, event cluster.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, misbehaviourReportTimeout)
 	defer cancel()
-	return m.raftLog.RecordEvents(ctx, []cluster.Event{event})
+	return r.record(ctx, []cluster.Event{event})
 }

@@ -262,8 +262,7 @@ func (d *Node) submit(ctx context.Context, start func(context.Context) (run func
 
 func (d *Node) attach(m *member) {
 	d.member.Store(m)
-	answers := controlService{m}
-	d.control.Attach(answers, answers, m.tokens, m.secrets)
+	d.control.Attach(m.api, m.api, m.tokens, m.secrets)
 }
 
 // Status returns the data for `jaco status`, or nil if the node belongs to no cluster.
@@ -272,7 +271,7 @@ func (d *Node) Status() *status.Status {
 	if m == nil {
 		return nil
 	}
-	return controlService{m}.Status()
+	return m.api.Status()
 }
 
 // Export writes a bundle for verifying the cluster's history offline.
@@ -281,7 +280,7 @@ func (d *Node) Export(ctx context.Context, w io.Writer) error {
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return controlService{m}.Export(ctx, w)
+	return m.api.Export(ctx, w)
 }
 
 // IssueToken issues a token, like an operator's request on the socket.
@@ -299,7 +298,7 @@ func (d *Node) Recover(ctx context.Context, operator string, request *rpc.Recove
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return controlService{m}.Recover(ctx, operator, request)
+	return m.api.Recover(ctx, operator, request)
 }
 
 // repairs returns the number of mesh and firewall repairs that this process has recorded.

@@ -38,16 +38,16 @@ type ownKeys struct {
 	store  *identity.Store
 }
 
-// maintainKeys renews this node's certificate before it expires, and takes the node through CA
+// run renews this node's certificate before it expires, and takes the node through CA
 // rotations. It runs until ctx ends.
-func (m *member) maintainKeys(ctx context.Context) error {
-	k := ownKeys{member: m, store: datadir.Identity(m.config.DataDir, m.clock)}
+func (k ownKeys) run(ctx context.Context) error {
+	m := k.member
 	renewal := time.NewTimer(0)
 	defer renewal.Stop()
 	// Renewal does not wait for the state to catch up, because a node with an expired certificate
 	// cannot receive the log. CA rotation does wait, because acting on old entries would undo later
 	// steps.
-	current := m.current
+	current := m.catchUp.current
 	var changed <-chan struct{}
 	var retry <-chan time.Time
 	var synced keyProgress
@@ -105,7 +105,10 @@ func (k ownKeys) rotate(ctx context.Context, s *cluster.Snapshot) error {
 	m := k.member
 	report, err := k.store.Rotate(m.identity, s, identity.RotationDeps{
 		SaveMembers: func() error {
-			return m.updateSaved(func(saved *datadir.Membership) { saved.Joining, saved.Peers = false, memberKeys(s.Nodes()) })
+			return m.roster.updateSaved(func(saved *datadir.Membership) {
+				saved.Joining, saved.Peers = false,
+					memberKeys(s.Nodes())
+			})
 		},
 		Certify: func(key ed25519.PublicKey) error { return k.certify(ctx, key) },
 	})
@@ -125,7 +128,7 @@ func (k ownKeys) renewIfDue(ctx context.Context) time.Duration {
 	// If the certificates of most voters have expired, no leader can be elected. A restarted voter then lacks the
 	// state with the CA's key, until it loads that state from its own log.
 	isInvalid := m.clock().After(m.identity.NotAfter()) || m.clock().Before(m.identity.NotBefore())
-	if err != nil && isInvalid && !m.isCurrent() {
+	if err != nil && isInvalid && !m.catchUp.isCurrent() {
 		if err = m.consensus.Replay(); err == nil {
 			err = k.certify(ctx, m.identity.PublicKey())
 		}
@@ -146,7 +149,7 @@ func (k ownKeys) certify(ctx context.Context, key ed25519.PublicKey) error {
 		return k.store.Replace(m.identity, certificate)
 	}
 	errs := []error{raftlog.ErrNoVoter}
-	for _, peer := range m.votersFirst() {
+	for _, peer := range k.votersFirst() {
 		client := rpc.NewJoinClient(peer.Address, m.clock)
 		client.Dial = m.machine.Dial
 		certificate, err := client.Renew(ctx, m.identity, key)
@@ -163,7 +166,8 @@ func (k ownKeys) certify(ctx context.Context, key ed25519.PublicKey) error {
 
 // votersFirst returns the members to ask for a certificate: the leader, then the other voters, then
 // up to maxWorkerIssuers others. The others vary between calls, so that retries reach all members.
-func (m *member) votersFirst() []rpc.MemberKey {
+func (k ownKeys) votersFirst() []rpc.MemberKey {
+	m := k.member
 	leader, _ := m.consensus.Leader()
 	voters := m.raftLog.Voters()
 	rank := func(peer rpc.MemberKey) int {
@@ -175,7 +179,8 @@ func (m *member) votersFirst() []rpc.MemberKey {
 		}
 		return 2
 	}
-	peers := slices.DeleteFunc(slices.Clone(m.knownMembers()), func(peer rpc.MemberKey) bool { return peer.Name == m.info.Node })
+	peers := slices.DeleteFunc(slices.Clone(m.roster.members()),
+		func(peer rpc.MemberKey) bool { return peer.Name == m.info.Node })
 	first := int(m.machine.Random() * float64(len(peers)))
 	peers = slices.Concat(peers[first:], peers[:first])
 	slices.SortStableFunc(peers, func(a, b rpc.MemberKey) int { return rank(a) - rank(b) })

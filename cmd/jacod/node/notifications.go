@@ -11,7 +11,7 @@ import (
 func (t *term) sendNotifications(ctx context.Context) error {
 	m := t.member
 	return notify.New(notify.Config{
-		State: m.state, Views: m.verifier, Statuses: controlService{m}, Record: m.raftLog.RecordAsLeader, Content: m.contentAtTip,
+		State: m.state, Views: m.verifier, Statuses: m.api, Record: m.raftLog.RecordAsLeader, Content: m.contentAtTip,
 		DeclaresPreview: m.repo.DeclaresPreview, Secrets: m.secrets, Transport: notify.NewTransport(), Now: m.clock,
 		Logger: m.logger.With("component", "notify"),
 	}).Run(ctx)

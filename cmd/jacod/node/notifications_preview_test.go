@@ -1,4 +1,4 @@
-//go:build !race || testing
+//go:build !race
 
 // This test uses testNode.admit, which has this build constraint too.
 

@@ -2,13 +2,11 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
@@ -33,14 +31,15 @@ var (
 	_ rpc.PeerRecovery = (*recovery)(nil)
 )
 
-// serveMembers serves the gRPC services on the control port.
-func (m *member) serveMembers(ctx context.Context) error {
+// serveMembers serves the gRPC services on the control port. They include the read-only part of the
+// operator's server.
+func (m *member) serveMembers(ctx context.Context, operator *rpc.Server) error {
 	n := peerService{m}
 	grants := secrets.NewPeerService(m.secrets, backupstore.New(m.archiveConfig()))
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
-		Identity: m.identity, Members: m.memberName,
+		Identity: m.identity, Members: m.roster.nameOf,
 		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: m.recovery,
-		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Addresses: m.addresses, Dial: m.machine.Dial,
+		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: operator, Addresses: m.addresses, Dial: m.machine.Dial,
 	})
 }
 
@@ -50,7 +49,7 @@ func (n peerLogService) Propose(ctx context.Context, node string, entry cluster.
 	if m.term.Load() == nil {
 		return cluster.Result{}, m.raftLog.NotLeader()
 	}
-	if err := m.permit(node, entry.Command); err != nil {
+	if err := m.logGate.permit(node, entry.Command); err != nil {
 		return cluster.Result{}, err
 	}
 	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorNode, Name: node}, entry.Command)
@@ -62,7 +61,7 @@ func (n peerLogService) IssueToken(ctx context.Context, node string, request rpc
 	if n.member.term.Load() == nil {
 		return nil, n.member.raftLog.NotLeader()
 	}
-	if err := n.member.permitToken(node, &request); err != nil {
+	if err := n.member.logGate.permitToken(node, &request); err != nil {
 		return nil, err
 	}
 	issued, err := n.member.tokens.IssueAsLeader(ctx, node, request)
@@ -130,16 +129,6 @@ func (n peerService) Probe(ctx context.Context, node string) (bool, error) {
 // Logs implements rpc.PeerData.
 func (n peerService) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	return n.member.nodeLogs(request).Read(ctx, request, each)
-}
-
-// peerConfig returns the address and TLS configuration for a gRPC connection to a member.
-func (m *member) peerConfig(node string) (address string, config *tls.Config, err error) {
-	for _, peer := range m.knownMembers() {
-		if peer.Name == node {
-			return peer.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, m.memberName), nil
-		}
-	}
-	return "", nil, fmt.Errorf("node %s: %w", node, identity.ErrNotMember)
 }
 
 // ReadIndex implements rpc.PeerLog. The applied index is sufficient, because member.term is set

@@ -4,15 +4,28 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/quota"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
-// The leader runs the checks in this file before it appends a node's command to the log. The state
+// logGate runs the leader's checks before it appends a node's command to the log. The state
 // machine cannot run these checks, because they need the accepted files, the raft configuration or
 // a clock. Package rpc has already checked that the command names no other node.
+type logGate struct {
+	node     string
+	state    *cluster.State
+	view     func() *verified.View
+	raftLog  *raftlog.Client
+	requests *requestChecker
+	clock    func() time.Time
+
+	quotas quota.Tracker // limits what other nodes add to the log
+}
 
 // nodeEvents are the event types that any node may record about itself. repositoryEvents are the
 // types that the node with the embedded repository may record.
@@ -32,40 +45,40 @@ var (
 )
 
 // permit returns an error unless the node may add the command to the log now.
-func (m *member) permit(node string, command cluster.Command) error {
-	if node != m.info.Node {
-		data, err := cluster.Encode(cluster.Entry{Time: m.clock(), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: node}, Command: command})
+func (g *logGate) permit(node string, command cluster.Command) error {
+	if node != g.node {
+		data, err := cluster.Encode(cluster.Entry{Time: g.clock(), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: node}, Command: command})
 		if err != nil {
 			return err
 		}
-		if err := m.quotas.Charge(node, command.Kind(), len(data), m.clock()); err != nil {
+		if err := g.quotas.Charge(node, command.Kind(), len(data), g.clock()); err != nil {
 			return err
 		}
 	}
-	snapshot, view := m.state.Read(), m.verifier.View()
+	snapshot, view := g.state.Read(), g.view()
 	switch c := command.(type) {
 	case *cluster.PutObjects, *cluster.AdvanceRevision, *cluster.RecordRefusal, *cluster.SetSync:
-		return m.permitSync(node)
+		return g.permitSync(node)
 	case *cluster.RequestRun:
-		return m.permitRun(node, &c.Request)
+		return g.permitRun(node, &c.Request)
 	case *cluster.RecordEvents:
-		return m.permitEvents(node, c.Events)
+		return g.permitEvents(node, c.Events)
 	case *cluster.ReportVolumes:
 		if err := snapshot.CheckVolumeRoom(c); err != nil {
-			return m.quotas.Exceed(node, c.Kind(), m.clock(), err)
+			return g.quotas.Exceed(node, c.Kind(), g.clock(), err)
 		}
 	case *cluster.ReportBackup:
 		if c.Backup.Deployment != cluster.StateBackup {
 			return permitBackup(snapshot, view, node, c.DockerName, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
 		}
 	case *cluster.ReportBackupList:
-		if !verified.MayListBackups(snapshot, view, c, m.raftLog.IsVoter(node)) {
+		if !verified.MayListBackups(snapshot, view, c, g.raftLog.IsVoter(node)) {
 			return fmt.Errorf("%w: node %s may not report the backups of %s", rpc.ErrForbidden, node, c.Name)
 		}
 	case *cluster.ReportBackupResult:
 		return permitBackup(snapshot, view, node, c.DockerName, c.Result.DataName)
 	case *cluster.ReportBackupKeyRead:
-		if !m.raftLog.IsVoter(node) {
+		if !g.raftLog.IsVoter(node) {
 			return fmt.Errorf("%w: node %s is not a voter and cannot have shown the backup passwords", rpc.ErrForbidden, node)
 		}
 	case *cluster.LockCertificates:
@@ -80,8 +93,8 @@ func (m *member) permit(node string, command cluster.Command) error {
 
 // permitSync returns an error unless the node may propose the commands of the repository sync. Only
 // the leader and the node with the embedded repository may.
-func (m *member) permitSync(node string) error {
-	if meta := m.state.Read().Meta(); node != m.info.Node && (meta == nil || meta.Repo.Owner != node) {
+func (g *logGate) permitSync(node string) error {
+	if meta := g.state.Read().Meta(); node != g.node && (meta == nil || meta.Repo.Owner != node) {
 		return fmt.Errorf("%w: node %s does not hold the repository", rpc.ErrForbidden, node)
 	}
 	return nil
@@ -90,25 +103,25 @@ func (m *member) permitSync(node string) error {
 // permitRun checks a proposed request for a job run, a backup or an action. Unless the request is marked as
 // refused, the leader verifies its signed tag against the trust policy that the leader has
 // accepted.
-func (m *member) permitRun(node string, request *cluster.TagRequest) error {
-	if err := m.permitSync(node); err != nil || request.Refused != "" {
+func (g *logGate) permitRun(node string, request *cluster.TagRequest) error {
+	if err := g.permitSync(node); err != nil || request.Refused != "" {
 		return err
 	}
-	if err := m.checkRequest(request); err != nil {
+	if err := g.requests.check(request); err != nil {
 		return fmt.Errorf("%w: tag %s: %w", rpc.ErrForbidden, request.Tag, err)
 	}
 	return nil
 }
 
-func (m *member) permitEvents(node string, events []cluster.Event) error {
-	if node == m.info.Node {
+func (g *logGate) permitEvents(node string, events []cluster.Event) error {
+	if node == g.node {
 		return nil
 	}
 	for i := range events {
 		switch kind := events[i].Type; {
 		case slices.Contains(nodeEvents, kind):
 		case slices.Contains(repositoryEvents, kind):
-			if err := m.permitSync(node); err != nil {
+			if err := g.permitSync(node); err != nil {
 				return err
 			}
 		default:
@@ -149,24 +162,24 @@ func permitCertificates(view *verified.View, c *cluster.WriteCertificates) error
 // permitToken returns an error unless the leader may issue a token for another node. Join tokens
 // are for voters only: a worker could otherwise add machines until one of them becomes a voter,
 // which gets the CA key and all secrets.
-func (m *member) permitToken(node string, request *rpc.IssueTokenRequest) error {
-	if voters := m.raftLog.Voters(); !slices.Contains(voters, node) {
+func (g *logGate) permitToken(node string, request *rpc.IssueTokenRequest) error {
+	if voters := g.raftLog.Voters(); !slices.Contains(voters, node) {
 		if request.Kind == cluster.TokenJoin {
 			return fmt.Errorf("%w: node %s is not a voter and cannot issue join tokens: run the command on %s", rpc.ErrForbidden, node, strings.Join(voters, " or "))
 		}
-		if len(m.state.Read().Tokens()) >= cluster.MaxWorkerTokens {
+		if len(g.state.Read().Tokens()) >= cluster.MaxWorkerTokens {
 			return fmt.Errorf("%w: the cluster has %d tokens: run the command on %s", rpc.ErrForbidden, cluster.MaxWorkerTokens, strings.Join(voters, " or "))
 		}
 	}
-	return m.quotas.Charge(node, cluster.KindPutToken, len(request.Checkpoint)+len(request.Operator), m.clock())
+	return g.quotas.Charge(node, cluster.KindPutToken, len(request.Checkpoint)+len(request.Operator), g.clock())
 }
 
 // permitNodeUpdate reports whether the leader may write a node's record now. An update caused by
 // the node's heartbeats counts against the node's quota. An update caused by missing heartbeats
 // (Suspect or Down) is always allowed.
-func (m *member) permitNodeUpdate(node *cluster.Node) bool {
-	if node.Name == m.info.Node || node.State == cluster.NodeDown || node.State == cluster.NodeSuspect {
+func (g *logGate) permitNodeUpdate(node *cluster.Node) bool {
+	if node.Name == g.node || node.State == cluster.NodeDown || node.State == cluster.NodeSuspect {
 		return true
 	}
-	return m.quotas.Charge(node.Name, cluster.KindUpdateNode, len(node.Reason)+len(node.Version), m.clock()) == nil
+	return g.quotas.Charge(node.Name, cluster.KindUpdateNode, len(node.Reason)+len(node.Version), g.clock()) == nil
 }

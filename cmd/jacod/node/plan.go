@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/scheduler"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -29,8 +29,8 @@ func (a controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte,
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
 	select {
-	case m.planning <- struct{}{}:
-		defer func() { <-m.planning }()
+	case a.planning <- struct{}{}:
+		defer func() { <-a.planning }()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("wait for another plan preview to finish: %w", ctx.Err())
 	}
@@ -39,14 +39,14 @@ func (a controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte,
 		return nil, err
 	}
 	in.Key, in.FindVolumes, in.CheckRequirements = a.planKey, a.findVolumes, a.checkRequirements
-	var tree []preview.File
+	var tree []dryrun.File
 	for _, f := range files {
-		tree = append(tree, preview.File{Path: f.Path, Mode: preview.Mode(f.Mode), Data: f.Data})
+		tree = append(tree, dryrun.File{Path: f.Path, Mode: dryrun.Mode(f.Mode), Data: f.Data})
 	}
-	if in.Tree, err = preview.NewTree(tree); err != nil {
+	if in.Tree, err = dryrun.NewTree(tree); err != nil {
 		return nil, err
 	}
-	plan, err := preview.Compute(ctx, in)
+	plan, err := dryrun.Compute(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +59,14 @@ func (a controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte,
 
 // planKey describes the decryption key of a unit. A node that is not a voter knows only the current
 // recipient.
-func (a controlService) planKey(ctx context.Context, unit string) (preview.Key, error) {
+func (a controlService) planKey(ctx context.Context, unit string) (dryrun.Key, error) {
 	private, err := a.member.secrets.DeriveUnitKey(unit)
 	if err != nil {
 		recipient, err := a.member.secrets.Recipient(ctx, rpc.RecipientQuery{Unit: unit})
 		meta := a.member.state.Read().Meta()
-		return preview.Key{Recipient: recipient.Key, EarlierUnknown: meta != nil && meta.Keys.Secret.OldValid}, err
+		return dryrun.Key{Recipient: recipient.Key, EarlierUnknown: meta != nil && meta.Keys.Secret.OldValid}, err
 	}
-	key := preview.Key{Recipient: private.Recipient(), Opens: func(armored string) bool {
+	key := dryrun.Key{Recipient: private.Recipient(), Opens: func(armored string) bool {
 		_, err := private.Open(armored)
 		return err == nil
 	}}
@@ -77,7 +77,7 @@ func (a controlService) planKey(ctx context.Context, unit string) (preview.Key, 
 }
 
 // findVolumes asks all nodes which of the given Docker volumes they have.
-func (a controlService) findVolumes(ctx context.Context, names []string) preview.VolumeSearch {
+func (a controlService) findVolumes(ctx context.Context, names []string) dryrun.VolumeSearch {
 	m := a.member
 	nodes := m.state.Read().Nodes()
 	found, errs := make([][]string, len(nodes)), make([]error, len(nodes))
@@ -92,7 +92,7 @@ func (a controlService) findVolumes(ctx context.Context, names []string) preview
 		})
 	}
 	asking.Wait()
-	result := preview.VolumeSearch{Nodes: map[string][]string{}}
+	result := dryrun.VolumeSearch{Nodes: map[string][]string{}}
 	for i := range nodes {
 		if errs[i] != nil {
 			result.Unchecked = append(result.Unchecked, nodes[i].Name)
@@ -123,20 +123,20 @@ func (n peerService) FindVolumes(ctx context.Context, names []string) (found []s
 	return found, nil
 }
 
-// planInput collects this node's view and state for a plan preview.
-func (m *member) planInput() (preview.Input, error) {
+// planInput collects this node's view and state for a dry run.
+func (m *member) planInput() (dryrun.Input, error) {
 	record, view, snapshot := m.verifier.Record(), m.verifier.View(), m.state.Read()
 	meta := snapshot.Meta()
 	if view == nil || meta == nil {
-		return preview.Input{}, errNoView
+		return dryrun.Input{}, errNoView
 	}
 	commit, err := signing.ReadCommit(m.objects, record.Position.Commit)
 	if err != nil {
-		return preview.Input{}, fmt.Errorf("read the accepted commit: %w", err)
+		return dryrun.Input{}, fmt.Errorf("read the accepted commit: %w", err)
 	}
 	trust, err := record.Position.Trust(m.objects)
 	if err != nil {
-		return preview.Input{}, fmt.Errorf("read the accepted trust policy: %w", err)
+		return dryrun.Input{}, fmt.Errorf("read the accepted trust policy: %w", err)
 	}
 	var stalled string
 	if sync := snapshot.Sync(); sync.State == cluster.SyncStalled {
@@ -144,7 +144,7 @@ func (m *member) planInput() (preview.Input, error) {
 	}
 	now := scheduler.TimeOf(snapshot, m.clock())
 	state := scheduler.InputOf(snapshot, view, now)
-	return preview.Input{
+	return dryrun.Input{
 		Trust: trust, Policy: record.Position.Policy, Accepted: m.objects, Against: record.Position.Commit, Base: commit.Tree, Units: record.Position.Units, Now: now,
 		Environments: record.Position.Environments, ClusterName: meta.Name, Branch: meta.Repo.Branch, Stalled: stalled,
 		State: &state,

@@ -170,15 +170,6 @@ func (d *Node) watchPreflight(ctx context.Context) {
 	}
 }
 
-// preflightFindings returns the preflight findings to report to other nodes, or "" in a single-node
-// cluster.
-func (m *member) preflightFindings() string {
-	if text := m.findings.Load(); text != nil && len(m.knownMembers()) > 1 {
-		return *text
-	}
-	return ""
-}
-
 // requirePreflight runs the preflight checks. It returns an error if a node cannot run on this
 // machine, and otherwise the warnings for the operator. The address pool is checked separately.
 func (d *Node) requirePreflight(ctx context.Context, address netip.Addr) (notes []string, err error) {

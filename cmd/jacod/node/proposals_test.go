@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -39,7 +39,7 @@ func TestProposalsInStatus(t *testing.T) {
 	if !view.Advanced.Equal(attackTime) {
 		t.Errorf("a forge's commit moved the time of the last commit to %s", view.Advanced)
 	}
-	sync := status.Build(status.Input{Snapshot: f.leader.state.Read(), View: view, Now: step.At}).Sync
+	sync := diagnosis.Build(diagnosis.Input{Snapshot: f.leader.state.Read(), View: view, Now: step.At}).Sync
 	if len(sync.Pending) != 1 || sync.Pending[0].ProposedBy != "hub" || len(sync.ImageTagsBy) != 1 || sync.ImageTagsBy[0].Paths[0] != "deployments/blog/**" {
 		t.Errorf("sync: %+v", sync)
 	}

@@ -28,7 +28,7 @@ func (d *Node) Receipt(ctx context.Context, name string) (string, error) {
 	if m == nil {
 		return "", rpc.ErrNotInitialized
 	}
-	return controlService{m}.Receipt(ctx, name)
+	return m.api.Receipt(ctx, name)
 }
 
 func (m *member) signReceipt(ctx context.Context, name string) (string, error) {
@@ -45,7 +45,7 @@ func (m *member) signReceipt(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	in := controlService{m}.wholeInput()
+	in := m.api.wholeInput()
 	in.Snapshot = in.Snapshot.Fetching(ctx)
 	draft, err := receipt.Draft(in, deployment)
 	if err != nil {

@@ -101,12 +101,12 @@ func (a controlService) Recover(ctx context.Context, operator string, request *r
 			consensus.ErrNoRecovery, strings.Join(plan.Lost, ", "))
 	}
 	order := m.recovery.order(plan, operator)
-	if err := m.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }); err != nil {
+	if err := m.roster.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }); err != nil {
 		return nil, err
 	}
 	m.logger.Warn("recovering the cluster on this node", "epoch", order.Epoch, "lost", plan.Lost, "last entry", plan.Log.Index, "operator", operator)
 	wait.Wake(m.reopen)
-	if _, recorded := awaitRecorded(ctx, m.activeMember, m); recorded == nil {
+	if _, recorded := awaitRecorded(ctx, a.active, m); recorded == nil {
 		return nil, errors.New("the recovery was saved to disk, " + notLeadingYet)
 	}
 	done := fmt.Sprintf("Node %s is now the leader (recovery epoch %d). Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", "))
@@ -244,7 +244,7 @@ func awaitRecorded(ctx context.Context, active func() *member, old *member) (*me
 	defer cancel()
 	for {
 		if m := active(); m != old {
-			if order := m.saved.Load().Recovery; order != nil && order.Recorded {
+			if order := m.roster.saved.Load().Recovery; order != nil && order.Recorded {
 				return m, order
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
@@ -46,11 +45,11 @@ func TestIsUnreachable(t *testing.T) {
 func TestRecoveryOrder(t *testing.T) {
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	at := time.Date(2026, 12, 21, 22, 0, 0, 0, time.UTC)
-	m := &member{state: state, current: make(chan struct{}), clock: func() time.Time { return at }, config: config.Config{DataDir: t.TempDir()}}
+	known := &roster{state: state, catchUp: newCatchUp(), dataDir: t.TempDir()}
 	key := func(name string, key byte) rpc.MemberKey {
 		return rpc.MemberKey{Name: name, Address: name + ":7000", Key: [32]byte{key}}
 	}
-	m.saved.Store(&datadir.Membership{
+	known.saved.Store(&datadir.Membership{
 		Node: "n3", Peers: []rpc.MemberKey{key("n3", 3), key("n2", 12), key("n5", 5)},
 		Recovery: &datadir.Recovery{Epoch: 1, Lost: []rpc.MemberKey{key("n1", 1), key("n2", 2)}},
 	})
@@ -62,13 +61,15 @@ func TestRecoveryOrder(t *testing.T) {
 		Epoch: 2, Term: 20, Log: plan.Log, Time: at, Operator: "uid:0",
 		Servers: []rpc.MemberKey{key("n3", 3), key("n2", 12)}, Lost: []rpc.MemberKey{key("n5", 5), key("n1", 1)},
 	}
-	r := newRecovery(recoveryDeps{saved: m.saved.Load, knownMembers: m.knownMembers, clock: m.clock})
+	r := newRecovery(recoveryDeps{
+		saved: known.saved.Load, knownMembers: known.members, clock: func() time.Time { return at },
+	})
 	order := r.order(plan, "uid:0")
 	if diff := cmp.Diff(want, order); diff != "" {
 		t.Errorf("order (-want +got):\n%s", diff)
 	}
-	check(t, m.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }))
-	read, err := datadir.LoadMembership(m.config.DataDir)
+	check(t, known.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }))
+	read, err := datadir.LoadMembership(known.dataDir)
 	check(t, err)
 	if diff := cmp.Diff(order, read.Recovery); diff != "" {
 		t.Errorf("from the disk (-want +got):\n%s", diff)

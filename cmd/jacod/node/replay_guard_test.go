@@ -84,7 +84,8 @@ func TestCommandsFromBeforeABootOrResume(t *testing.T) {
 			f.tagAt("alice", "exec/shop/web/accepted", head, time.Now())
 			f.push()
 			interrupt(f)
-			if _, _, err := f.member().verifyCommand(&f.requests()[0], nil); err == nil || !isReplay(err.Error()) {
+			if _, _, err := f.member().logGate.requests.verifyCommand(&f.requests()[0], nil); err == nil ||
+				!isReplay(err.Error()) {
 				t.Errorf("the accepted command gets %v", err)
 			}
 

@@ -17,7 +17,7 @@ const checkRequirementsTimeout = 4 * time.Second
 // checkRequirements asks a node whether it meets the requirements.
 func (a controlService) checkRequirements(ctx context.Context, node string, requirements []verified.Requirement) ([]verified.Presence, error) {
 	if node == a.member.info.Node {
-		return peerService(a).CheckRequirements(ctx, requirements)
+		return peerService{a.member}.CheckRequirements(ctx, requirements)
 	}
 	return a.member.peers.CheckRequirements(ctx, node, requirements)
 }

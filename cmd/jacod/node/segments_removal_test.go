@@ -1,4 +1,4 @@
-//go:build !race || testing
+//go:build !race
 
 package node
 

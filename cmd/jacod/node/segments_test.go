@@ -1,4 +1,4 @@
-//go:build !race || testing
+//go:build !race
 
 // This test runs kopia; see bootstrap_restore_test.go.
 

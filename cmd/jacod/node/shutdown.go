@@ -32,7 +32,7 @@ func (m *member) stoppedAtShutdown() []string {
 
 // stopWithMachine stops this node's containers if the machine is shutting down.
 func (m *member) stopWithMachine(ctx context.Context) {
-	if !m.shutdown.Load() && !m.machine.ShuttingDown(ctx) {
+	if !m.heartbeats.shutdown.Load() && !m.machine.ShuttingDown(ctx) {
 		return
 	}
 	m.logger.Info("the machine is shutting down; stopping its containers")

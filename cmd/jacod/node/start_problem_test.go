@@ -24,7 +24,7 @@ func TestReadyzReportsStartProblemWithoutLeader(t *testing.T) {
 		check(t, reporter{member: m}.NodeState(t.Context(), engine))
 		return two.get(t, "/readyz")
 	}
-	two.eventually(t, "the agent's first report", func() bool { return m.engineStatus.Load() != nil })
+	two.eventually(t, "the agent's first report", func() bool { return m.heartbeats.engineStatus.Load() != nil })
 	two.eventually(t, "the node to be ready", func() bool {
 		code, _ := readyzAfter(agent.NodeStatus{Ready: true})
 		return code == http.StatusOK

@@ -128,7 +128,7 @@ func (m *member) writeState(ctx context.Context, directory string) (gaps int, er
 	about := savedState{
 		Time: m.clock().UTC(), Name: meta.Name, Commit: record.Position.Commit,
 		Log:    cluster.LogEnd{Index: snapshot.Index(), Term: m.consensus.Term(), Time: snapshot.Time()},
-		Format: snapshot.Format(), Jacod: m.config.Version, Pool: meta.Pool, Repository: meta.Repo.Owner, Member: *m.saved.Load(),
+		Format: snapshot.Format(), Jacod: m.config.Version, Pool: meta.Pool, Repository: meta.Repo.Owner, Member: *m.roster.saved.Load(),
 	}
 	about.Member.Peers = memberKeys(snapshot.Nodes())
 	if about.Absent, err = m.linkSegments(ctx, snapshot, filepath.Join(directory, datadir.AuditDirectory)); err != nil {

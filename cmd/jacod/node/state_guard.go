@@ -77,7 +77,7 @@ func (s *stateGuard) endGrace() {
 
 // read returns the current state if it is good, and otherwise the last good state. If no state has
 // been good yet, read returns the current state anyway. Callers do not act on that state, because
-// they wait for member.current.
+// they wait for member.catchUp.current.
 func (s *stateGuard) read() *cluster.Snapshot {
 	snapshot := s.state.Read()
 	err := s.problem(snapshot)

@@ -96,7 +96,8 @@ type guardRig struct {
 func newGuardRig(t *testing.T) *guardRig {
 	t.Helper()
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	r := &guardRig{t: t, member: &member{state: state, catchUp: newCatchUp(), current: make(chan struct{})}}
+	m := &member{state: state, catchUp: newCatchUp(), roster: new(roster), heartbeats: new(heartbeatSender)}
+	r := &guardRig{t: t, member: m}
 	told := func(p *atomic.Pointer[error]) error {
 		if err := p.Load(); err != nil {
 			return *err
@@ -151,19 +152,19 @@ func (r *guardRig) assign() *cluster.ApplyPlan {
 	return &cluster.ApplyPlan{Create: []cluster.Replica{r.replica}}
 }
 
-// run starts the agent and awaitCurrent, and returns a function that stops both.
+// run starts the agent and catchUp.run, and returns a function that stops both.
 func (r *guardRig) run() (stop func()) {
 	r.t.Helper()
 	m, q := r.member, stubAgentDeps{}
 	deps := agenttest.Deps()
-	deps.Engine, deps.Ready = r.engine, m.current
+	deps.Engine, deps.Ready = r.engine, m.catchUp.current
 	deps.State, deps.Views, deps.Reporter = agentState{m.guard}, guardedViews{m.guard}, q
 	deps.Gate, deps.Traffic, deps.Keys = q, q, q
 	a, err := agent.New(deps, agent.DefaultConfig("n1", "0123456789abcdef"))
 	check(r.t, err)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	ended := make(chan error, 2)
-	go func() { ended <- m.awaitCurrent(ctx) }()
+	go func() { ended <- m.catchUp.run(ctx, m.guard) }()
 	go func() { ended <- a.Run(ctx) }()
 	return func() {
 		cancel()
@@ -305,8 +306,8 @@ func TestEdgeFollowsRestoredCluster(t *testing.T) {
 		r := newGuardRig(t)
 		m := r.member
 		m.clock, m.logger, m.info.Node = time.Now, slog.New(slog.DiscardHandler), "n1"
-		m.addresses = address.NewKeeper(address.Deps{Node: m.info.Node, Saved: m.saved.Load})
-		close(m.current)
+		m.addresses = address.NewKeeper(address.Deps{Node: m.info.Node, Saved: m.roster.saved.Load})
+		close(m.catchUp.current)
 		deps := m.feedDeps()
 		deps.Dial = func(ctx context.Context, _ string) (edgefeed.Stream, error) { return &quietEdge{ctx: ctx}, nil }
 		var built atomic.Uint64

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -43,13 +43,13 @@ func (f *signedFleet) wantRefusal(deployment, part string) {
 }
 
 // plan returns the cluster's plan for HEAD.
-func (f *signedFleet) plan() preview.Plan {
+func (f *signedFleet) plan() dryrun.Plan {
 	f.t.Helper()
 	var tree []rpc.PlanFile
 	for path := range strings.FieldsSeq(f.git("ls-files")) {
-		tree = append(tree, rpc.PlanFile{Path: path, Mode: string(preview.Plain), Data: rig.Must[[]byte](f.t)(os.ReadFile(filepath.Join(f.repo.Dir, path)))})
+		tree = append(tree, rpc.PlanFile{Path: path, Mode: string(dryrun.Plain), Data: rig.Must[[]byte](f.t)(os.ReadFile(filepath.Join(f.repo.Dir, path)))})
 	}
-	var plan preview.Plan
+	var plan dryrun.Plan
 	check(f.t, json.Unmarshal(rig.Must[[]byte](f.t)(f.node.client.Plan(f.t.Context(), tree)), &plan))
 	return plan
 }

@@ -31,9 +31,18 @@ const (
 	minAssessInterval = 20 * time.Millisecond
 )
 
+// leadership runs a term whenever this node leads, and holds the state that outlasts a term.
+type leadership struct {
+	member    *member
+	admitting chan struct{} // semaphore; see lockAdmission
+	// lastTransfer is when this node last transferred the leadership. Only the reconciler uses it.
+	lastTransfer time.Time
+}
+
 // term holds the leader's soft state for one raft term.
 type term struct {
 	member     *member
+	leadership *leadership
 	startedAt  time.Time
 	elected    time.Time // the same moment as startedAt, on the monotonic clock
 	wake       chan struct{}
@@ -49,6 +58,9 @@ type term struct {
 	traffic   *trafficWatch
 	routes    *routeWatch
 	diverged  atomic.Pointer[liveness.Divergence] // see findDiverged
+	// alerts and upgradeTurn cache parts of the soft state.
+	alerts      summary[map[string]liveness.LastHeartbeat]
+	upgradeTurn summary[*liveness.UpgradeTurn]
 
 	mu            sync.Mutex // guards the fields below
 	liveness      *liveness.Monitor
@@ -59,7 +71,8 @@ type term struct {
 	unreachable   *liveness.Silences
 }
 
-func newTerm(m *member, over <-chan struct{}) (*term, error) {
+func newTerm(l *leadership, over <-chan struct{}) (*term, error) {
+	m := l.member
 	config := liveness.DefaultConfig()
 	config.Self = m.info.Node
 	config.MinSilence = func(node string) time.Duration { return m.verifier.View().RescheduleDelay(node) }
@@ -69,7 +82,8 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 		return nil, err
 	}
 	t := &term{
-		member: m, startedAt: now, elected: time.Now(), done: over, liveness: monitor, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
+		member: m, leadership: l, startedAt: now, elected: time.Now(), done: over, liveness: monitor,
+		wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
 		images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now()),
 	}
 	t.traffic = &trafficWatch{
@@ -78,8 +92,8 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	}
 	t.traffic.monitor.Inherit(cluster.ServingFaults(m.state.Read()), now)
 	t.routes = &routeWatch{
-		input:    controlService{m}.wholeInput,
-		changed:  controlService{m}.Changed,
+		input:    m.api.wholeInput,
+		changed:  m.api.Changed,
 		propose:  m.raftLog.ProposeAsLeader,
 		logger:   m.logger,
 		troubled: make(chan struct{}, 1),
@@ -87,8 +101,9 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	return t, nil
 }
 
-// lead runs the leader's loops in every term in which this node is the leader.
-func (m *member) lead(ctx context.Context) error {
+// run runs the leader's loops in every term in which this node is the leader.
+func (l *leadership) run(ctx context.Context) error {
+	m := l.member
 	return m.consensus.WhileLeader(ctx, func(ctx context.Context) error {
 		if err := m.recovery.record(ctx); err != nil {
 			return err
@@ -97,12 +112,12 @@ func (m *member) lead(ctx context.Context) error {
 		index := m.state.Read().Index()
 		m.verifier.FollowLive(index)
 		m.catchUp.setTarget(index)
-		t, err := newTerm(m, ctx.Done())
+		t, err := newTerm(l, ctx.Done())
 		if err != nil {
 			return err
 		}
-		if m.engineStatus.Load() != nil {
-			t.handleHeartbeat(m.heartbeat(noRound))
+		if m.heartbeats.engineStatus.Load() != nil {
+			t.handleHeartbeat(m.heartbeats.build(noRound))
 		}
 		m.term.Store(t)
 		defer m.term.CompareAndSwap(t, nil)
@@ -177,7 +192,7 @@ func (t *term) status() *liveness.LeaderStatus {
 	t.mu.Lock()
 	status.MemoryStalls = t.pressures.MemoryStalls(m.clock())
 	t.mu.Unlock()
-	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
+	status.OverQuota = m.logGate.quotas.RecentlyExceeded(m.clock())
 	t.addSyncStatus(status)
 	status.IgnoredTags = m.repo.IgnoredTags()
 	status.SOPSWarnings = m.repo.SOPSWarnings()
@@ -251,7 +266,7 @@ func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []livene
 		defer wait.Wake(t.images.changed)
 	}
 	for _, node := range found.Updates {
-		if !m.permitNodeUpdate(&node) {
+		if !m.logGate.permitNodeUpdate(&node) {
 			continue // the next assessment returns it again
 		}
 		err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})

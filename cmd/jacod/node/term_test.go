@@ -24,7 +24,7 @@ func TestUntil(t *testing.T) {
 func TestEndOfPauseWakesScheduler(t *testing.T) {
 	r := newGuardRig(t)
 	r.member.clock, r.member.info.Node = time.Now, "n1"
-	leader, err := newTerm(r.member, nil)
+	leader, err := newTerm(&leadership{member: r.member}, nil)
 	check(t, err)
 	leader.massUntil = time.Now().Add(time.Minute)
 	for _, want := range []bool{true, false} {

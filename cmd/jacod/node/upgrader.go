@@ -29,7 +29,7 @@ func (m *member) openUpgrader() {
 			f, err := datadir.LoadFormat(m.config.DataDir, m.config.Version)
 			return f.Format, err
 		},
-		Download: upgrade.DefaultDownloader(), Record: reporter{m}.Record, Beat: m.triggerHeartbeat,
+		Download: upgrade.DefaultDownloader(), Record: reporter{m}.Record, Beat: m.heartbeats.trigger,
 		Clock: m.clock, Logger: m.logger.With("component", "upgrade"),
 	})
 }

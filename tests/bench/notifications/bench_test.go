@@ -18,6 +18,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/notify"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -88,7 +89,7 @@ type fleet struct {
 	changed wait.Signal
 
 	mu        sync.Mutex // guards the field below
-	published status.Input
+	published diagnosis.Input
 }
 
 func newFleet(b *testing.B, size int, url string) *fleet {
@@ -145,11 +146,11 @@ func (f *fleet) converge() {
 func (f *fleet) publish() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.published = status.Input{Snapshot: f.State.Read(), View: new(f.view), Now: f.Now}
+	f.published = diagnosis.Input{Snapshot: f.State.Read(), View: new(f.view), Now: f.Now}
 	f.changed.Broadcast()
 }
 
-func (f *fleet) input() status.Input {
+func (f *fleet) input() diagnosis.Input {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.published

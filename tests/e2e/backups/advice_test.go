@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -59,7 +59,7 @@ func (c *adviceCluster) tag(name string) {
 	c.Deliver(c.Leader())
 }
 
-func (c *adviceCluster) plan() (plan preview.Plan) {
+func (c *adviceCluster) plan() (plan dryrun.Plan) {
 	c.t.Helper()
 	c.Check(json.Unmarshal([]byte(c.Leader().Jaco("status", "plan", c.Repo.Dir, "-o", "json")), &plan))
 	return plan
@@ -108,7 +108,7 @@ func TestRenamedEnvironment(t *testing.T) {
 
 	rig.Must[string](t)(c.Repo.Git(t.Context(), "mv", "deployments/notes/env/staging", "deployments/notes/env/qa"))
 	for _, v := range c.plan().Volumes {
-		if v.Action == preview.VolumePrune {
+		if v.Action == dryrun.VolumePrune {
 			t.Errorf("the plan deletes %s", v.Engine)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -73,7 +73,7 @@ func (s *story) awaitBackup() (backup status.Backup) {
 }
 
 // push commits files and returns the plan that status printed for them before the push.
-func (s *story) push(files map[string]string) (plan preview.Plan) {
+func (s *story) push(files map[string]string) (plan dryrun.Plan) {
 	s.t.Helper()
 	s.Commit(files)
 	s.Check(json.Unmarshal([]byte(s.Any().Jaco("status", "plan", s.Repo.Dir, "-o", "json")), &plan))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -107,7 +107,7 @@ func restoreDatabase(m *month) {
 	restoreTable(m)
 
 	m.mustPrint(m.mustPrint("jaco status backups "+m.database.qualifiedName(), `jaco bootstrap restore volume .*`)[0], `(?m)^Wrote deployments/`)
-	if plan := readJSON[preview.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
+	if plan := readJSON[dryrun.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
 		m.t.Errorf("the plan does not warn that the restore hides writes:\n%s", m.alice.Run("jaco status plan"))
 	}
 	m.customer.pauseDuring(func(int) {
@@ -237,7 +237,7 @@ func splitStack(m *month) {
 	shopdb := &deployment{m: m, name: "shopdb"}
 	moveDatabaseFiles(m, shopdb)
 	m.mustPrint("jaco status plan", `shopdb@prod would wait: `)
-	planned := readJSON[preview.Plan](m, "jaco status plan").DataWaits
+	planned := readJSON[dryrun.Plan](m, "jaco status plan").DataWaits
 	if len(planned) != 1 || planned[0].Deployment != shopdb.name {
 		m.t.Fatalf("the plan has the waits %+v, want one for shopdb", planned)
 	}
@@ -251,7 +251,7 @@ func splitStack(m *month) {
 		m.t.Fatalf("status advises %q, and the plan advised %q; want the same remedy, which keeps all writes", remedy, planned[0].Remedies[0])
 	}
 	m.t.Log(m.alice.Run("jaco status shopdb --patch | git apply"))
-	if waits := readJSON[preview.Plan](m, "jaco status plan").DataWaits; len(waits) > 0 {
+	if waits := readJSON[dryrun.Plan](m, "jaco status plan").DataWaits; len(waits) > 0 {
 		m.t.Fatalf("after the remedy %q, the plan still has the waits %+v", remedy, waits)
 	}
 	checkNoOrderFailed(m, failures, "the hold")

@@ -16,7 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { rig.Main(m, "plan") }
 
 // plan runs `jaco status plan` on the work tree, including uncommitted changes, and expects the
 // given exit code.
-func plan(t *testing.T, s *stage.Stage, code int) *preview.Plan {
+func plan(t *testing.T, s *stage.Stage, code int) *dryrun.Plan {
 	t.Helper()
 	args := []string{"status", "plan", s.Repo.Dir, "-o", "json"}
 	var out string
@@ -35,7 +35,7 @@ func plan(t *testing.T, s *stage.Stage, code int) *preview.Plan {
 	} else {
 		out = s.JacoFails(code, args...)
 	}
-	p := new(preview.Plan)
+	p := new(dryrun.Plan)
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(p); err != nil {
 		t.Fatalf("%v in\n%s", err, out)
 	}
@@ -55,7 +55,7 @@ func slots(s *stage.Stage) map[string]string {
 
 // change writes files, computes the plan, and then commits and pushes them. It checks that the
 // containers change as planned, and returns the plan.
-func change(t *testing.T, s *stage.Stage, files map[string]string) *preview.Plan {
+func change(t *testing.T, s *stage.Stage, files map[string]string) *dryrun.Plan {
 	t.Helper()
 	s.Check(s.Repo.Write(files))
 	p := plan(t, s, 0)
@@ -67,7 +67,7 @@ func change(t *testing.T, s *stage.Stage, files map[string]string) *preview.Plan
 	return p
 }
 
-func compare(t *testing.T, s *stage.Stage, p *preview.Plan, before map[string]string) {
+func compare(t *testing.T, s *stage.Stage, p *dryrun.Plan, before map[string]string) {
 	t.Helper()
 	var want []string
 	for _, r := range p.Replicas {
@@ -221,7 +221,7 @@ func TestPlan(t *testing.T) {
 		})
 		s.Check(s.Repo.Remove("deployments/gone"))
 		p := change(t, s, nil)
-		if len(p.Volumes) != 1 || p.Volumes[0].Engine != "jaco_gone_data" || p.Volumes[0].Action != preview.VolumePrune {
+		if len(p.Volumes) != 1 || p.Volumes[0].Engine != "jaco_gone_data" || p.Volumes[0].Action != dryrun.VolumePrune {
 			t.Errorf("plan volumes = %+v, want only a prune of jaco_gone_data", p.Volumes)
 		}
 		rig.Eventually(t, time.Minute, "the pruned volume to be removed", func(ctx context.Context) (bool, string) {

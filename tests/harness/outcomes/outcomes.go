@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/traffic"
@@ -102,11 +103,11 @@ func pause(w *World) {
 func lagBehind(w *World) {
 	w.push("shop.example.com", "new.example.com")
 	earlier := w.view.Claim - 1
-	w.adjust = func(s *status.Soft) { s.FromLeader.Nodes["n2"].Traffic.Claim = earlier }
+	w.adjust = func(s *diagnosis.Soft) { s.FromLeader.Nodes["n2"].Traffic.Claim = earlier }
 }
 
 func loseHeartbeat(w *World) {
-	w.adjust = func(s *status.Soft) { delete(s.FromLeader.Nodes, "n2") }
+	w.adjust = func(s *diagnosis.Soft) { delete(s.FromLeader.Nodes, "n2") }
 }
 
 func stopNode(w *World) {
@@ -117,7 +118,7 @@ func stopNode(w *World) {
 func failRequests(all bool) func(*World) {
 	return func(w *World) {
 		summary := traffic.Summary{Deployment: Deployment, Service: "web", Failing: true, Unserved: all, Recent: traffic.Counts{Requests: 600, Errors: 600}}
-		w.adjust = func(s *status.Soft) { s.FromLeader.Traffic = []traffic.Summary{summary} }
+		w.adjust = func(s *diagnosis.Soft) { s.FromLeader.Traffic = []traffic.Summary{summary} }
 	}
 }
 
@@ -129,19 +130,19 @@ func recordFault(service string) func(*World) {
 			Code:       status.CodeIngressNotReady, Reason: "clients get errors", Unserved: true, Revision: w.record().Converged,
 		}
 		w.apply(&cluster.RecordServing{Begun: []cluster.ServingFault{fault}})
-		w.adjust = func(s *status.Soft) { s.Leader, s.FromLeader = "", nil }
+		w.adjust = func(s *diagnosis.Soft) { s.Leader, s.FromLeader = "", nil }
 	}
 }
 
 func losePort(w *World) {
-	w.adjust = func(s *status.Soft) {
+	w.adjust = func(s *diagnosis.Soft) {
 		s.FromLeader.Nodes["n2"].Mesh.Ingress = &edgestate.IngressStatus{Reason: "port 80 is in use"}
 	}
 }
 
 func breakMesh(w *World) {
 	w.now = w.now.Add(time.Hour) // the probes of a node that has just joined do not count
-	w.adjust = func(s *status.Soft) {
+	w.adjust = func(s *diagnosis.Soft) {
 		mesh := s.FromLeader.Nodes["n2"].Mesh
 		mesh.PeersAt, mesh.Peers = w.now.Unix(), []edgestate.PeerStatus{{Node: "n1", Unreachable: true, Reason: edgestate.NoPackets}}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/scheduler/receipt"
@@ -69,7 +70,11 @@ func TestRouteWithoutCertificateIsNotReady(t *testing.T) {
 func TestAbsentIngressIsNamed(t *testing.T) {
 	w := newWorld(t)
 	stopNode(w)
-	want := []status.Warning{{Code: status.CodeNodeDown, Message: status.AbsentIngressWarning("n2")}}
+	want := []status.Warning{{
+		Code: status.CodeNodeDown,
+		Message: "ingress node n2 is not live, so it may fail requests or serve an old release. " +
+			"If clients can still reach it, take it out of DNS or the load balancer.",
+	}}
 	if got := w.Status().Deployments[0].Warnings; !slices.Equal(got, want) {
 		t.Errorf("warnings = %v, want %v", got, want)
 	}
@@ -92,7 +97,7 @@ func TestRecordedFaultEndsOnEvidence(t *testing.T) {
 	if d := w.Status().Deployments[0]; d.Health != status.HealthDegraded {
 		t.Errorf("without a heartbeat of n2, the deployment is %s", d.Health)
 	}
-	w.adjust = func(*status.Soft) {}
+	w.adjust = func(*diagnosis.Soft) {}
 	if d := w.Status().Deployments[0]; d.Health != status.HealthHealthy {
 		t.Errorf("with all heartbeats, the deployment is %s: %s", d.Health, d.Reason)
 	}

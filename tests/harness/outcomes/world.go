@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -38,7 +39,7 @@ type World struct {
 	view  *verified.View
 	now   time.Time
 	// adjust changes the soft state, in which both nodes are otherwise up to date and without a fault.
-	adjust func(*status.Soft)
+	adjust func(*diagnosis.Soft)
 }
 
 func newWorld(t testing.TB) *World {
@@ -52,7 +53,7 @@ func newWorld(t testing.TB) *World {
 		state:  cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments()),
 		view:   &verified.View{Deployments: map[string]*verified.Accepted{}, Cluster: *settings, Rules: cluster.RulesOf(cluster.FormatNewest)},
 		now:    time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC),
-		adjust: func(*status.Soft) {},
+		adjust: func(*diagnosis.Soft) {},
 	}
 	repo := cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}
 	w.apply(&cluster.InitCluster{
@@ -193,7 +194,7 @@ func (w *World) withdraw() {
 func (w *World) View() *verified.View { return w.view }
 
 // Input returns the input of the status on n1.
-func (w *World) Input() status.Input {
+func (w *World) Input() diagnosis.Input {
 	snapshot := w.state.Read()
 	leader := &liveness.LeaderStatus{Leader: "n1", Index: snapshot.Index(), Nodes: map[string]liveness.LastHeartbeat{}}
 	for _, name := range []string{"n1", "n2"} {
@@ -205,9 +206,9 @@ func (w *World) Input() status.Input {
 			},
 		}}
 	}
-	soft := status.Soft{Node: "n1", Leader: "n1", Quorum: true, FromLeader: leader}
+	soft := diagnosis.Soft{Node: "n1", Leader: "n1", Quorum: true, FromLeader: leader}
 	w.adjust(&soft)
-	return status.Input{Snapshot: snapshot, View: w.view, Now: w.now, Soft: soft}
+	return diagnosis.Input{Snapshot: snapshot, View: w.view, Now: w.now, Soft: soft}
 }
 
 // Status returns the status on n1.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/scheduler/receipt"
 )
 
@@ -15,7 +15,7 @@ func (w *world) checkReceipts() {
 	defer w.mu.Unlock()
 	snapshot, view := w.cluster.state.Read(), w.cluster.views[len(w.cluster.views)-1]
 	for name := range view.Deployments {
-		draft, err := receipt.Draft(status.Input{Snapshot: snapshot, View: view, Now: time.Now()}, name)
+		draft, err := receipt.Draft(diagnosis.Input{Snapshot: snapshot, View: view, Now: time.Now()}, name)
 		if err != nil {
 			continue // the deployment is not healthy
 		}

@@ -1,0 +1,287 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/traffic"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Deployment describes one deployment. Revision is the last revision that converged, and
+// Target is the newest accepted revision.
+type Deployment struct {
+	Name string `json:"name"`
+	// Folder and Environment are set on a cluster with environments. Folder is the name of the
+	// deployment's folder in deployments/.
+	Folder      string `json:"folder,omitempty"`
+	Environment string `json:"environment,omitempty"`
+	// Preview is set for an environment with `preview: true`.
+	Preview *Preview `json:"preview,omitempty"`
+
+	Revision string     `json:"revision"`
+	Target   string     `json:"target"`
+	Signers  []string   `json:"signers"`
+	Sync     SyncAxis   `json:"sync"`
+	Health   HealthAxis `json:"health"`
+	Reason   string     `json:"reason"`
+	Code     Code       `json:"code,omitempty"`
+	Outcome  Outcome    `json:"outcome,omitzero"`
+	Services []Service  `json:"services"`
+	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
+	// warnings about those files.
+	Ignored []IgnoredField `json:"ignored"`
+	// IgnoredTags lists the approval tags that do not count for the waiting change.
+	IgnoredTags []IgnoredTag `json:"ignored_tags,omitempty"`
+	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.
+	RolledBackOnRequest bool `json:"rolled_back_on_request,omitempty"`
+	// Withdrawn is the revision that the tag has rolled back. Target can be newer. It is "" during an
+	// upgrade from a version in which every commit ends a rollback.
+	Withdrawn string `json:"withdrawn,omitempty"`
+	// RollbackHold is set if only a person's signature ends that rollback. AwaitsPerson is also set if Target
+	// lacks nothing else, so that a person's retry tag deploys it.
+	RollbackHold bool `json:"rollback_hold,omitempty"`
+	AwaitsPerson bool `json:"awaits_person,omitempty"`
+	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
+	KeptServices []string `json:"kept_services,omitempty"`
+	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
+	DataWaits []verified.Verdict `json:"data_waits,omitempty"`
+	// Warnings lists the warnings that concern the deployment's data, images or ingress nodes.
+	Warnings []Warning `json:"warnings,omitempty"`
+	// FailedReplica is the replica whose failure rolled back or paused the newest revision, if it has a log.
+	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
+	// Rollback is set if an earlier revision has run.
+	Rollback *Rollback `json:"rollback,omitempty"`
+	// Actions lists the exec, restart, retry and rollback tags that are pending or from the last day, newest
+	// first.
+	Actions []Action `json:"actions,omitempty"`
+	// Requests is set if the leader has counted requests in the last two minutes.
+	Requests *Requests `json:"requests,omitempty"`
+	// FailingRequests is set if the deployment is Degraded only because its requests fail. That includes the requests to
+	// a route without a certificate. Unserved is also set if no request to a service or route succeeds.
+	FailingRequests bool `json:"failing_requests,omitempty"`
+	Unserved        bool `json:"unserved,omitempty"`
+	// FallbackFault describes why clients get errors from the revision that runs in place of a failed or held revision.
+	FallbackFault string `json:"fallback_fault,omitempty"`
+	// Problems has the content of Reason in parts, if a user may have to act.
+	Problems []Problem `json:"problems,omitempty"`
+}
+
+// FolderName returns the deployment's name without its environment.
+func (d *Deployment) FolderName() string { return cmp.Or(d.Folder, d.Name) }
+
+// DisplayName returns the deployment's name as users write it, such as shop@prod.
+func (d *Deployment) DisplayName() string {
+	return signing.QualifiedName(d.FolderName(), d.Environment)
+}
+
+// IsHealthy reports whether the deployment serves its clients, or is not meant to run.
+func (d *Deployment) IsHealthy() bool {
+	return d.Health == HealthHealthy || d.Health == HealthSuspended
+}
+
+// IsFailing reports whether the deployment has a problem that is not expected to end without help.
+func (d *Deployment) IsFailing() bool {
+	hasRun := d.Target != "" && d.Revision == d.Target
+	return d.Outcome.IsStuck() || d.Health == HealthDegraded || d.Health == HealthMissing && hasRun
+}
+
+// IsRolledOut reports whether the deployment's replicas and every live ingress node are in their desired state. Failing
+// requests do not count, because any client can cause them (guarantee G3), and a certificate may wait for DNS on purpose.
+func (d *Deployment) IsRolledOut() bool {
+	return (d.IsHealthy() || d.FailingRequests) && len(d.Outcome.LaggingNodes) == 0
+}
+
+// EarnsReceipt reports whether the deployment is healthy enough for a receipt. Failing requests count only if none
+// succeeds, so one good request overrules the clients that cause errors.
+func (d *Deployment) EarnsReceipt() bool {
+	return d.Health == HealthHealthy || d.FailingRequests && !d.Unserved
+}
+
+// PausedService returns the first service whose rollout is paused, or nil.
+func (d *Deployment) PausedService() *Service {
+	if i := slices.IndexFunc(d.Services, func(s Service) bool { return s.Rollout == cluster.RolloutPaused }); i >= 0 {
+		return &d.Services[i]
+	}
+	return nil
+}
+
+// GroupEnvironments returns the environments of each folder, with production first and previews last. The deployments must be
+// sorted by name, as in Status.
+func GroupEnvironments(deployments []Deployment) [][]*Deployment {
+	var permanent, previews []*Deployment
+	for i := range deployments {
+		if d := &deployments[i]; d.Preview == nil {
+			permanent = append(permanent, d)
+		} else {
+			previews = append(previews, d)
+		}
+	}
+	return groupBy(append(permanent, previews...), (*Deployment).FolderName)
+}
+
+// SyncAxis is the state of a deployment relative to the repository.
+type SyncAxis string
+
+// The sync states of a deployment.
+const (
+	AxisSynced           SyncAxis = "Synced"
+	AxisOutOfSync        SyncAxis = "OutOfSync"
+	AxisAwaitingApproval SyncAxis = "AwaitingApproval"
+	AxisInvalid          SyncAxis = "Invalid"
+	AxisHeld             SyncAxis = "Held" // rolled back after a failed rollout, until a commit changes it
+	// AxisPolicyOutdated means that the running revision was approved under an earlier trust
+	// policy, and the current policy would not approve it. It keeps running.
+	AxisPolicyOutdated SyncAxis = "PolicyOutdated"
+	// AxisSuspect means that the running revision was approved with a compromised key. It keeps
+	// running.
+	AxisSuspect SyncAxis = "Suspect"
+)
+
+// HealthAxis is the state of a deployment's replicas relative to its specs.
+type HealthAxis string
+
+// The health states of a deployment.
+const (
+	HealthHealthy     HealthAxis = "Healthy"
+	HealthProgressing HealthAxis = "Progressing"
+	HealthDegraded    HealthAxis = "Degraded"
+	HealthMissing     HealthAxis = "Missing"
+	HealthSuspended   HealthAxis = "Suspended"
+)
+
+// Preview describes a preview environment.
+type Preview struct {
+	PullRequest string `json:"pull_request"` // "" if the environment is free
+	URL         string `json:"url"`          // "" without an HTTP route
+}
+
+// String returns "free", or the pull request and its address.
+func (p *Preview) String() string {
+	if p.PullRequest == "" {
+		return "free"
+	}
+	return strings.TrimSuffix("pull request "+p.PullRequest+" at "+p.URL, " at ")
+}
+
+// IsFreePreview reports whether the deployment is a valid preview environment without a pull request or containers. A change may
+// wait for it, which Sync.Pending reports.
+func (d *Deployment) IsFreePreview() bool {
+	isUnused := d.Preview != nil && d.Preview.PullRequest == "" && len(d.Services) == 0
+	return isUnused && d.Sync != AxisInvalid
+}
+
+// IgnoredField describes a field that has no effect, or an unexpected effect.
+type IgnoredField struct {
+	File    string `json:"file"` // path in the repository
+	Line    int    `json:"line"` // 0 if the message is about the whole file
+	Field   string `json:"field"`
+	Message string `json:"message"` // why the field is ignored, and what to use instead
+	Code    Code   `json:"code,omitempty"`
+	// Warning is set if the cause can lose data, change or expose a secret, or run something else.
+	Warning bool `json:"warning,omitempty"`
+}
+
+// Rollback describes the rollbacks that a tag can request. All fields except Releases are about the newest release.
+type Rollback struct {
+	// Revision is the revision to which the deployment would return. It is "" if that is not possible.
+	Revision string `json:"revision"`
+	// Kept lists the services that would stay on the newer revision, to protect their data.
+	Kept    []string `json:"kept,omitempty"`
+	Command string   `json:"command"` // "" without a Revision, and if a rollback would not help
+	Reason  string   `json:"reason"`  // why there is no Revision
+	Code    Code     `json:"code,omitempty"`
+	// CanHold is set if every node supports a rollback that only a person can end.
+	CanHold bool `json:"can_hold,omitempty"`
+	// Releases lists the earlier releases that a tag can name, newest first.
+	Releases []Release `json:"releases,omitempty"`
+}
+
+// Release is an earlier revision that has converged.
+type Release struct {
+	Revision string   `json:"revision"`
+	Kept     []string `json:"kept,omitempty"`   // see Rollback.Kept
+	Reason   string   `json:"reason,omitempty"` // why the deployment cannot return to the release
+	Code     Code     `json:"code,omitempty"`
+	// OldPassword is set if a database's password has changed in the files since the release. JACO does not know
+	// which password the database accepts.
+	OldPassword bool `json:"old_password,omitempty"`
+}
+
+// Step returns the advice to roll back to a release with a command. The text begins with purpose, such as "To roll back".
+func (r *Rollback) Step(purpose, revision, command string) Step {
+	release, _ := r.Release(revision)
+	if len(release.Kept) > 0 {
+		purpose += ", except for " + cluster.ListNames(release.Kept)
+	}
+	if release.OldPassword {
+		purpose += ", first set the previous password in the database, or its clients cannot log in. After that"
+	}
+	return Step{Text: purpose, Command: command}
+}
+
+// Release returns the release with the given revision, if a tag can return to it. The receiver may be nil.
+func (r *Rollback) Release(revision string) (_ Release, found bool) {
+	if r == nil {
+		return Release{}, false
+	}
+	for _, release := range r.Releases {
+		if release.Revision == revision && release.Reason == "" {
+			return release, true
+		}
+	}
+	return Release{}, false
+}
+
+// FailedReplica identifies the log of a replica that has failed.
+type FailedReplica struct {
+	Service string `json:"service"`
+	ID      string `json:"id"`
+}
+
+// Action describes an accepted exec, restart, retry or rollback tag.
+type Action struct {
+	Tag     string         `json:"tag"`
+	Action  signing.Action `json:"action"`
+	Service string         `json:"service"` // "" for a retry or a rollback
+	Signers []string       `json:"signers"`
+	State   TagState       `json:"state"`
+	Reason  string         `json:"reason"`
+	Code    Code           `json:"code,omitempty"`
+	// The remaining fields are set only for a one-off command. A rollback has Need and Approve too.
+	Command string `json:"command,omitempty"`
+	Need    int    `json:"need,omitempty"`    // the required number of signers
+	Approve string `json:"approve,omitempty"` // the shell command that adds an approval, if one is missing
+	// Review is set with Approve. It is the command that shows the request, and adds the approval after a confirmation.
+	Review    string   `json:"review,omitempty"`
+	Approvals []string `json:"approvals,omitempty"` // the names of the tags that approve the command
+	Revision  string   `json:"revision,omitempty"`  // the revision in which the command runs
+	Timeout   int64    `json:"timeout,omitempty"`   // the command's time limit, in seconds
+	Logs      string   `json:"logs,omitempty"`      // the shell command that prints the logs
+	Run       *Run     `json:"run,omitempty"`       // absent until the command is assigned to a node
+}
+
+// Requests summarizes the requests that the ingress has received for a deployment's services in the last two minutes.
+type Requests struct {
+	Total  int64 `json:"total"`
+	Errors int64 `json:"errors"` // 5xx responses, failed connections and timeouts
+	// Unanswered is the number of requests that got no response in time; see traffic.UnansweredTimeout.
+	Unanswered int64 `json:"unanswered,omitempty"`
+}
+
+// String formats the totals for display.
+func (r *Requests) String() string {
+	text := fmt.Sprintf("%d in the last 2 minutes, ", r.Total)
+	if r.Unanswered > 0 {
+		text += fmt.Sprintf("%d without a response, ", r.Unanswered)
+	}
+	if r.Errors == 0 {
+		return text + "no errors"
+	}
+	percent := traffic.Counts{Requests: r.Total, Errors: r.Errors}.Percent()
+	return fmt.Sprintf("%s%d %s (%s)", text, r.Errors, cluster.OneOrMany(int(r.Errors), "error", "errors"), percent)
+}

@@ -1,0 +1,7 @@
+package adopt_test
+
+import (
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
+)
+
+var wantParts = clitest.WantParts

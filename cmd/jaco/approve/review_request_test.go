@@ -1,0 +1,32 @@
+package approve_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
+)
+
+// TestRefusedRequestPushesNoTag covers the requests that fail before the question.
+func TestRefusedRequestPushesNoTag(t *testing.T) {
+	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	m.Serve()
+	for flags, want := range map[string]string{
+		"--retry":                      "--retry requires a deployment",
+		"shop --restart":               "--restart requires DEPLOYMENT/SERVICE",
+		"shop/web --backup":            "only --restart and --exec take a service",
+		"shop --retry --backup":        "only one of",
+		"shop --retry --timeout 1h":    "--timeout requires --exec",
+		"shop/web --exec a|b":          "invalid --exec",
+		"shop --hold":                  "--hold requires --rollback",
+		"shop/web --exec a --rollback": "only one of",
+		"shop/api --restart":           "api",
+		"shop --retry":                 "has no revision that was rolled back or paused",
+		"shop --backup":                "has nothing to back up",
+	} {
+		wantParts(t, m.Run("y\n", "audit review --sign "+flags), want, "![y/N]")
+	}
+	if tags := m.Sh("git tag; git ls-remote --tags --refs origin"); strings.Count(tags, "approve/") != len(strings.Split(strings.TrimSpace(tags), "\n")) {
+		t.Errorf("the tags are:\n%s", tags)
+	}
+}

@@ -1,0 +1,30 @@
+package commands
+
+import (
+	"fmt"
+	"strings"
+)
+
+// commonTasks lists the tasks that "jaco --help" shows, for a deployment named shop.
+var commonTasks = []struct{ task, command string }{
+	{"Preview a change", "jaco status plan"},
+	{"Follow a deploy", "jaco status shop --wait"},
+	{"Read the logs", "jaco status logs shop"},
+	{"Approve a change", "jaco audit review shop --sign"},
+	{"Roll back", "jaco audit review shop --rollback --hold --sign"},
+	{"Fix a held or refused change", "jaco status shop --patch | git apply"},
+	{"Restore a volume", "jaco bootstrap restore volume shop/data"},
+	{"Add or remove a colleague", "jaco bootstrap signer add bob bob.pub"},
+	{"Move a Compose host in", "jaco bootstrap import"},
+	{"Return to Compose", "jaco bootstrap export ~/stacks"},
+}
+
+// describeCommonTasks returns the table of commonTasks.
+func describeCommonTasks() string {
+	var out strings.Builder
+	out.WriteString("Common tasks, to run in a clone of the repository:")
+	for _, t := range commonTasks {
+		fmt.Fprintf(&out, "\n  %-30s%s", t.task, t.command)
+	}
+	return out.String()
+}

@@ -1,0 +1,123 @@
+package imagetags_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
+)
+
+func TestBotGrantFollowsTheTeam(t *testing.T) {
+	m := clitest.NewTeam(t, "rules:\n  - {paths: [\"deployments/**\"]}\n", "prod", "staging")
+	wantParts(t, m.AddSigner("ci", "--bot shop"), "name shop@prod or shop@staging")
+	wantParts(t, m.AddSigner("ci", "--bot shp"), "no such deployment")
+	out := m.AddSigner("ci", "--bot shop@staging")
+	wantParts(t, out, "No node was reachable", "jaco bootstrap token --read --name ci")
+	wantParts(t, m.Sh("cat trust.yaml"), `ci: {class: bot, keys: ["keys/ci.pub"], images: ["shop@staging"]}`, "!images.env")
+	m.RunGitStep(out, 0)
+	m.Serve()
+	wantParts(t, m.AddSigner("ci", "--bot shop@staging"), "No file was changed.")
+	m.As("ci").Edit(clitest.StagingFolder+"images.env", "s/1/2/").Push()
+	m.WantWaiting()
+
+	m.RunGitStep(m.AddSigner("dave", ""), 0)
+	m.As("dave").Sh("git revert --no-edit HEAD^")
+	m.Push()
+	m.WantWaiting()
+
+	m.As("root").Edit("trust.yaml", `s/^version: .*/version: 9/; $a\  - {paths: ["deployments/shop/**"], approvals: 2}`).Push()
+	m.As("ci").Edit(clitest.StagingFolder+"images.env", "s/1/3/").Push()
+	m.WantWaiting()
+	m.As("dave").Edit(clitest.StagingFolder+"images.env", "s/3/4/").Push()
+	m.WantWaiting("shop--staging")
+	m.As("ci").Run("y\n", "audit review shop@staging --sign")
+	m.WantWaiting()
+	m.Edit(clitest.ProdFolder+"images.env", "s/1/2/").Push()
+	m.WantWaiting("shop")
+
+	const widens = "this lets the bot ci set the image tags of shop@prod without an approval"
+	wantParts(t, m.AddSigner("ci", "--bot shop@prod"), "ci may set the image tags of shop@staging, shop@prod", "!bootstrap token")
+	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), widens)
+	m.As("alice").Sh("git commit -qam Widen")
+	m.Push()
+	wantParts(t, strings.Join(strings.Fields(m.Run("", "audit review trust")), " "), widens)
+	m.As("root").Run("y\n", "audit review trust --sign")
+	m.WantWaiting()
+
+	m.RunGitStep(m.Run("", "bootstrap signer remove ci"), 0)
+	wantParts(t, m.Sh("cat trust.yaml"), "!images")
+}
+
+func TestEnvironmentAddKeepsTheGrantOfProduction(t *testing.T) {
+	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
+	m.Serve()
+	m.RunGitStep(m.AddSigner("bot", "--bot shop"), 0)
+	m.FollowSteps(m.Run("", "bootstrap environment add shop staging"))
+	check(t, m.Write(map[string]string{clitest.ProdFolder + "images.env": "TAG=2\n",
+		clitest.StagingFolder + "images.env": "TAG=2\n"}))
+	m.As("bot").Sh("git add -A && git commit -qm Build")
+	m.Push()
+	m.WantWaiting("shop--staging")
+}
+
+// staleBotRule was written for a team of alice and bob. Since then, carol has replaced bob.
+const staleBotRule = `rules:
+  - {paths: ["deployments/**"]}
+  - {paths: ["deployments/shop/**"], environments: [prod], signers: [alice, bob]}
+  - {paths: ["deployments/shop/env/prod/images.env"], environments: [prod], signers: [bot, alice, bob], approvals: 1}
+`
+
+func TestPatchReplacesAStaleBotRule(t *testing.T) {
+	m := clitest.NewTeam(t, staleBotRule, "prod", "staging")
+	m.Serve()
+	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), "!--patch")
+	m.WantNoPatch("status trust --patch", "nothing to edit")
+	m.As("root").Edit("trust.yaml", `s/^version: 1/version: 2/; s/\[alice, bob\]/[alice, carol]/`).Push()
+	m.As("bob").Edit(clitest.ProdFolder+"images.env", "s/1/2/").Push()
+	m.WantWaiting() // the rule keeps its meaning
+
+	warnings := strings.Join(m.OfflinePlan("").Warnings, "\n")
+	wantParts(t, warnings, "lets bot set the image tags of shop@prod still lists bob and lacks carol")
+	_, command, _ := strings.Cut(warnings, "run in a clone: jaco ")
+	command, _, _ = strings.Cut(command, "\n")
+	_, notes := m.As("root").ApplyPatch(command)
+	m.RunPrinted(notes, "git add trust.yaml")
+	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), "!--patch")
+	for _, signer := range []string{"carol", "bot"} {
+		m.As(signer).Edit(clitest.ProdFolder+"images.env", "s/=.*/="+signer+"/").Push()
+		m.WantWaiting()
+	}
+	m.As("bob").Edit(clitest.ProdFolder+"images.env", "s/=.*/=bob/").Push()
+	m.WantWaiting("shop")
+}
+
+func TestBotGrantNeedsAnUpgradedCluster(t *testing.T) {
+	m := clitest.NewTeam(t, strings.Replace(staleBotRule, "[bot, alice, bob]", "[bot, alice]", 1), "prod", "staging")
+	n := clitest.UpgradingNode{m.Node}
+	server := rpc.NewServer(n, n)
+	server.Attach(n, n, n, n)
+	m.Listen(server)
+	wantParts(t, m.AddSigner("ci", "--bot shop@staging"), "error: ", "needs a newer version of JACO on every node")
+	m.WantNoPatch("status trust --patch", "needs a newer version of JACO on every node")
+	m.WantNoPatch("status cluster --patch", "needs a newer version of JACO on every node")
+	m.WantClean()
+}
+
+func TestPlanWarnsIfABotCanSetOtherVariables(t *testing.T) {
+	const warning = "shop@staging reads images.env as an env file, so the bot ci can set other variables"
+	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n", "prod", "staging")
+	warnings := func() string { return strings.Join(m.OfflinePlan("").Warnings, "\n") }
+	m.Sh("echo 'environment: [images.env]' > deployments/shop/jaco.yaml")
+	wantParts(t, warnings(), "!env file")
+	m.PushAll("alice")
+	out := m.AddSigner("ci", "--bot shop@staging")
+	wantParts(t, warnings(), warning, "!shop@prod reads")
+	m.RunGitStep(out, 0)
+	wantParts(t, warnings(), "!env file")
+
+	m.Sh("rm deployments/shop/jaco.yaml && echo '    env_file: images.env' >> deployments/shop/compose.yaml")
+	wantParts(t, warnings(), warning)
+	m.Sh("git checkout deployments/shop/compose.yaml")
+	wantParts(t, warnings(), "!env file")
+}

@@ -1,0 +1,186 @@
+package dryrun
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// risk is one case of a warning, which reads "problem subject", with the fix on a second line. Risks that differ only in their
+// subjects share one warning.
+type risk struct{ problem, subject, fix string }
+
+// riskWarnings returns the warnings for the risks that are not in the list known.
+func riskWarnings(risks, known []risk) (warnings []string) {
+	seen := map[risk]bool{}
+	for _, r := range known {
+		seen[r] = true
+	}
+	subjects := map[risk][]string{}
+	for _, r := range risks {
+		if group := (risk{problem: r.problem, fix: r.fix}); !seen[r] {
+			subjects[group] = append(subjects[group], r.subject)
+		}
+		seen[r] = true
+	}
+	for group, names := range subjects {
+		slices.Sort(names)
+		warnings = append(warnings, group.problem+" "+cluster.ListNames(names)+"\n"+group.fix)
+	}
+	slices.Sort(warnings)
+	return warnings
+}
+
+// openFleet holds deployments by name, as if every preview environment ran a pull request.
+type openFleet map[string]*desired.Deployment
+
+func openPreviews(deployments map[string]*desired.Deployment) openFleet {
+	fleet := openFleet{}
+	for name, d := range deployments {
+		fleet[name] = cmp.Or(d.WhenOpen, d)
+	}
+	return fleet
+}
+
+// productionOf returns the deployment of the same folder in the cluster's first environment. It returns nil if that is d itself.
+func (f openFleet) productionOf(d *desired.Deployment) *desired.Deployment {
+	if d.Name == d.Folder {
+		return nil
+	}
+	return f[d.Folder]
+}
+
+// fleetChange is the input for the warnings about the risks that a change adds.
+type fleetChange struct {
+	before, after       openFleet
+	edited              map[string]signing.UnitReview
+	oldIngress, ingress *desired.Ingress // either may be nil
+	pool                netip.Prefix     // the addresses of containers
+	rules               signing.Rules
+}
+
+func newFleetChange(p *planner) fleetChange {
+	c := fleetChange{
+		before:  openPreviews(p.old),
+		after:   openPreviews(p.deploymentsAfter()),
+		edited:  p.changed,
+		ingress: p.clusterSettings().Ingress,
+		pool:    cluster.DefaultPool(),
+		rules:   p.verifyOptions().Rules,
+	}
+	if view := p.view(); view != nil {
+		c.oldIngress = view.Cluster.Ingress
+		c.pool = cmp.Or(p.State.Pool, c.pool)
+	} else if data, err := signing.ReadObject(p.source, p.Units[signing.ClusterUnit].Tree, signing.BlobObject); err == nil {
+		if settings, err := p.parseCluster(data); err == nil {
+			c.oldIngress = settings.Ingress
+		}
+	}
+	return c
+}
+
+func (c fleetChange) addWarnings(plan *Plan) {
+	known := slices.Concat(bypassRisks(c.before), sharedPortRisks(c.before), ingressRisks(c.before, c.oldIngress, c.pool))
+	risks := slices.Concat(bypassRisks(c.after), sharedPortRisks(c.after), ingressRisks(c.after, c.ingress, c.pool))
+	plan.Warn(status.CodeRouteRisk, riskWarnings(risks, known)...)
+	plan.Warn(status.CodeRouteRisk, DomainClashes(c.after, slices.Collect(maps.Keys(c.edited)))...)
+
+	var settings []risk
+	for name := range c.edited {
+		d := c.after[name]
+		if d == nil {
+			continue
+		}
+		if production := c.after.productionOf(d); production != nil && c.before[name] != nil {
+			settings = append(settings, newlyInherited(c.before[name], d, production, c.rules)...)
+		}
+		settings = append(settings, unlimitedServiceRisks(c.before[name], d)...)
+		if d.IsPreview() && d.Preview.Reach == nil && c.rules >= signing.RulesRelease7 {
+			settings = append(settings, risk{problem: status.UnlimitedReach, subject: d.Reference(), fix: status.ReachAdvice(d.Path())})
+		}
+	}
+	plan.Warn(status.CodeRiskyField, riskWarnings(settings, nil)...)
+	if c.rules >= signing.RulesRelease7 {
+		plan.Warn(status.CodeCostlyHealthcheck, nodeCheckSuggestions(c.before, c.after)...)
+	}
+}
+
+// unlimitedServiceRisks finds the new services of a preview that lack the limits that "jaco bootstrap environment" has
+// given to its other services.
+func unlimitedServiceRisks(before, after *desired.Deployment) (risks []risk) {
+	hasLimit := func(s desired.Service) bool { return s.Container.Resources.MemoryLimit > 0 }
+	if !before.IsPreview() || !after.IsPreview() || !slices.ContainsFunc(before.Services, hasLimit) {
+		return nil
+	}
+	for _, s := range after.Services {
+		if before.Service(s.Name) != nil {
+			continue
+		}
+		if !hasLimit(s) {
+			risks = append(risks, risk{
+				problem: "the new service " + s.Name + " has no memory limit in", subject: after.Reference(),
+				fix: "Give the service `mem_limit: 512m` in each preview's override file.",
+			})
+		}
+		if s.Replicas > 1 {
+			risks = append(risks, risk{
+				problem: fmt.Sprintf("the new service %s runs %d replicas in", s.Name, s.Replicas), subject: after.Reference(),
+				fix: "Add `{name: " + s.Name + ", replicas: 1}` to the services in each preview's jaco.yaml.",
+			})
+		}
+	}
+	return risks
+}
+
+// sharedPortRisks finds the ports that would keep a free preview from opening.
+func sharedPortRisks(fleet openFleet) (risks []risk) {
+	for _, d := range fleet {
+		if !d.IsPreview() || d.PreviewID() != "" {
+			continue
+		}
+		for _, port := range d.SharedPorts {
+			risks = append(risks, risk{
+				problem: fmt.Sprintf("host port %d is in a shared file, which can keep a preview from opening in", port),
+				subject: d.Reference(),
+				fix:     "Give the service `ports: !reset []` in each preview's override file.",
+			})
+		}
+	}
+	return risks
+}
+
+// ingressRisks finds the settings of the ingress that let a container pose as another client. The settings may be nil.
+func ingressRisks(fleet openFleet, ingress *desired.Ingress, pool netip.Prefix) (risks []risk) {
+	ingress = cmp.Or(ingress, &desired.Ingress{})
+	for _, proxies := range ingress.TrustedProxies {
+		if proxies.Overlaps(pool) {
+			risks = append(risks, risk{
+				problem: "containers can forge their client address and pass allow lists, because trusted_proxies has",
+				subject: proxies.String(),
+				fix:     fmt.Sprintf("List only the addresses of your proxies, outside of the container pool %s.", pool),
+			})
+		}
+	}
+	hasPreview := slices.ContainsFunc(slices.Collect(maps.Values(fleet)), (*desired.Deployment).IsPreview)
+	if !hasPreview || len(ingress.LoginCookies) > 0 {
+		return risks
+	}
+	usesForwardAuth := func(r desired.Route) bool { return r.Auth != nil && r.Auth.Forward != nil }
+	for _, d := range fleet {
+		if !d.IsPreview() && slices.ContainsFunc(d.Routes, usesForwardAuth) {
+			risks = append(risks, risk{
+				problem: "a preview below the same parent domain receives the forward auth cookies of",
+				subject: d.Reference(),
+				fix:     "Add ingress.login_cookies to cluster.yaml (docs/network/forward-auth.md#hide-the-login-cookie).",
+			})
+		}
+	}
+	return risks
+}

@@ -1,0 +1,72 @@
+package dryrun
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// TestTotalSizeUnderOldRules checks that the plan counts files as cluster.ReadContent does.
+func TestTotalSizeUnderOldRules(t *testing.T) {
+	tooLarge := func(rules signing.Rules, folders []string, environments ...string) bool {
+		files := twoEnvironments()
+		for _, folder := range folders {
+			for i := range 9 {
+				files[fmt.Sprintf("deployments/shop/%s/%d", folder, i)] = strings.Repeat("x", desired.MaxFileBytes)
+			}
+		}
+		tree := files.tree(t)
+		trust, err := signing.LoadTreeTrust(tree, tree.Root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		state := &scheduler.Input{View: &verified.View{Rules: rules}}
+		p := &planner{Input: Input{Tree: tree, Trust: trust, Environments: environments, State: state}, source: layers{tree}}
+		return p.checkTotalSize() != nil
+	}
+	if !tooLarge(signing.RulesSections, []string{"data"}, "prod", "staging") {
+		t.Error("9 MiB of shared files in two environments are accepted")
+	}
+	if tooLarge(signing.RulesSections, []string{"data"}, "prod") {
+		t.Error("9 MiB of shared files in one environment are refused")
+	}
+	if !tooLarge(signing.RulesSections, []string{"env/prod", "env/staging"}, "prod", "staging") {
+		t.Error("9 MiB in each of two environments are accepted")
+	}
+	if tooLarge(signing.RulesFleetSize, []string{"data"}, "prod", "staging") {
+		t.Error("18 MiB are refused under the new rules")
+	}
+}
+
+func TestFullFleetRefusesOnlyTheNewDeployment(t *testing.T) {
+	p := &planner{
+		Input: Input{Trust: &signing.Trust{}}, plan: &Plan{}, refused: map[string]string{}, policy: &signing.Trust{},
+		old: map[string]*desired.Deployment{"big": {Name: "big", Size: desired.Size{Bytes: desired.MaxFleetBytes - 1}}},
+		next: map[string]*desired.Deployment{
+			"blog": {Name: "blog", Size: desired.Size{Bytes: 2}}, "shop": {Name: "shop", Size: desired.Size{Bytes: 1}},
+		},
+	}
+	p.checkConflicts()
+	if len(p.plan.Refused) != 1 || p.plan.Refused[0].Unit != "blog" || p.plan.RefusedWhole {
+		t.Errorf("refused: %+v", p.plan.Refused)
+	}
+}
+
+func TestPlanWarnsAboutFleetSize(t *testing.T) {
+	sized := func(mebibytes int64) *desired.Deployment {
+		return &desired.Deployment{Size: desired.Size{Bytes: mebibytes << 20}}
+	}
+	p := &planner{
+		old: map[string]*desired.Deployment{"big": sized(200), "shop": sized(1)}, next: map[string]*desired.Deployment{"shop": sized(5)},
+	}
+	got := limitWarnings(&signing.Trust{}, desired.Cluster{}, p.deploymentsAfter(), p.next, p.verifyOptions().Rules)
+	const want = "the fleet is at 80% of the limit on the size of all deployments: 205 MiB of 256 MiB"
+	if len(got) != 1 || !strings.HasPrefix(got[0], want) {
+		t.Errorf("warnings = %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,199 @@
+package clitest
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/scheduler/dryrun"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/signedlog"
+)
+
+// VerifyingNode serves the result of the real verifier. It runs no containers.
+type VerifyingNode struct {
+	// The tests call no method of these interfaces that is not defined below.
+	rpc.Member
+	rpc.Log
+	rpc.Initializer
+	rpc.Joiner
+	rpc.TokenIssuer
+
+	OnRefresh func() // if set, it runs when a client asks for a poll
+
+	Rotates  atomic.Bool // the cluster secret is being rotated
+	Mu       sync.Mutex  // guards the fields below
+	At       signing.Position
+	trust    *signing.Trust
+	computed signing.Objects
+	Tip      signing.Hash
+	Pending  []signing.Pending
+	releases []signing.Pending
+	Outdated []signing.Reapproval
+	Actions  map[string][]status.Action // by deployment
+	Rollback *status.Deployment         // if set, the status of shop
+
+	runsApproved bool              // each deployment reports that it runs its approved revision
+	Held         map[string]string // the revisions to which deployments were rolled back
+	Services     []status.Service  // of every deployment
+}
+
+// Position implements rpc.Member.
+func (n *VerifyingNode) Position() rpc.Position {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	return rpc.Position{Position: n.At, Rules: cluster.RulesOf(cluster.FormatNewest), Branch: "main", ClusterID: teamClusterID}
+}
+
+// UnitKey returns the key that a verifyingNode has for a unit.
+func UnitKey(t *testing.T, unit string) *identity.UnitKey {
+	return rig.Must[*identity.UnitKey](t)(identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), unit))
+}
+
+// Recipient implements rpc.Recipients.
+func (n *VerifyingNode) Recipient(_ context.Context, query rpc.RecipientQuery) (rpc.Recipient, error) {
+	key, err := identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), query.Unit)
+	if err != nil {
+		return rpc.Recipient{}, err
+	}
+	file, failure := sops.Parse(query.FileName, query.File)
+	if failure == nil {
+		_, failure = DecryptWithKey(key, file)
+	}
+	answer := rpc.Recipient{Key: key.Recipient(), Checked: query.FileName != "", Opens: failure == nil}
+	if n.Rotates.Load() {
+		key, err = identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), "next "+query.Unit)
+		answer.Key, answer.Earlier = key.Recipient(), []string{answer.Key}
+	}
+	return answer, err
+}
+
+// Changed implements rpc.Member.
+func (n *VerifyingNode) Changed() (state, view <-chan struct{}) { return nil, nil }
+
+// CommitsSince implements rpc.Member.
+func (n *VerifyingNode) CommitsSince(string, string) []verified.BranchCommit { return nil }
+
+// Audit implements rpc.Log.
+func (n *VerifyingNode) Audit(context.Context, cluster.AuditFilter, bool, func(cluster.AuditRecord) error) error {
+	return nil
+}
+
+// StatusOf implements rpc.Member.
+func (n *VerifyingNode) StatusOf([]string) *status.Status { return n.Status() }
+
+// Refresh implements rpc.Member.
+func (n *VerifyingNode) Refresh(context.Context, string) (string, bool, error) {
+	if n.OnRefresh != nil {
+		n.OnRefresh()
+	}
+	return n.Status().Sync.Accepted, false, nil
+}
+
+// Status implements rpc.Member.
+func (n *VerifyingNode) Status() *status.Status {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	st := &status.Status{
+		Cluster: status.Cluster{Environments: n.At.Environments},
+		Sync:    status.Sync{Branch: "main", Head: n.Tip.String(), Accepted: n.At.Commit.String(), Signers: []string{"alice"}},
+	}
+	for name, u := range n.At.Units {
+		d := status.Deployment{Name: name, Environment: u.Environment, Actions: n.Actions[name], Services: n.Services}
+		if n.runsApproved {
+			d.Revision, d.Sync, d.Health = u.Revision.String(), status.AxisSynced, status.HealthHealthy
+		}
+		if revision, isHeld := n.Held[name]; isHeld {
+			d.Revision, d.Sync = revision, status.AxisHeld
+		}
+		if name == "shop" && n.Rollback != nil {
+			d = *n.Rollback
+		}
+		st.Deployments = append(st.Deployments, d)
+	}
+	st.Sync.Releases = diagnosis.ProposedReleases(&verified.View{Environments: n.At.Environments}, n.releases)
+	for _, o := range n.Outdated {
+		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})
+	}
+	for _, p := range n.Pending {
+		u := n.At.Units[p.Unit]
+		if p.Unit == signing.TrustUnit {
+			u.Revision = n.At.PolicyCommit()
+		}
+		base, _ := u.Revision.MarshalText()
+		entry := status.Pending{Deployment: p.Unit, Revision: p.Revision.String(), Reason: p.Reason, Base: string(base), BaseEnvironment: u.Environment}
+		if !p.Invalid {
+			entry.Review = verified.ApproveCommand(p.Unit)
+		}
+		entry.Withdrawal = diagnosis.NewWithdrawal(st.Cluster.DisplayName(p.Unit), signing.BlockingPromotions(n.trust, n.At, p.Unit))
+		st.Sync.Pending = append(st.Sync.Pending, entry)
+	}
+	return st
+}
+
+// UpgradingNode belongs to a cluster that still has nodes of release 0.6.
+type UpgradingNode struct{ *VerifyingNode }
+
+// Position implements rpc.Member.
+func (n UpgradingNode) Position() rpc.Position {
+	position := n.VerifyingNode.Position()
+	position.Rules = signing.RulesRelease6
+	return position
+}
+
+// PlanningNode computes plans against the position that the verifier had reached when the node was started.
+type PlanningNode struct {
+	*VerifyingNode
+	in dryrun.Input
+}
+
+// PlanningNode returns a PlanningNode for the team's accepted files.
+func (m *Team) PlanningNode() *PlanningNode {
+	objects, at := maps.Clone(m.Node.computed), m.Node.At
+	for _, object := range signedlog.AllObjects(m.T, m.Origin) {
+		objects[object.ID] = object.Object
+	}
+	src := objects.Over(noObjects{})
+	return &PlanningNode{m.Node, dryrun.Input{
+		Trust: rig.Must[*signing.Trust](m.T)(at.Trust(src)), Policy: at.Policy, Accepted: src, Against: at.Commit, Units: at.Units, Now: time.Now(),
+		Base: rig.Must[*signing.Commit](m.T)(signing.ReadCommit(src, at.Commit)).Tree, Environments: at.Environments,
+	}}
+}
+
+// StatusOf implements rpc.Member.
+func (n *PlanningNode) StatusOf([]string) *status.Status {
+	st := n.Status()
+	for i := range st.Sync.Pending {
+		st.Sync.Pending[i].Invalid = n.in.Policy != nil && n.in.Policy.Problem != ""
+	}
+	return st
+}
+
+// Plan implements rpc.Member.
+func (n *PlanningNode) Plan(ctx context.Context, sent []rpc.PlanFile) (data []byte, err error) {
+	var files []dryrun.File
+	for _, f := range sent {
+		files = append(files, dryrun.File{Path: f.Path, Mode: dryrun.Mode(f.Mode), Data: f.Data})
+	}
+	in := n.in
+	if in.Tree, err = dryrun.NewTree(files); err != nil {
+		return nil, err
+	}
+	plan, err := dryrun.Compute(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(plan)
+}
