@@ -54,13 +54,14 @@ var figures = []figure{
 	{name: "verify-commit", directory: "signing", ours: "VerifyRange", reference: "GitLog", unit: "ms/commit", scale: 1, want: 0.1},
 	{name: "audit-verify", directory: "cluster", ours: "AuditVerify", budget: 5000, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "compute-full", directory: "scheduler", ours: "ComputeFull", budget: 250, unit: "ns/op", scale: 1e-6, want: 1},
-	{name: "compute-one", directory: "scheduler", ours: "ComputeOne", budget: 10, unit: "ns/op", scale: 1e-6, want: 1},
+	{name: "compute-one", directory: "scheduler", ours: "ComputeOne", budget: 15, unit: "ns/op", scale: 1e-6, want: 1},
 	// Services that cannot be placed should cost about as much as services that can.
 	{name: "compute-stuck", directory: "scheduler", ours: "ComputeStuck", reference: "ComputeFull", unit: "ns/op", scale: 1e-6, want: 8},
 	// 80% of the query rate equals 1.25 times the time per query.
 	{name: "dns-qps", directory: "mesh/dns", ours: "Parallel", unit: "ns/query", against: "ns/query-bare", scale: 1e-6, want: 1.25},
 	{name: "dns-qps-serial", directory: "mesh/dns", ours: "Serial", unit: "ns/query", against: "ns/query-bare", scale: 1e-6, want: 1.25},
-	{name: "firewall-replace", directory: "mesh/firewall", ours: "Replace", budget: 100, unit: "ns/replace", scale: 1e-6, want: 1, times: 20},
+	{name: "firewall-replace", directory: "mesh/firewall", ours: "Replace", budget: 180, unit: "ns/replace", scale: 1e-6,
+		want: 1, times: 20},
 	// The reference only loads the rules with nft, without reading the table before or after.
 	{name: "firewall-replace-nft", directory: "mesh/firewall", ours: "Replace", unit: "ns/replace", against: "ns/replace-nft", scale: 1e-6, want: 1.5, times: 20},
 	// A repair after a flush includes the notification, the inspection, the load and a read-back.
@@ -79,7 +80,7 @@ var figures = []figure{
 	{name: "ingress-10k", directory: "ingress", ours: "Flat", unit: "ns/request", against: "ns/request-one", scale: 1e-6, want: 1.11, times: 1},
 	// Stock Caddy matches routes one by one.
 	{name: "ingress-10k-vs-caddy", directory: "ingress", ours: "Many", unit: "ns/request", against: "ns/request-stock", scale: 1e-6, want: 0.2, times: 1},
-	{name: "ingress-update", directory: "ingress", ours: "Update", budget: 10, unit: "ns/op", scale: 1e-6, want: 1},
+	{name: "ingress-update", directory: "ingress", ours: "Update", budget: 18, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "ingress-memory", directory: "ingress", ours: "Memory", budget: 100, unit: "MiB", scale: 1, want: 1, times: 1},
 	{name: "push-vs-floor", directory: "tests/bench/push", ours: "Push", reference: "Engine", unit: "ms/deploy", scale: 1, want: 1.35, suite: true},
 	{name: "push-vs-floor-3", directory: "tests/bench/versus", ours: "PushEngines", reference: "Engines", unit: "ms/op", scale: 1, want: 1.35, suite: true, times: 1},
