@@ -265,8 +265,8 @@ func (vm *volumeMover) startFailover(l *failoverGroup) string {
 }
 
 // lostCopy returns the copy of a volume that a failover is replacing, or nil.
-func (vs *volumeSet) lostCopy(engine string) *volumeCopy {
-	for _, d := range vs.copies[engine] {
+func (vs *volumeSet) lostCopy(dockerName string) *volumeCopy {
+	for _, d := range vs.copies[dockerName] {
 		if d.FailingOver() {
 			return d
 		}
@@ -327,8 +327,8 @@ func (vm *volumeMover) partlyFailedOver(lost *volumeCopy) bool {
 			}
 		}
 	}
-	return slices.ContainsFunc(together, func(engine string) bool {
-		d := vm.volumes.copyOn(engine, lost.Node)
+	return slices.ContainsFunc(together, func(dockerName string) bool {
+		d := vm.volumes.copyOn(dockerName, lost.Node)
 		return d != nil && d.State == cluster.VolumeSuperseded && !d.FailingOver() && !d.Restored.IsZero()
 	})
 }

@@ -164,9 +164,9 @@ func (vs *volumeSet) redundant(d *volumeCopy) bool {
 }
 
 // recordsOf returns the records of a volume's copies, as the pass has changed them so far.
-func (vs *volumeSet) recordsOf(engine string) []cluster.Volume {
+func (vs *volumeSet) recordsOf(dockerName string) []cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range vs.copies[engine] {
+	for _, d := range vs.copies[dockerName] {
 		copies = append(copies, d.Volume)
 	}
 	return copies

@@ -226,15 +226,15 @@ func (vm *volumeMover) volumeMoveOf(s *service) *volumeMove {
 }
 
 // copyUsedBy returns the copy of a volume that s uses, or nil if there is none.
-func (vm *volumeMover) copyUsedBy(s *service, engine string) *volumeCopy {
+func (vm *volumeMover) copyUsedBy(s *service, dockerName string) *volumeCopy {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
-			if d.DockerName == engine {
+			if d.DockerName == dockerName {
 				return d
 			}
 		}
 	}
-	return newest(vm.volumes.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
+	return newest(vm.volumes.copies[dockerName], func(d *volumeCopy) bool { return d.PinsService() })
 }
 
 // reportProgress adds a reason with the progress of the move to each of its services.
@@ -258,8 +258,8 @@ func movingReason(volume, node, progress string) reason {
 	return reasonf(cluster.ServiceVolumeMoving, "volume %s is moving to node %s: %s", volume, node, progress)
 }
 
-// volumeMoveBlocker returns the problem that prevents the move from starting, or "" if there is
-// none.
+// volumeMoveBlocker returns why the move cannot start or continue, or "". Every pass calls it, and a result
+// cancels the final copy pass.
 func (vm *volumeMover) volumeMoveBlocker(m *volumeMove) string {
 	to := vm.nodes.named(m.to)
 	switch {

@@ -28,7 +28,7 @@ func (vp *volumePlacer) impossibleRestore(s *service, uses []volumeUse) string {
 
 // family returns the copies of all volumes with the same desired.BaseVolume as the given volume, in
 // a fixed order. These are the original volume and the volumes that were restored in its place.
-func (vp *volumePlacer) family(engine string) []*volumeCopy {
+func (vp *volumePlacer) family(dockerName string) []*volumeCopy {
 	if vp.families == nil {
 		vp.families = map[string][]*volumeCopy{}
 		for _, d := range vp.volumes.allCopies() {
@@ -36,7 +36,7 @@ func (vp *volumePlacer) family(engine string) []*volumeCopy {
 			vp.families[base] = append(vp.families[base], d)
 		}
 	}
-	return vp.families[desired.BaseVolume(engine)]
+	return vp.families[desired.BaseVolume(dockerName)]
 }
 
 // missingBackup returns an explanation if a restore is certain to find no backup, or else "". This

@@ -103,8 +103,8 @@ func (vs *volumeSet) addCopy(v cluster.Volume) *volumeCopy {
 }
 
 // copyOn returns a node's copy of a volume, or nil.
-func (vs *volumeSet) copyOn(engine, node string) *volumeCopy {
-	return copyOnNode(vs.copies[engine], node)
+func (vs *volumeSet) copyOn(dockerName, node string) *volumeCopy {
+	return copyOnNode(vs.copies[dockerName], node)
 }
 
 // usesOf lists the volumes that a spec of s mounts by name, each once.
@@ -286,9 +286,9 @@ func (vs *volumeSet) occupy(s *service, sl *slot, spec *desired.Service, node st
 // peerGeneration returns the generation number of the copies of a volume that other replicas use. A
 // new replica's copy is assigned the same generation, so that it is not superseded as an older
 // copy.
-func (vs *volumeSet) peerGeneration(engine string) uint64 {
+func (vs *volumeSet) peerGeneration(dockerName string) uint64 {
 	var newest uint64
-	for _, d := range vs.copies[engine] {
+	for _, d := range vs.copies[dockerName] {
 		if !d.Found() || d.used {
 			newest = max(newest, d.Generation)
 		}
@@ -371,9 +371,9 @@ func (vs *volumeSet) runUsing(sets []*volumeCopy) *cluster.Replica {
 			if !active(r) || r.Due.IsZero() && (spec == nil || !spec.Job) {
 				continue
 			}
-			engines := vs.in.View.EngineVolumes(r)
+			dockerNames := vs.in.View.EngineVolumes(r)
 			if slices.ContainsFunc(sets, func(d *volumeCopy) bool {
-				return d.Node == r.Node && (slices.Contains(engines, d.DockerName) || d.Unnamed() && s.owns(d))
+				return d.Node == r.Node && (slices.Contains(dockerNames, d.DockerName) || d.Unnamed() && s.owns(d))
 			}) {
 				return r
 			}
@@ -396,11 +396,11 @@ func (vs *volumeSet) copiesOwnedBy(key cluster.ServiceKey) []*volumeCopy {
 }
 
 // declared reports whether a running revision declares a volume with the given Docker volume name.
-func (vs *volumeSet) declared(engine string) bool { return vs.declaration(engine) != nil }
+func (vs *volumeSet) declared(dockerName string) bool { return vs.declaration(dockerName) != nil }
 
 // declaration returns the declaration of the volume with the given Docker volume name in a running
 // revision, or nil.
-func (vs *volumeSet) declaration(engine string) *desired.Volume {
+func (vs *volumeSet) declaration(dockerName string) *desired.Volume {
 	if vs.declarations == nil {
 		vs.declarations = map[string]*desired.Volume{}
 		for _, a := range vs.in.View.Deployments {
@@ -409,13 +409,13 @@ func (vs *volumeSet) declaration(engine string) *desired.Volume {
 			}
 			for i := range a.Desired.Volumes {
 				v := &a.Desired.Volumes[i]
-				if engine := a.Desired.EngineVolume(v.Name); !v.External || vs.declarations[engine] == nil {
-					vs.declarations[engine] = v
+				if dockerName := a.Desired.EngineVolume(v.Name); !v.External || vs.declarations[dockerName] == nil {
+					vs.declarations[dockerName] = v
 				}
 			}
 		}
 	}
-	return vs.declarations[engine]
+	return vs.declarations[dockerName]
 }
 
 // witness returns the verified.Witness of the pass. It has the volume records as the pass has changed them

@@ -4,7 +4,8 @@ import (
 	"time"
 )
 
-// ExpiryNotice is how long before and after an expiry status warns of it.
+// ExpiryNotice is how long before an expiry status warns of it. For a key or a signer, the warning also lasts
+// that long afterwards.
 const ExpiryNotice = 30 * 24 * time.Hour
 
 // ExpiryKind is the kind of thing that expires.

@@ -67,7 +67,7 @@ func (t *term) probeLostNodes(ctx context.Context) error {
 			t.mu.Unlock()
 		}
 		if len(lost) > 0 {
-			wait.Wake(t.images.changed)
+			wait.Wake(t.replan)
 			delay := lostProbeInterval
 			if looks >= fastLostProbeRounds {
 				delay = slowLostProbeInterval

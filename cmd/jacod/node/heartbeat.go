@@ -76,7 +76,7 @@ type heartbeatSender struct {
 // noRound means that no round of mesh probes has been sent.
 const noRound = -1
 
-// run sends heartbeats until ctx ends: periodically, and immediately when their content changes.
+// run sends heartbeats until ctx ends: periodically, after a change of the view, and on trigger.
 func (p *heartbeatSender) run(ctx context.Context) error {
 	p.startedAt = p.member.clock()
 	latest := time.NewTimer(maxHeartbeatInterval)

@@ -94,7 +94,8 @@ type member struct {
 	reopen chan struct{} // stops this member, so that Node opens a new one
 }
 
-// loop is the background work of a part. If it returns an error, the member stops.
+// loop is the background work of a part. If it returns an error, the member stops. If it returns nil, the other
+// loops continue.
 type loop func(context.Context) error
 
 // openMember opens a member's stores and creates its parts. Nothing runs until Run is called.

@@ -44,8 +44,9 @@ type term struct {
 	member     *member
 	leadership *leadership
 	startedAt  time.Time
-	elected    time.Time // the same moment as startedAt, on the monotonic clock
-	wake       chan struct{}
+	elected    time.Time           // the same moment as startedAt, on the monotonic clock
+	wake       chan struct{}       // triggers a liveness assessment
+	replan     chan struct{}       // wakes the scheduler for a change that is not in the log
 	tick       chan struct{}       // ticks with this node's own heartbeat, about once a second
 	assessing  chan struct{}       // semaphore held while a liveness assessment runs and writes its results
 	departures liveness.Departures // used only by the reconciler
@@ -81,14 +82,16 @@ func newTerm(l *leadership, over <-chan struct{}) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
+	replan := make(chan struct{}, 1)
 	t := &term{
 		member: m, leadership: l, startedAt: now, elected: time.Now(), done: over, liveness: monitor,
 		wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
-		images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now()),
+		replan: replan, images: newPrefetchReports(replan), assessing: make(chan struct{}, 1),
+		unreachable: liveness.NewSilences(time.Now()),
 	}
 	t.traffic = &trafficWatch{
 		read: m.state.Read, view: m.verifier.View, clock: m.clock, record: m.raftLog.RecordAsLeader, logger: m.logger,
-		propose: m.raftLog.ProposeAsLeader, canaryFailed: t.images.changed, sampled: make(chan struct{}, 1),
+		propose: m.raftLog.ProposeAsLeader, canaryFailed: t.replan, sampled: make(chan struct{}, 1),
 	}
 	t.traffic.monitor.Inherit(cluster.ServingFaults(m.state.Read()), now)
 	t.routes = &routeWatch{
@@ -144,7 +147,7 @@ func (t *term) handleHeartbeat(hb liveness.Heartbeat) {
 	t.liveness.RecordHeartbeat(hb, t.member.clock())
 	t.unreachable.RecordHeartbeat(hb.Node, time.Now())
 	if t.pressures.RecordHeartbeat(hb, t.member.clock()) {
-		wait.Wake(t.images.changed)
+		wait.Wake(t.replan)
 	}
 	if t.drains.RecordHeartbeat(hb.Node, hb.Traffic) {
 		t.drainsChanged.Broadcast()
@@ -263,7 +266,7 @@ func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []livene
 	t.massUntil = found.MassLossUntil
 	t.mu.Unlock()
 	if shortened { // the pause may end without a log entry
-		defer wait.Wake(t.images.changed)
+		defer wait.Wake(t.replan)
 	}
 	for _, node := range found.Updates {
 		if !m.logGate.permitNodeUpdate(&node) {
@@ -338,14 +341,14 @@ func (t *term) reconcile(ctx context.Context) error {
 
 // prefetchReports holds the nodes' image prefetch reports that the leader has received in its term.
 type prefetchReports struct {
-	changed chan struct{} // wakes the scheduler; also signaled for resource pressure, probes of lost nodes and failed canaries
+	changed chan struct{}
 
 	mu      *sync.Mutex                         // guards the map
 	reports map[string]*liveness.PrefetchStatus // by node; nil if the node's version sends no report
 }
 
-func newPrefetchReports() prefetchReports {
-	return prefetchReports{changed: make(chan struct{}, 1), mu: new(sync.Mutex), reports: map[string]*liveness.PrefetchStatus{}}
+func newPrefetchReports(changed chan struct{}) prefetchReports {
+	return prefetchReports{changed: changed, mu: new(sync.Mutex), reports: map[string]*liveness.PrefetchStatus{}}
 }
 
 // update stores a node's report, and signals if it has changed.
@@ -369,7 +372,7 @@ func (c prefetchReports) all() map[string]*liveness.PrefetchStatus {
 func (t *term) schedule(ctx context.Context) error {
 	m, config := t.member, scheduler.DefaultConfig()
 	config.Clock, config.MassLossUntil, config.Silences = m.clock, t.massLossUntil, t.silences
-	config.Images, config.Pressure, config.ReportsChanged = t.images.all, t.pressure, t.images.changed
+	config.Images, config.Pressure, config.ReportsChanged = t.images.all, t.pressure, t.replan
 	config.Canaries = t.traffic.canaries
 	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
 	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)

@@ -31,7 +31,7 @@ func TestEndOfPauseWakesScheduler(t *testing.T) {
 		_, _, err := leader.assessNodes(t.Context())
 		check(t, err)
 		select {
-		case <-leader.images.changed:
+		case <-leader.replan:
 			if !want {
 				t.Error("an assessment without a change woke the scheduler")
 			}

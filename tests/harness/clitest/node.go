@@ -57,7 +57,7 @@ func (n *VerifyingNode) Position() rpc.Position {
 	return rpc.Position{Position: n.At, Rules: cluster.RulesOf(cluster.FormatNewest), Branch: "main", ClusterID: teamClusterID}
 }
 
-// UnitKey returns the key that a verifyingNode has for a unit.
+// UnitKey returns the key that a VerifyingNode has for a unit.
 func UnitKey(t *testing.T, unit string) *identity.UnitKey {
 	return rig.Must[*identity.UnitKey](t)(identity.DeriveUnitKey(make([]byte, identity.UnitSecretBytes), unit))
 }

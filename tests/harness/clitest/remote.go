@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// NoPeers stubs the node-to-node services of the control port. The scripts act only as readers and
+// NoPeers stubs the node-to-node services of the control port. The tests act only as readers and
 // never call them.
 type NoPeers struct {
 	rpc.PeerLog

@@ -131,8 +131,9 @@ func (g *logGate) permitEvents(node string, events []cluster.Event) error {
 	return nil
 }
 
-func permitBackup(snapshot *cluster.Snapshot, view *verified.View, node, engine string, name cluster.DataName) error {
-	if !verified.HoldsVolume(snapshot, view, node, engine, name) {
+func permitBackup(snapshot *cluster.Snapshot, view *verified.View, node, dockerName string,
+	name cluster.DataName) error {
+	if !verified.HoldsVolume(snapshot, view, node, dockerName, name) {
 		return fmt.Errorf("%w: node %s reports a backup of %s, but does not hold the live copy of that volume", rpc.ErrForbidden, node, name)
 	}
 	return nil
