@@ -24,12 +24,21 @@ var simStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 // cluster.ClockTolerance after the cluster's creation.
 var requestDate = simStart.Add(cluster.ClockTolerance + 20*time.Second)
 
-// noteRefusals remembers the requests that were refused because they were pushed long before their date by
-// the clock of the node that polls the repository. The warning ends when a later request is accepted.
+// noteRefusals remembers the requests that were refused for their date, by the clock of the node that polls the
+// repository. A tag may be pushed long before its date, and appears expired while a clock is days ahead. The warning
+// ends when a later request is accepted.
 func (p *player) noteRefusals(st *status.Status) {
+	causes := []error{claimcheck.ErrTagTooEarly}
+	isDaysAhead := func(m *machine) bool { return time.Duration(m.skew.Load()) > cluster.RunRequestAge }
+	if slices.ContainsFunc(p.machines, isDaysAhead) {
+		causes = append(causes, claimcheck.ErrTagTooOld)
+	}
+	warnings := strings.Join(st.Cluster.Warnings, "\n")
 	for i := range requests {
-		if strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), requestName(i)+" was refused: "+claimcheck.ErrTagTooEarly.Error()) {
-			p.refusedForDate[i] = true
+		for _, cause := range causes {
+			if strings.Contains(warnings, requestName(i)+" was refused: "+cause.Error()) {
+				p.refusedForDate[i] = true
+			}
 		}
 	}
 }
