@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -253,9 +254,10 @@ func reachWarnings(view *verified.View, format uint32) (warnings []string) {
 
 // dropTraefikNotes removes the notes about Traefik's labels if a deployment of the view runs Traefik, which reads them.
 func dropTraefikNotes(view *verified.View, deployments []status.Deployment) {
-	if view == nil || !runsTraefik(view) {
+	if view == nil {
 		return
 	}
+	hasTraefik := sync.OnceValue(func() bool { return runsTraefik(view) }) // it reads every deployment
 	for i := range deployments {
 		a := view.Deployments[deployments[i].Name]
 		if a == nil || a.Desired == nil {
@@ -264,7 +266,7 @@ func dropTraefikNotes(view *verified.View, deployments []status.Deployment) {
 		deployments[i].Ignored = slices.DeleteFunc(deployments[i].Ignored, func(f status.IgnoredField) bool {
 			return !f.Warning && slices.ContainsFunc(a.Desired.Services, func(s desired.Service) bool {
 				return strings.HasPrefix(f.Field, "services."+s.Name+".labels") && s.BehindTraefik()
-			})
+			}) && hasTraefik()
 		})
 	}
 }

@@ -24,8 +24,12 @@ const (
 // would. It runs on the leader when the status is requested, and decrypts each revision once. It keeps
 // only the warnings. The zero value is ready to use.
 type DifferenceFinder struct {
-	mu    sync.Mutex // guards known
+	mu    sync.Mutex // guards the fields below
 	known map[string]checkedRevision
+	// found is the result for view and statuses. The view is nil if a key was unavailable.
+	found    map[string][]liveness.FileWarning
+	view     *verified.View
+	statuses cluster.Version
 }
 
 // checkedRevision holds the warnings of one revision of a deployment.
@@ -35,7 +39,7 @@ type checkedRevision struct {
 }
 
 // Find returns the warnings of the revisions that run, by deployment. The function derive returns a
-// deployment's key.
+// deployment's key. The caller must not modify the result.
 func (f *DifferenceFinder) Find(
 	s *cluster.Snapshot, view *verified.View, derive func(unit string) (*identity.UnitKey, error),
 ) map[string][]liveness.FileWarning {
@@ -44,6 +48,11 @@ func (f *DifferenceFinder) Find(
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if view == f.view && s.DeploymentStatusesVersion() == f.statuses {
+		return f.found
+	}
+	f.view = view
+	f.statuses = s.DeploymentStatusesVersion()
 	if f.known == nil {
 		f.known = map[string]checkedRevision{}
 	}
@@ -60,6 +69,7 @@ func (f *DifferenceFinder) Find(
 			count++
 		}
 	}
+	f.found = found
 	return found
 }
 
@@ -83,6 +93,8 @@ func (f *DifferenceFinder) check(name string, revision *desired.Deployment, deri
 	})
 	if complete {
 		f.known[name] = checkedRevision{revision, notes}
+	} else {
+		f.view = nil
 	}
 	return notes
 }

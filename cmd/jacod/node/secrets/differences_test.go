@@ -217,3 +217,13 @@ func TestCompilerReportsEncryptedFiles(t *testing.T) {
 		})
 	}
 }
+
+// The status of one deployment calls Find, so its cost must not depend on the other deployments.
+func TestUnchangedFleetIsNotSearchedAgain(t *testing.T) {
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Desired: new(desired.Deployment)}}}
+	snapshot := newSealedState(t).state.Read()
+	var finder DifferenceFinder
+	if allocations := testing.AllocsPerRun(1, func() { finder.Find(snapshot, view, nil) }); allocations > 0 {
+		t.Errorf("a repeated search made %v allocations", allocations)
+	}
+}
