@@ -221,7 +221,7 @@ jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
 type upgradingPlanner struct{ *clitest.PlanningNode }
 
 func (n upgradingPlanner) Position() rpc.Position {
-	return clitest.UpgradingNode{n.VerifyingNode}.Position()
+	return clitest.UpgradingNode{VerifyingNode: n.VerifyingNode}.Position()
 }
 
 // The command writes no field that an upgrading cluster would refuse.

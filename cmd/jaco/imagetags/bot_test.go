@@ -94,7 +94,7 @@ func TestPatchReplacesAStaleBotRule(t *testing.T) {
 
 func TestBotGrantNeedsAnUpgradedCluster(t *testing.T) {
 	m := clitest.NewTeam(t, strings.Replace(staleBotRule, "[bot, alice, bob]", "[bot, alice]", 1), "prod", "staging")
-	n := clitest.UpgradingNode{m.Node}
+	n := clitest.UpgradingNode{VerifyingNode: m.Node}
 	server := rpc.NewServer(n, n)
 	server.Attach(n, n, n, n)
 	m.Listen(server)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/harness/rig/fakeedge"
 )
 
 // TestReadyzReportsStartProblemWithoutLeader breaks a node's engine while no leader can record it.
@@ -17,7 +19,12 @@ func TestReadyzReportsStartProblemWithoutLeader(t *testing.T) {
 	_, err := one.initWith(t, "")
 	check(t, err)
 	one.waitLeader(t)
-	two, err := one.tryJoin(t, "n2", one.issueJoinToken(t, time.Hour))
+	two := newTestNode(t)
+	two.config.Name = "n2"
+	fakeedge.Start(t, two.config.Edge.Socket) // a node without an edge is ready only for its first seconds
+	two.start(t)
+	join := &rpc.JoinClusterRequest{Server: one.config.Listen, Token: one.issueJoinToken(t, time.Hour)}
+	_, err = two.client.JoinCluster(t.Context(), join)
 	check(t, err)
 	m := two.daemon.member.Load()
 	readyzAfter := func(engine agent.NodeStatus) (int, string) {

@@ -26,6 +26,7 @@ type PullRequest struct {
 	Socket  string // nothing listens there unless a test starts a node
 }
 
+// NewPullRequest returns a clone whose last commit is unsigned, and writes the given files.
 func NewPullRequest(t *testing.T, files map[string]string) *PullRequest {
 	t.Helper()
 	git := rig.StartGit(t)
@@ -48,6 +49,7 @@ func NewPullRequest(t *testing.T, files map[string]string) *PullRequest {
 	return p
 }
 
+// Commit writes files and commits them. Without a key, the commit is unsigned.
 func (p *PullRequest) Commit(t *testing.T, key *rig.Key, files map[string]string) signing.Hash {
 	t.Helper()
 	return rig.Must[signing.Hash](t)(signing.ParseHash(rig.Must[string](t)(p.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "change", Key: key}))))
