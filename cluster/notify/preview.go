@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
@@ -28,21 +27,7 @@ type declaration struct {
 func (f previewFilter) apply(ctx context.Context, in *input, drift []cluster.RecordedEvent) []cluster.RecordedEvent {
 	declared := f.findDeclared(ctx, in)
 	isPreview := func(name string) bool { return in.view.IsPreview(name) || declared[name] }
-	st := *in.status
-	st.Deployments = without(st.Deployments, func(d status.Deployment) bool { return isPreview(d.Name) })
-	st.Sync.Pending = without(st.Sync.Pending, func(p status.Pending) bool { return isPreview(p.Deployment) })
-	st.Sync.Releases = without(st.Sync.Releases, func(r status.ProposedRelease) bool { return isPreview(r.Deployment) })
-	st.Jobs = without(st.Jobs, func(j status.Job) bool { return isPreview(j.Deployment) })
-	st.Backups = without(st.Backups, func(b status.Backup) bool { return isPreview(b.Deployment) })
-	st.Volumes = without(st.Volumes, func(v status.Volume) bool { return isPreview(v.Deployment) })
-	onlyPreviews := map[string]bool{} // by domain
-	for _, r := range st.Routes {
-		if soFar, found := onlyPreviews[r.Domain]; soFar || !found {
-			onlyPreviews[r.Domain] = isPreview(r.Deployment)
-		}
-	}
-	st.Certificates = without(st.Certificates, func(c status.Certificate) bool { return onlyPreviews[c.Domain] })
-	in.status = &st
+	in.status = in.status.WithoutPreviews(isPreview)
 	return without(drift, func(e cluster.RecordedEvent) bool { return isPreview(e.Deployment) })
 }
 

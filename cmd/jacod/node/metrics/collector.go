@@ -86,6 +86,7 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	if s == nil {
 		return
 	}
+	s = s.WithoutPreviews(nil)
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
@@ -120,9 +121,6 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	for i := range s.Deployments {
 		d := &s.Deployments[i]
-		if d.Preview != nil { // a broken pull request must not raise an alert
-			continue
-		}
 		gauge(descSynced, boolValue(d.Sync == status.AxisSynced), d.Name)
 		gauge(descHealthy, boolValue(d.Health == status.HealthHealthy), d.Name)
 		gauge(descSuspended, boolValue(d.Health == status.HealthSuspended), d.Name)
