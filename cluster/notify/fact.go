@@ -208,9 +208,13 @@ func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 			Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Outcome.Reason),
 		}).delay = degradedDelay
 	case isServing(d):
+		result := "is fully deployed and healthy"
+		if d.Health == status.HealthSuspended {
+			result = "is deployed, and runs no replica"
+		}
 		add("deployment/"+d.Name, "converged "+d.Target, notice{
 			Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
-			Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.DisplayName(), short(d.Target)),
+			Text: fmt.Sprintf("deployment %s at %s %s", d.DisplayName(), short(d.Target), result),
 		}).healthy = true
 	case d.Outcome.State == status.OutcomeWithdrawn && d.IsHealthy(): // so that the next fault is a change
 		f := add("deployment/"+d.Name, "withdrawn "+d.Target, notice{
@@ -334,15 +338,10 @@ func isServing(d *status.Deployment) bool {
 	return d.Outcome.State == status.OutcomeDeployed && d.IsHealthy()
 }
 
-// describeApprovals describes the signatures that a pending change has and needs.
+// describeApprovals describes what a pending change lacks, in the words of the status. A signer in p.Have may have
+// approved only a part, so the count cannot be derived from that list.
 func describeApprovals(p status.Pending) string {
-	text := fmt.Sprintf("%d of %d approvals", len(p.Have), p.Need)
-	if len(p.Have) > 0 {
-		text += " (" + strings.Join(p.Have, ", ") + ")"
-	}
-	if len(p.Eligible) > 0 {
-		text += "; waiting for " + signing.AwaitedSigners(p.Need-len(p.Have), p.Eligible)
-	}
+	text := p.Reason
 	for i, commit := range p.Unsigned {
 		if i == 0 {
 			text += "; covers unsigned commit"

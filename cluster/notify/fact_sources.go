@@ -35,9 +35,13 @@ func backupFact(c *status.Cluster, b *status.Backup) (fact, bool) {
 		f.notice.Text = fmt.Sprintf("backups of %s succeed again", name)
 		return f, true
 	}
-	last := "no successful backup exists"
-	if b.SavedAt != nil {
-		last = "last successful backup: " + b.SavedAt.UTC().Format(time.RFC3339)
+	kind, at := "saved", b.SavedAt
+	if b.State == status.BackupUnproved { // the newest backup may be useless
+		kind, at = "verified", b.ProvedAt
+	}
+	last := "no " + kind + " backup exists"
+	if at != nil {
+		last = "last " + kind + " backup: " + at.UTC().Format(time.RFC3339)
 	}
 	f.value = string(b.State)
 	problem := map[status.BackupState]string{

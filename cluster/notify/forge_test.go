@@ -56,7 +56,9 @@ func TestCommitStatuses(t *testing.T) {
 		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
 		r.wantStatuses("healthy again", "success jaco/prod/shop aa deployed and healthy")
 		r.set(func(st *status.Status, _ *verified.View) {
-			st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revisionB, Have: []string{"alice"}, Need: 2, Eligible: []string{"bob"}}}
+			st.Sync.Pending = []status.Pending{{
+				Deployment: "shop", Revision: revisionB, Reason: "1 of 2 approvals (alice); waiting for bob",
+			}}
 		})
 		r.wantStatuses("awaits", "pending jaco/prod/shop bb needs approval: 1 of 2 approvals (alice); waiting for bob")
 		stop()
@@ -88,7 +90,9 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 		r.content = strings.Repeat("1", 40)
 		waits := func(revision string) {
 			r.set(func(st *status.Status, _ *verified.View) {
-				st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revision, Need: 1, Eligible: []string{"bob"}}}
+				st.Sync.Pending = []status.Pending{{
+					Deployment: "shop", Revision: revision, Reason: "0 of 1 approvals; waiting for bob",
+				}}
 			})
 		}
 		stop := r.lead()
@@ -125,7 +129,9 @@ func TestApprovedAfterOtherPushes(t *testing.T) {
 		stop := r.lead()
 		waits := func(revision string) {
 			r.set(func(st *status.Status, _ *verified.View) {
-				st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revision, Need: 1, Eligible: []string{"bob"}}}
+				st.Sync.Pending = []status.Pending{{
+					Deployment: "shop", Revision: revision, Reason: "0 of 1 approvals; waiting for bob",
+				}}
 			})
 		}
 		waits(revisionA)

@@ -133,7 +133,8 @@ func TestNotices(t *testing.T) {
 		r.set(func(st *status.Status, _ *verified.View) {
 			st.Sync.Head, st.Sync.Refused = revisionC, nil
 			st.Sync.Pending = []status.Pending{{
-				Deployment: "shop", Revision: revisionC, Have: []string{"alice"}, Need: 2, Eligible: []string{"bob", "carol"}, Command: "git tag -s approve/shop/1",
+				Deployment: "shop", Revision: revisionC, Reason: "1 of 2 approvals (alice); waiting for bob or carol",
+				Command: "git tag -s approve/shop/1",
 			}}
 		})
 		r.want("awaiting", "*awaiting-approval* [prod] deployment shop at cc0000000000 needs approval: 1 of 2 approvals (alice); waiting for bob or carol\n```git tag -s approve/shop/1```")

@@ -28,7 +28,9 @@ func waitingIn(revision string, deployments ...string) func(*status.Status, *ver
 	return func(st *status.Status, _ *verified.View) {
 		st.Sync.Pending = nil
 		for _, name := range deployments {
-			st.Sync.Pending = append(st.Sync.Pending, status.Pending{Deployment: name, Revision: revision, Need: 1, Review: "review " + name})
+			st.Sync.Pending = append(st.Sync.Pending, status.Pending{
+				Deployment: name, Revision: revision, Reason: "0 of 1 approvals", Review: "review " + name,
+			})
 		}
 	}
 }
