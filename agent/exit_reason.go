@@ -38,8 +38,6 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 	signalled := !died.IsZero() &&
 		(within(seen.anySignal, died, signalWindow) || within(seen.terminatingSignal, died, c.StopGrace+terminateSlack))
 	switch {
-	case c.OOMKilled || seen.oom:
-		o.reason, o.code = fmt.Sprintf("out of memory, exited with code %d", code), cluster.ReplicaOutOfMemory
 	case seen.drift != "":
 		o.reason, o.event = seen.drift, cluster.EventDriftCorrected
 	case seen.fenced:
@@ -48,6 +46,9 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 		o.reason, o.code = fmt.Sprintf("stopped by a shutdown of Docker or the machine, exited with code %d", code), cluster.ReplicaShutdown
 	case seen.stopped || signalled:
 		o.reason, o.event = fmt.Sprintf("the container was stopped manually and exited with code %d", code), cluster.EventDriftCorrected
+	// Docker also reports the kill of a child process, however long ago, so the causes above take precedence.
+	case c.OOMKilled || seen.oom:
+		o.reason, o.code = fmt.Sprintf("out of memory, exited with code %d", code), cluster.ReplicaOutOfMemory
 	case c.Error != "":
 		o.reason = "cannot start the container: " + c.Error
 	default:

@@ -17,25 +17,33 @@ const (
 	stallThreshold = 10
 	// stallTimeConstant is the time constant of that average. It is short, because clients notice a stall at once.
 	stallTimeConstant = 30 * time.Second
+	// fullMemoryPeriod is how long a full memory counts as the cause of a stall. The average lags, so the kernel has
+	// often killed a process and freed the memory before the stall is detected.
+	fullMemoryPeriod = time.Minute
 	// StallPeriod is how long a MemoryStall outlasts the pressure, so that a warning does not flap.
 	StallPeriod = 5 * time.Minute
 )
 
 // memoryStalls detects the MemoryStall of one node.
 type memoryStalls struct {
-	average float64
-	until   time.Time // the end of stall
-	stall   MemoryStall
+	average   float64
+	until     time.Time // the end of stall
+	fullUntil time.Time // the end of the last fullMemoryPeriod
+	stall     MemoryStall
 }
 
 // record adds a node's memory pressure and memory use, in percent. The previous values are "elapsed" old.
 func (s *memoryStalls) record(pressure, use float64, elapsed time.Duration, now time.Time) {
 	s.average += (1 - math.Exp(-float64(elapsed)/float64(stallTimeConstant))) * (pressure - s.average)
+	if use >= inUse.enter {
+		s.fullUntil = now.Add(fullMemoryPeriod)
+	}
 	if s.average < stallThreshold {
 		return
 	}
 	wasFull := s.stall.MachineFull && now.Before(s.until)
-	s.stall.MachineFull, s.until = wasFull || use >= inUse.enter, now.Add(StallPeriod)
+	s.stall.MachineFull = wasFull || now.Before(s.fullUntil)
+	s.until = now.Add(StallPeriod)
 }
 
 // MemoryStalls returns the nodes that had a MemoryStall in the last StallPeriod.

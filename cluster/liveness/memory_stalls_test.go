@@ -58,3 +58,15 @@ func TestMemoryStalls(t *testing.T) {
 	n.run(StallPeriod+stallTimeConstant, 0, 0, 30)
 	expect("after the stalls", false, false)
 }
+
+func TestStallAfterAKillBlamesTheMachine(t *testing.T) {
+	for quiet, want := range map[time.Duration]bool{0: true, 2 * time.Minute: false} {
+		n := loadedNode{now: time.Unix(1e9, 0)}
+		n.run(10*time.Second, 0, 0, 97)
+		n.run(quiet, 0, 0, 30)
+		n.run(20*time.Second, 0, 40, 30)
+		if stall, found := n.MemoryStalls(n.now)["n1"]; !found || stall.MachineFull != want {
+			t.Errorf("a stall %s after the memory was full: %+v", quiet, n.MemoryStalls(n.now))
+		}
+	}
+}
