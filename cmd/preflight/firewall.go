@@ -42,7 +42,7 @@ func checkFirewall(ctx context.Context, host *Host, node *Node) []Finding {
 	if len(all) == 0 {
 		all = newFindings("firewall", OK, "", "neither ufw nor firewalld is active")
 	}
-	return append(all, exposureFindings(node, active)...)
+	return slices.Concat(all, outgoingFindings(host, node), exposureFindings(node, active))
 }
 
 // blockedPortFindings returns the findings for the ports that a firewall blocks. It groups the
@@ -85,12 +85,9 @@ func blockedPortFindings(f firewall, node *Node) []Finding {
 // nodeSources returns the sources from which other nodes connect: the private subnet of this node's
 // address, and the known members outside that subnet.
 func nodeSources(node *Node) []string {
-	own, peers := cmp.Or(node.Known, node.Address), slices.Clone(node.Peers)
+	own := cmp.Or(node.Known, node.Address)
 	if node.Server != nil {
 		own = cmp.Or(node.Server.Advertised, own)
-		if server, err := netip.ParseAddrPort(node.Server.Address); err == nil {
-			peers = append(peers, server.Addr())
-		}
 	}
 	var sources []string
 	var subnet netip.Prefix
@@ -98,12 +95,23 @@ func nodeSources(node *Node) []string {
 		subnet = node.Networks[at]
 		sources = append(sources, subnet.String())
 	}
-	for _, peer := range peers {
+	for _, peer := range knownPeers(node) {
 		if !subnet.Contains(peer) && !slices.Contains(sources, peer.String()) {
 			sources = append(sources, peer.String())
 		}
 	}
 	return sources
+}
+
+// knownPeers returns the addresses of the other members, and of the member through which the node will join.
+func knownPeers(node *Node) []netip.Addr {
+	peers := slices.Clone(node.Peers)
+	if node.Server != nil {
+		if server, err := netip.ParseAddrPort(node.Server.Address); err == nil {
+			peers = append(peers, server.Addr())
+		}
+	}
+	return peers
 }
 
 // portSpec formats a port as both firewalls do, such as "80/tcp".

@@ -177,6 +177,26 @@ func TestFirewallFindings(t *testing.T) {
 	})
 }
 
+func TestOutgoingFindings(t *testing.T) {
+	deny := func(rules ...string) func(*Host, *Node) {
+		return put("etc/ufw/ufw.conf", "ENABLED=yes\n",
+			"etc/default/ufw", "DEFAULT_INPUT_POLICY=\"ACCEPT\"\nDEFAULT_OUTPUT_POLICY=\"DROP\"\n",
+			"etc/ufw/user.rules", "### tuple ### allow "+strings.Join(rules, "\n### tuple ### allow ")+"\n")
+	}
+	const toPool = "any any 10.64.0.0/10 any 0.0.0.0/0 out"
+	const blocked = "warning firewall: ufw blocks outgoing connections to containers, …run: ufw allow out to 10.64.0.0/…"
+	runCases(t, []findingCase{
+		{"only the web is allowed", deny("tcp 80,443 0.0.0.0/0 any 0.0.0.0/0 out"), blocked},
+		{"only one interface is allowed", deny("any any 0.0.0.0/0 any 0.0.0.0/0 out_eth0"), blocked},
+		{"the pool may connect to the host", deny("any any 10.64.0.0/10 any 0.0.0.0/0 in"), blocked},
+		{"the pool is allowed", deny(toPool), ""},
+		{"other nodes", func(h *Host, n *Node) {
+			deny(toPool, "tcp 7000 10.0.0.2 any 0.0.0.0/0 out")(h, n)
+			n.Peers = []netip.Addr{netip.MustParseAddr("10.0.0.2")}
+		}, "warning firewall: ufw blocks outgoing connections to 51820/udp of other nodes; run: ufw allow out 51820/udp"},
+	})
+}
+
 func runCases(t *testing.T, cases []findingCase) {
 	for _, test := range cases {
 		t.Run(test.name, func(t *testing.T) {

@@ -33,6 +33,7 @@ func TestHost(t *testing.T) {
 		{"a cluster of two", h.formed},
 		{"the edge is restarted", h.edgeRestarted},
 		{"ufw is turned on under containers", h.guarded},
+		{"ufw denies outgoing connections", h.deniesOutgoing},
 		{"another firewall", h.otherFirewall},
 		{"reboot", h.rebooted},
 		{"power cut", h.powerCut},
@@ -225,6 +226,24 @@ func (h *hosts) guarded() {
 	h.whole()
 	h.one.run("ufw --force enable")
 	h.whole()
+}
+
+// deniesOutgoing applies the commands that `jaco bootstrap check` prints for a host that denies outgoing connections.
+func (h *hosts) deniesOutgoing() {
+	outgoing := func() []finding {
+		return slices.DeleteFunc(h.one.findings(), func(f finding) bool { return f.Check != "firewall" })
+	}
+	h.one.run("ufw default deny outgoing")
+	found := outgoing()
+	if len(found) != 1 {
+		h.t.Fatalf("the check reports %+v, want one warning", found)
+	}
+	h.one.run(found[0].Command)
+	if left := outgoing(); len(left) > 0 {
+		h.t.Errorf("after %s, the check reports %+v", found[0].Command, left)
+	}
+	h.whole()
+	h.one.run("ufw default allow outgoing")
 }
 
 // otherFirewall adds default-drop nftables rules next to ufw, like those in a typical
