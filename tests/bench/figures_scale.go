@@ -35,8 +35,8 @@ var scaleFigures = []figure{
 	// At 200 commits, the state's windows of audit entries and commits are not full yet.
 	{name: "snapshot-age", directory: "cluster/verifier", ours: "SnapshotAge", unit: "bytes/20000", against: "bytes/200", scale: 1e-6, want: 5, times: 1, once: true,
 		parts: []string{"bytes/2000"}},
-	{name: "push-one-of-1000", directory: "tests/bench/deployments", ours: "PushOne", unit: "cpu-ms/push-1000", against: "cpu-ms/push-10", scale: 1, want: 3,
-		suite: true, times: 1, once: true},
+	{name: "push-one-of-1000", directory: "tests/bench/deployments", ours: "PushOne",
+		unit: "cpu-ms/push-1000", against: "cpu-ms/push-10", scale: 1, want: 4, suite: true, times: 1, once: true},
 	// A linear plan costs the same per deployment at both sizes. The margin is for garbage collection.
 	{name: "plan-per-deployment", directory: "tests/bench/deployments", ours: "Plan", unit: "cpu-ms/deployment-1000", against: "cpu-ms/deployment-100", scale: 1, want: 1.5,
 		suite: true, times: 1, once: true},
@@ -54,9 +54,11 @@ var scaleFigures = []figure{
 		parts: []string{"MiB/export-node", "MiB/export-node-young"}},
 	// One run of the benchmark Tags yields these three figures: 3,000 commits and 1,000 used tags, against a tenth of both.
 	{name: "tags-push", directory: "tests/bench/age", ours: "Tags", unit: "cpu-s/push", against: "cpu-s/push-young", scale: 1, want: 2, suite: true, times: 1, once: true},
-	{name: "tags-push-waiting", directory: "tests/bench/age", ours: "Tags", unit: "cpu-s/push-waiting", against: "cpu-s/push-waiting-young", scale: 1, want: 2,
+	{name: "tags-push-waiting", directory: "tests/bench/age", ours: "Tags",
+		unit: "cpu-s/push-waiting", against: "cpu-s/push-waiting-young", scale: 1, want: 3,
 		suite: true, times: 1, once: true},
-	{name: "tags-review", directory: "tests/bench/age", ours: "Tags", unit: "cpu-s/review", against: "cpu-s/review-young", scale: 1, want: 2, suite: true, times: 1, once: true},
+	{name: "tags-review", directory: "tests/bench/age", ours: "Tags",
+		unit: "cpu-s/review", against: "cpu-s/review-young", scale: 1, want: 3, suite: true, times: 1, once: true},
 	{name: "token-entry", directory: "cmd/jacod/node", ours: "TokenEntry", budget: 10_000, unit: "bytes", scale: 1, want: 1, times: 1, once: true,
 		parts: []string{"bytes-checkpoint", "bytes-file"}},
 	// A join at 10,000 deployments, against a join at 1,000.

@@ -52,7 +52,8 @@ type figure struct {
 
 var figures = []figure{
 	{name: "verify-commit", directory: "signing", ours: "VerifyRange", reference: "GitLog", unit: "ms/commit", scale: 1, want: 0.1},
-	{name: "audit-verify", directory: "cluster", ours: "AuditVerify", budget: 5000, unit: "ns/op", scale: 1e-6, want: 1},
+	{name: "audit-verify", directory: "cluster/proof", ours: "AuditVerify",
+		budget: 5000, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "compute-full", directory: "scheduler", ours: "ComputeFull", budget: 350, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "compute-one", directory: "scheduler", ours: "ComputeOne", budget: 25, unit: "ns/op", scale: 1e-6, want: 1},
 	// Services that cannot be placed should cost about as much as services that can.
