@@ -187,7 +187,9 @@ func addDataWaits(in Input, deployments []status.Deployment) {
 		a := in.View.Deployments[d.Name]
 		waitsForVolume := slices.ContainsFunc(in.Snapshot.ServicesOf(d.Name), func(s cluster.Service) bool { return s.Code() == cluster.ServiceVolumeUnavailable })
 		isHeld := d.Sync == status.AxisHeld || in.Health[d.Name].Code == status.CodeDataHeld
-		if a == nil || a.Desired == nil || a.Removed || !isHeld && !waitsForVolume {
+		isDeployed := a != nil && a.Desired != nil && !a.Removed
+		isBlocked := isHeld || waitsForVolume
+		if !isDeployed || !isBlocked {
 			continue
 		}
 		if gate == nil {
