@@ -74,6 +74,8 @@ func start(t testing.TB, change func(*Options)) *testServer {
 		HTTPPort: rig.LoopbackPort(t), HTTPSPort: rig.LoopbackPort(t),
 		Storage: newTempStorage(t),
 		Log:     slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
+
+		skipCleanup: true,
 	}
 	if change != nil {
 		change(&w.options)

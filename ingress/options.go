@@ -113,6 +113,10 @@ type Options struct {
 	Now func() time.Time
 	// Random returns a number from 0 to n-1, to choose a replica during a canary. The default is rand.IntN.
 	Random func(n int) int
+
+	// skipCleanup turns off Caddy's cleanup of the storage. Tests set it, because the race detector reports the
+	// start of that cleanup: Caddy sets a field of its TLS app while a certificate event copies the whole app.
+	skipCleanup bool
 }
 
 // withDefaults validates the options and fills in defaults.

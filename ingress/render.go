@@ -259,6 +259,9 @@ func renderTLS(o Options, p Plan) object {
 		// on demand.
 		"cache": object{"capacity": maxNames},
 	}
+	if o.skipCleanup {
+		tls["disable_storage_clean"] = true
+	}
 	if len(certificates) > 0 {
 		tls["certificates"] = certificates
 	}
