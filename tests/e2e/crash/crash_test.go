@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -55,7 +56,7 @@ const (
 func TestDaemonKilled(t *testing.T) {
 	s := newStage(t)
 	random := newRandom(t)
-	calm := calmContainers(s)
+	calm := &calmDeployment{started: calmContainers(s)}
 	for round := range rounds() {
 		push(s, round)
 		pause(t, time.Duration(random.Int64N(int64(deployTime))))
@@ -74,7 +75,7 @@ func TestDaemonKilled(t *testing.T) {
 func TestEngineRestarted(t *testing.T) {
 	s := newStage(t)
 	random := newRandom(t)
-	calm := calmContainers(s)
+	calm := &calmDeployment{started: calmContainers(s)}
 	for round := range rounds() {
 		push(s, round)
 		pause(t, time.Duration(random.Int64N(int64(deployTime))))
@@ -122,6 +123,35 @@ func pause(t *testing.T, d time.Duration) {
 	}
 }
 
+// calmDeployment watches the containers of the deployment that never changes.
+type calmDeployment struct {
+	started map[string]string // see calmContainers
+	frozen  int               // how many containers were replaced because they were frozen
+}
+
+// check fails the test if a container was replaced or restarted without need. There is one need: if the engine is
+// killed while it pauses a container, nothing can unpause that container; see engine.ErrFrozen.
+func (c *calmDeployment) check(t *testing.T, s *stage.Stage, round int) {
+	t.Helper()
+	now := calmContainers(s)
+	replaced := 0
+	for id, started := range now {
+		if c.started[id] != started {
+			replaced++
+		}
+	}
+	if replaced == 0 {
+		return
+	}
+	events := s.Jaco("status", "events", "--deployment", "calm", "-o", "json")
+	c.frozen += replaced
+	if strings.Count(events, engine.ErrFrozen.Error()) != c.frozen {
+		t.Fatalf("round %d: the calm deployment has the containers %v, and had %v:\n%s", round, now, c.started, events)
+	}
+	t.Logf("round %d: replaced %d frozen containers", round, replaced)
+	c.started = now
+}
+
 // calmContainers returns the start time of each container of the calm deployment, by container ID.
 func calmContainers(s *stage.Stage) map[string]string {
 	s.T.Helper()
@@ -140,7 +170,7 @@ func calmContainers(s *stage.Stage) map[string]string {
 
 // check waits until the pushed revision is healthy. It then checks that no container is duplicated
 // or missing, and that the calm deployment was not restarted.
-func check(t *testing.T, s *stage.Stage, round int, calm map[string]string) {
+func check(t *testing.T, s *stage.Stage, round int, calm *calmDeployment) {
 	t.Helper()
 	head := rig.Must[string](t)(s.Repo.Git(t.Context(), "rev-parse", "HEAD"))
 	s.Eventually(90*time.Second, fmt.Sprintf("round %d: both deployments healthy at the head", round), func(st *status.Status) (bool, string) {
@@ -169,11 +199,7 @@ func check(t *testing.T, s *stage.Stage, round int, calm map[string]string) {
 			t.Errorf("round %d: container %v has revision %s, want %s", round, c.Names, c.Labels["sh.jaco.revision"], head)
 		}
 	}
-	for id, started := range calmContainers(s) {
-		if calm[id] != started {
-			t.Fatalf("round %d: container %s of the calm deployment was replaced or restarted (started %s, before %v)", round, id[:12], started, calm)
-		}
-	}
+	calm.check(t, s, round)
 }
 
 // checkHistory checks that no state was lost: the audit log must verify from the anchor and contain

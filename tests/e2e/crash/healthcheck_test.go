@@ -19,7 +19,7 @@ func TestEngineKilledDuringHealthcheck(t *testing.T) {
 	stage.Full(t)
 	const attempts = 2 // a kill can come too late
 	s := newStage(t)
-	calm := calmContainers(s)
+	calm := &calmDeployment{started: calmContainers(s)}
 	for round := range attempts {
 		pushUntilFirstCheck(t, s, round+1)
 		s.Check(s.Node.Engine.Kill(t.Context()))
