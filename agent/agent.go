@@ -42,6 +42,8 @@ type Snapshot interface {
 	VolumesVersion() cluster.Version
 	// HostPathsVersion identifies the result of HostPaths.
 	HostPathsVersion() cluster.Version
+	// Meta returns the cluster's identity, or nil if it is not initialized.
+	Meta() *cluster.Meta
 	// HadCommit reports whether the raft log has ever contained a commit.
 	HadCommit(id signing.Hash) (bool, error)
 	// TagRequest returns the run or backup tag with the given ID.

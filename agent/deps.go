@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/agent/images"
@@ -57,6 +58,8 @@ type ContainerDeps struct {
 	// StoppedAtShutdown returns the IDs of the containers that StopAll stopped at the last machine
 	// shutdown. New calls it once.
 	StoppedAtShutdown func() []string
+	// RecentOOMKill is OOMKills.Recent.
+	RecentOOMKill func(now time.Time) bool
 	// Isolation lets the agent resume replicas while there is no leader, even before Ready is closed.
 	Isolation Isolation
 	// RouteLocally receives the result of LocalReports while the node is alone, and nil afterwards, for this

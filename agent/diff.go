@@ -174,6 +174,11 @@ func (d *differ) planWithoutContainer(r cluster.Replica) {
 		d.setOutcome(r, nil, o)
 		return
 	}
+	isUnseen := d.memory[r.ID].events.container == ""
+	if r.Phase.Live() && isUnseen && r.CreatedAt.Before(d.recoveredAt) {
+		d.setOutcome(r, nil, outcome{phase: cluster.Failed, reason: "the container was lost before the cluster was recovered", blameless: true})
+		return
+	}
 	if r.Phase.Live() || !d.memory[r.ID].events.diedAt.IsZero() {
 		d.setOutcome(r, nil, outcome{
 			phase:  cluster.Failed,
@@ -245,6 +250,10 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 			d.wakeAt(known)
 			return
 		}
+		if known := d.memory[r.ID].events.diedAt.Add(engineShutdownTime); d.mayHaveStoppedWithEngine(r, c) && d.now.Before(known) {
+			d.wakeAt(known)
+			return
+		}
 		d.addAction(action{kind: actSaveExitLogs, key: r.ID, replica: r, container: c})
 	case engine.StatusPaused:
 		if d.memory[r.ID].frozen {
@@ -289,6 +298,16 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 // eventDelay is how long to wait for a container's die and signal events after an inspection shows
 // that the container has exited. A busy engine responds to requests before it delivers events.
 const eventDelay = 2 * time.Second
+
+// engineShutdownTime is how long an engine without live-restore can take to stop all containers before it exits.
+const engineShutdownTime = 15 * time.Second
+
+// mayHaveStoppedWithEngine reports whether an exit looks like a manual stop, but can be a part of the engine's shutdown.
+func (d *differ) mayHaveStoppedWithEngine(r cluster.Replica, c *engine.Container) bool {
+	seen := d.memory[r.ID].events
+	looksManual := seen.wasStopped(c.StopGrace) && !seen.fenced
+	return d.exitsWithEngine && looksManual && !d.now.Before(seen.diedAt)
+}
 
 // recheckSlack is how overdue a healthcheck result may be before the agent makes the engine resume
 // the healthcheck (a recheck). A recheck pauses the container briefly, and pauseSettleDelay is how

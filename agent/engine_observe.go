@@ -48,6 +48,9 @@ func (l *loop) onListed(m engineListed) {
 			delete(l.endedByShutdown, id)
 		}
 	}
+	if firstListing {
+		l.endedBeforeStart = len(l.endedByShutdown)
+	}
 	l.gone = map[string]time.Time{}
 	listed := make(map[string]engine.Container, len(l.containers))
 	for id, o := range l.containers {
@@ -84,19 +87,20 @@ func (l *loop) onListed(m engineListed) {
 // onEngineLost suspends reconciliation until the engine is reachable again.
 func (l *loop) onEngineLost(err error) {
 	l.observed = false
+	for id, c := range l.containers {
+		// Without live-restore, attribute the exit of every running container to the engine's
+		// shutdown. A crash during the outage would look the same.
+		seen := l.memory[c.Labels[engine.LabelReplica]].events
+		if !l.info.LiveRestore && (c.Status == engine.StatusRunning || seen.wasStopped(c.StopGrace)) {
+			l.endedByShutdown[id] = true
+		}
+	}
 	for key := range l.memory {
 		// Without live-restore, an engine that shuts down sends the same events as a manual stop.
 		// They must not be reported as drift.
 		l.update(key, func(m *memory) {
 			m.events.terminatingSignal, m.events.anySignal, m.events.stopped = time.Time{}, time.Time{}, false
 		})
-	}
-	for id, c := range l.containers {
-		// Without live-restore, attribute the exit of every running container to the engine's
-		// shutdown. A crash during the outage would look the same.
-		if !l.info.LiveRestore && c.Status == engine.StatusRunning {
-			l.endedByShutdown[id] = true
-		}
 	}
 	if l.wasLost {
 		return

@@ -34,9 +34,6 @@ const exitPowerLost = 255
 func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome {
 	code := cmp.Or(c.ExitCode, seen.exitCode)
 	o := outcome{phase: cluster.Failed, exitCode: code}
-	died := seen.diedAt
-	signalled := !died.IsZero() &&
-		(within(seen.anySignal, died, signalWindow) || within(seen.terminatingSignal, died, c.StopGrace+terminateSlack))
 	switch {
 	case seen.drift != "":
 		o.reason, o.event = seen.drift, cluster.EventDriftCorrected
@@ -44,11 +41,14 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 		o.reason, o.blameless = "stopped because this node lost contact with the cluster, which may fail its volumes over to another node", true
 	case byShutdown:
 		o.reason, o.code = fmt.Sprintf("stopped by a shutdown of Docker or the machine, exited with code %d", code), cluster.ReplicaShutdown
-	case seen.stopped || signalled:
+	case seen.wasStopped(c.StopGrace):
 		o.reason, o.event = fmt.Sprintf("the container was stopped manually and exited with code %d", code), cluster.EventDriftCorrected
 	// Docker also reports the kill of a child process, however long ago, so the causes above take precedence.
 	case c.OOMKilled || seen.oom:
 		o.reason, o.code = fmt.Sprintf("out of memory, exited with code %d", code), cluster.ReplicaOutOfMemory
+	case seen.kernelOOM && code == exitInterrupted:
+		o.reason = fmt.Sprintf("out of memory, because the machine's memory was used up; exited with code %d", code)
+		o.code = cluster.ReplicaOutOfMemory
 	case c.Error != "":
 		o.reason = "cannot start the container: " + c.Error
 	default:
@@ -59,6 +59,13 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 	}
 	o.reason = engine.Reason(o.reason)
 	return o
+}
+
+// wasStopped reports whether the engine has stopped or signalled a container with the given grace period.
+func (seen *eventSummary) wasStopped(grace time.Duration) bool {
+	died := seen.diedAt
+	signalled := within(seen.anySignal, died, signalWindow) || within(seen.terminatingSignal, died, grace+terminateSlack)
+	return seen.stopped || signalled
 }
 
 // within reports whether a container ended no later than the given window after a signal was sent.
@@ -80,5 +87,23 @@ func (l *loop) auditCrash(r cluster.Replica, o outcome) {
 	l.events = append(l.events, cluster.Event{
 		Type: cluster.EventReplicaCrashed, Node: l.cfg.Node, Deployment: r.Deployment, Service: r.Service, Replica: r.ID, Revision: r.Revision,
 		Message: fmt.Sprintf("%s.%d crashed on node %s: %s", serviceName(r), r.Slot, l.cfg.Node, o.reason),
+	})
+}
+
+// auditBoot queues an audit event if the first listing has containers that a shutdown or a power loss has ended.
+func (l *loop) auditBoot(format uint32) {
+	count := l.endedBeforeStart
+	l.endedBeforeStart = 0
+	if count == 0 || format < cluster.FormatRelease8 {
+		return
+	}
+	cause := "a power loss or a crash"
+	if len(l.stoppedAtShutdown) > 0 {
+		cause = "a shutdown"
+	}
+	l.events = append(l.events, cluster.Event{
+		Type: cluster.EventBooted, Node: l.cfg.Node,
+		Message: fmt.Sprintf("node %s has booted after %s, which stopped %d %s",
+			l.cfg.Node, cause, count, cluster.OneOrMany(count, "container", "containers")),
 	})
 }

@@ -59,6 +59,7 @@ type fakeState struct {
 	format   uint32
 	volumes  map[string]cluster.Volume // by the engine's name
 	told     bool
+	meta     *cluster.Meta
 	faults   []error       // errors for the next Reporter calls
 	unknown  bool          // the node is not in the member table
 	lag      time.Duration // the delay between a commit and its arrival in this node's state
@@ -85,6 +86,7 @@ var (
 
 // fakeSnapshot is a snapshot of fakeState.
 type fakeSnapshot struct {
+	meta     *cluster.Meta
 	index    uint64
 	replicas []cluster.Replica
 	claims   []cluster.Claim
@@ -119,6 +121,7 @@ func (s fakeSnapshot) Backup(deployment, volume string) (cluster.Backup, bool) {
 	return b, found
 }
 func (s fakeSnapshot) Backups() []cluster.Backup               { return slices.Collect(maps.Values(s.backups)) }
+func (s fakeSnapshot) Meta() *cluster.Meta                     { return s.meta }
 func (s fakeSnapshot) HasInventory(string) bool                { return s.told }
 func (s fakeSnapshot) HadCommit(id signing.Hash) (bool, error) { return !s.forgotten[id], nil }
 func (s fakeSnapshot) TagRequest(id cluster.RunID) (cluster.TagRequest, bool) {
@@ -180,6 +183,7 @@ func (s *fakeState) Read() Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return fakeSnapshot{
+		s.meta,
 		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses, s.demanded, s.extra,
 	}
 }

@@ -26,28 +26,29 @@ type loop struct {
 	inspect *inspector
 	ports   *portWatcher
 
-	observed        bool   // the containers have been listed, and the engine is reachable
-	wasLost         bool   // the engine was reported as unreachable
-	staleReason     string // set if the state is older than the containers; see newerContainer
-	pressure        diskPressure
-	info            engine.Info
-	containers      map[string]*observation // change it only with setContainer, except in a listing
-	gone            map[string]time.Time    // removal times of containers since the last listing, by ID
-	endedByShutdown map[string]bool         // IDs of containers that ended in an engine or machine shutdown
-	volumes         map[string]engine.Volume
-	checked         map[string]checkResult // the port watcher's results, by container ID
-	disk            volumeMemory
-	prefetches      prefetcher
-	lastConverged   convergedClaims
-	networks        declaredNetworks
-	statuses        statusCache
-	memory          map[string]memory // change it only with update
-	settled         settledSet
-	health          healthHistory
-	hostNames       *hostNameKeeper
-	cancels         map[string]context.CancelFunc
-	events          []cluster.Event // audit events to send with the next reports
-	blamed          map[string]bool // replica and reason pairs already passed to Misbehaviour
+	observed         bool   // the containers have been listed, and the engine is reachable
+	wasLost          bool   // the engine was reported as unreachable
+	staleReason      string // set if the state is older than the containers; see newerContainer
+	pressure         diskPressure
+	info             engine.Info
+	containers       map[string]*observation // change it only with setContainer, except in a listing
+	gone             map[string]time.Time    // removal times of containers since the last listing, by ID
+	endedByShutdown  map[string]bool         // IDs of containers that ended in an engine or machine shutdown
+	endedBeforeStart int                     // the size of endedByShutdown at the first listing, until auditBoot has reported it
+	volumes          map[string]engine.Volume
+	checked          map[string]checkResult // the port watcher's results, by container ID
+	disk             volumeMemory
+	prefetches       prefetcher
+	lastConverged    convergedClaims
+	networks         declaredNetworks
+	statuses         statusCache
+	memory           map[string]memory // change it only with update
+	settled          settledSet
+	health           healthHistory
+	hostNames        *hostNameKeeper
+	cancels          map[string]context.CancelFunc
+	events           []cluster.Event // audit events to send with the next reports
+	blamed           map[string]bool // replica and reason pairs already passed to Misbehaviour
 }
 
 func (l *loop) reset() {
@@ -122,6 +123,7 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	}
 	l.forget(in, assigned, p.waiting)
 	l.execute(ctx, in, p)
+	l.auditBoot(in.format)
 	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
 	l.events = nil
 	l.settled.add(snapshot, in, p)
@@ -196,6 +198,10 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), l.statuses.read(snapshot)
 	in.records, in.inventoryComplete = l.disk.recordsIn(snapshot, l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
+	in.exitsWithEngine = !l.info.LiveRestore
+	if era := snapshot.Meta().Era(); era.Recovered {
+		in.recoveredAt = era.Since
+	}
 	in.arriving = snapshot.MovesTo(l.cfg.Node)
 	l.addUnsettled(in, snapshot)
 	in.addNodeHealth()
@@ -473,6 +479,7 @@ func (l *loop) onActionResult(d actionResult) {
 	case d.outcome != nil:
 		l.recordOutcome(d.action.replica, *d.outcome)
 	case d.action.kind == actSaveExitLogs && d.err == nil:
+		m.events.kernelOOM = l.RecentOOMKill(time.Now())
 		o := exitOutcome(*d.action.container, m.events, l.endedByShutdown[d.action.container.ID])
 		if d.linesSaved {
 			o.reason += "; " + logsHint(l.Views.View(), d.action.replica)

@@ -180,7 +180,7 @@ func TestLoopManualChanges(t *testing.T) {
 			w.engine.manually("docker rm -f", "a", func(c *fakeContainer) { w.engine.removeLocked(c.ID) })
 			w.advance(time.Second)
 			w.engine.manually("docker stop", "b", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
-			w.advance(time.Second)
+			w.advance(engineShutdownTime + time.Second) // the engine has no live-restore
 			w.engine.manually("docker update", "c", func(c *fakeContainer) { w.engine.emitLocked(c, engine.Event{Action: engine.ActionUpdate}) })
 			w.advance(time.Second)
 			w.expect("a=Failed b=Failed c=Failed")

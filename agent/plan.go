@@ -63,6 +63,10 @@ type input struct {
 	memory map[string]memory // by action key
 	health healthHistory
 	alone  bool // see Isolation
+	// exitsWithEngine is set if the containers stop with the engine, because it has no live-restore.
+	exitsWithEngine bool
+	// recoveredAt is when the cluster was last recovered or restored, or zero.
+	recoveredAt time.Time
 }
 
 // memory is the state that the loop keeps between passes for a replica or another action key. It is
@@ -120,6 +124,7 @@ type eventSummary struct {
 	anySignal         time.Time
 	stopped           bool
 	oom               bool
+	kernelOOM         bool // the kernel killed some process for lack of memory around the exit
 	fenced            bool // stopped because this node lost contact with the cluster
 	diedAt            time.Time
 	dieReceived       bool // a die event arrived, even if during an action

@@ -258,7 +258,7 @@ func describeEvent(e Event) string {
 		return fmt.Sprintf("refusal of claim %d withdrawn, because its timestamp was correct: %s", t.Claim, t.Detail)
 	case t != ClaimTiming{}:
 		return t.Message()
-	case n != Notification{}:
+	case e.Type == EventNotified && n != Notification{}:
 		return fmt.Sprintf("notified %s: %s %s", n.Receiver, n.Subject, n.Value)
 	}
 	return cmp.Or(e.Message, string(e.Type))

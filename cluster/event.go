@@ -67,7 +67,7 @@ type Event struct {
 
 	// Timing is set in an EventLeaderMisbehaviour that is about the timestamp of a claim.
 	Timing ClaimTiming `json:",omitzero"`
-	// Notification is set in an EventNotified.
+	// Notification is set in an EventNotified, an EventFault and an EventFaultEnded.
 	Notification Notification `json:",omitzero"`
 	// Epoch is set in an EventRecovered. It is the number of the new epoch, which increases with
 	// each disaster recovery.
@@ -140,3 +140,16 @@ const (
 	EventRequestsFailing   EventType = "requests-failing"
 	EventRequestsRecovered EventType = "requests-recovered"
 )
+
+// The events for the other faults of a deployment; see status.Fault.
+const (
+	EventFault      EventType = "fault"
+	EventFaultEnded EventType = "fault-ended"
+)
+
+// EventReplicaReplaced reports that a replica is stopped and replaced, because it stays unhealthy.
+const EventReplicaReplaced EventType = "replica-replaced"
+
+// EventBooted reports that a node has started again after its machine was shut down or lost power. A leader that cannot
+// read FormatRelease8 refuses this type from other nodes.
+const EventBooted EventType = "booted"

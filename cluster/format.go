@@ -35,8 +35,10 @@ const (
 	FormatRelease6 uint32 = 16
 	// FormatRelease7 adds signing.RulesRelease7, rollbacks that only a person can end, and a Hold beside a rollback.
 	FormatRelease7 uint32 = 17
+	// FormatRelease8 adds EventBooted.
+	FormatRelease8 uint32 = 18
 	// FormatNewest is the newest format that this version can read.
-	FormatNewest = FormatRelease7
+	FormatNewest = FormatRelease8
 )
 
 // The formats between the releases. Apply must keep using these numbers, because they appear in the texts of

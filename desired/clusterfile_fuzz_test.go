@@ -50,13 +50,16 @@ func FuzzParseCluster(f *testing.F) {
 			secret(s.Token)
 		}
 		for _, c := range n.Channels {
-			if (c.URL == "") == (c.URLSecret == "") || c.URL != "" && CheckEndpoint(c.URL, c.Insecure) != nil || c.Type == "" || len(c.Events) == 0 {
+			if (c.URL == "") == (c.URLSecret == "") || c.URL != "" && CheckEndpoint(c.URL, c.Insecure) != nil {
+				t.Errorf("channel %+v", c)
+			}
+			if c.Type == "" || (len(c.Events) == 0) != (c.Type == HeartbeatChannel) {
 				t.Errorf("channel %+v", c)
 			}
 			if c.URLSecret != "" {
 				secret(c.URLSecret)
 			}
-			if (c.Secret == "") != (c.Type == SlackChannel) {
+			if (c.Secret == "") != (c.Type != WebhookChannel) {
 				t.Errorf("channel %+v", c)
 			} else if c.Secret != "" {
 				secret(c.Secret)

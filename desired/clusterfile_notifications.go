@@ -52,7 +52,7 @@ type Channel struct {
 	URL       string
 	URLSecret string
 	Secret    string       // the signing secret; WebhookChannel only
-	Events    []NoticeKind // sorted; never empty
+	Events    []NoticeKind // sorted; empty only for a HeartbeatChannel
 	Insecure  bool         // allow an http URL
 }
 
@@ -63,6 +63,8 @@ type ChannelType string
 const (
 	WebhookChannel ChannelType = "webhook" // JSON, signed according to Standard Webhooks
 	SlackChannel   ChannelType = "slack"   // a Slack-compatible incoming webhook
+	// HeartbeatChannel gets no notifications, but a GET request every minute while the cluster has a leader.
+	HeartbeatChannel ChannelType = "heartbeat"
 )
 
 // NoticeKind is the type of event that a notification reports.
@@ -170,7 +172,7 @@ func readChannel(of entry, name string, rep *report) Channel {
 	c := Channel{Name: of.key, Events: NoticeKinds()}
 	ok := rep.fields(of.value, name, map[string]func(entry, string){
 		"type": func(e entry, name string) {
-			c.Type = oneOf(rep, e.value, name, []ChannelType{WebhookChannel, SlackChannel})
+			c.Type = oneOf(rep, e.value, name, []ChannelType{WebhookChannel, SlackChannel, HeartbeatChannel})
 		},
 		"url":        func(e entry, name string) { c.URL, _ = rep.text(e.value, name) },
 		"url_secret": func(e entry, name string) { c.URLSecret = readSecret(e.value, name, rep) },
@@ -190,6 +192,14 @@ func readChannel(of entry, name string, rep *report) Channel {
 		rep.addf(of.value.line, join(name, "secret"), "must be set, because webhook requests are signed with it")
 	case c.Type == SlackChannel && signs:
 		rep.addf(of.value.child("secret").line, join(name, "secret"), "not allowed for a Slack channel, which is authenticated by its URL")
+	}
+	if c.Type == HeartbeatChannel {
+		c.Events = nil
+		for _, key := range []string{"events", "secret"} {
+			if at := of.value.child(key); at != nil {
+				rep.addf(at.line, join(name, key), "not allowed for a heartbeat channel, which only requests its URL")
+			}
+		}
 	}
 	rep.endpoint(of.value, name, "url", c.URL, c.Insecure)
 	return c

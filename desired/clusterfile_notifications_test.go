@@ -99,11 +99,20 @@ cluster.yaml:4: notifications.channels.a.secret: not allowed for a Slack channel
 cluster.yaml:5: notifications.channels.b.secret: must be set, because webhook requests are signed with it
 cluster.yaml:5: notifications.channels.b.url: must not contain a user name or password
 cluster.yaml:6: notifications.channels.c.events: must be a non-empty list with values from awaiting-approval, backup, certificate, converged, degraded, drained, drift, expiring, job-failed, node-down, refused, repository, upgrade-failed
-cluster.yaml:6: notifications.channels.c.type: "mail" is not one of webhook, slack
+cluster.yaml:6: notifications.channels.c.type: "mail" is not one of webhook, slack, heartbeat
 cluster.yaml:6: notifications.channels.c.url: must not end in a #fragment
 cluster.yaml:7: notifications.channels.d: must be a mapping
 cluster.yaml:8: notifications.channels.e.events[0]: "down" is not one of awaiting-approval, backup, certificate, converged, degraded, drained, drift, expiring, job-failed, node-down, refused, repository, upgrade-failed
 cluster.yaml:8: notifications.channels.e.url_secret: ` + noSecret,
+	},
+	{
+		name: "a heartbeat", text: channelsOf + "alive: {type: heartbeat, url_secret: ping-url}\n",
+		want: &Notifications{Channels: []Channel{{Name: "alive", Type: HeartbeatChannel, URLSecret: "ping-url"}}},
+	},
+	{
+		name: "a heartbeat with a payload", text: channelsOf + "alive: {type: heartbeat, url: 'https://x', secret: s, events: [degraded]}\n",
+		problems: `cluster.yaml:3: notifications.channels.alive.events: not allowed for a heartbeat channel, which only requests its URL
+cluster.yaml:3: notifications.channels.alive.secret: not allowed for a heartbeat channel, which only requests its URL`,
 	},
 	{name: "no mapping of channels", text: "notifications: {channels: [a]}", problems: "cluster.yaml:1: notifications.channels: must be a mapping of channel names"},
 	{name: "too many channels", text: "notifications:\n  channels:\n" + manyChannels(), problems: "cluster.yaml:3: notifications.channels: 17 channels, more than the limit of 16"},

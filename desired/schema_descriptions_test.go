@@ -104,7 +104,7 @@ var clusterDescriptions = map[string]string{
 	"notifications.channels.NAME.events":     "The events to send. The default is all events.",
 	"notifications.channels.NAME.insecure":   "Allows an http URL.",
 	"notifications.channels.NAME.secret":     "The secret that signs the requests of a webhook channel." + aboutSecret,
-	"notifications.channels.NAME.type":       "The payload format: signed JSON (webhook), or a Slack message (slack).",
+	"notifications.channels.NAME.type":       "Signed JSON (webhook), a Slack message (slack), or a request each minute (heartbeat).",
 	"notifications.channels.NAME.url":        "The URL to post to.",
 	"notifications.channels.NAME.url_secret": "The URL to post to, if it must stay secret." + aboutSecret,
 	"notifications.statuses":                 "Sends commit statuses to the git host.",

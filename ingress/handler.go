@@ -17,7 +17,6 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp/reverseproxy"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -139,7 +138,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		x.uploading.Store(true)
 	}
 	if len(x.pool.backends) == 0 && !h.server.awaitReplica(r, x) {
-		h.server.unavailable.add(cluster.ServiceKey{Deployment: config.Deployment, Service: config.Service})
+		h.server.failures.addUnavailable(x)
 		h.server.requestSample()
 		serveUnavailable(w, found)
 		return nil

@@ -19,7 +19,11 @@ const (
 
 // responseCounter holds the response totals of a backend. Each response changes only one field, so the fields are consistent
 // without a lock.
-type responseCounter struct{ successes, errors, unanswered, abandoned, notFound, others atomic.Int64 }
+type responseCounter struct {
+	successes, errors, unanswered, abandoned, notFound, others atomic.Int64
+
+	late atomic.Int64 // an additional count; see traffic.Counts.Late
+}
 
 func (c *responseCounter) add(status int) {
 	switch {
@@ -42,30 +46,51 @@ func (c *responseCounter) add(status int) {
 func (c *responseCounter) take() traffic.Counts {
 	counts := traffic.Counts{Successes: c.successes.Swap(0), Errors: c.errors.Swap(0), Unanswered: c.unanswered.Swap(0), NotFound: c.notFound.Swap(0)}
 	counts.Abandoned = c.abandoned.Swap(0)
+	counts.Late = c.late.Swap(0)
 	counts.Requests = counts.Successes + counts.Failures() + counts.Abandoned + counts.NotFound + c.others.Swap(0)
 	return counts
 }
 
-// unavailableCounter counts the requests for which a service had no ready replica.
-type unavailableCounter struct {
-	mu        sync.Mutex
-	byService map[cluster.ServiceKey]int64
+// failureCounter holds the status codes and paths of each service's failed requests, and counts the requests for which
+// the service had no ready replica.
+type failureCounter struct {
+	mu        sync.Mutex // guards byService
+	byService map[cluster.ServiceKey]*traffic.ServiceSample
 }
 
-func (c *unavailableCounter) add(service cluster.ServiceKey) {
+// add records a request that has failed at a replica.
+func (c *failureCounter) add(x *exchange, status int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.sampleLocked(x).Failures.Record(status, x.path)
+}
+
+// addUnavailable records a request that has found no replica.
+func (c *failureCounter) addUnavailable(x *exchange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sample := c.sampleLocked(x)
+	sample.Unavailable++
+	sample.Failures.Record(http.StatusServiceUnavailable, x.path)
+}
+
+func (c *failureCounter) sampleLocked(x *exchange) *traffic.ServiceSample {
+	key := cluster.ServiceKey{Deployment: x.route.config.Deployment, Service: x.route.config.Service}
 	if c.byService == nil {
-		c.byService = map[cluster.ServiceKey]int64{}
+		c.byService = map[cluster.ServiceKey]*traffic.ServiceSample{}
 	}
-	c.byService[service]++
+	if c.byService[key] == nil {
+		c.byService[key] = &traffic.ServiceSample{Deployment: key.Deployment, Service: key.Service}
+	}
+	return c.byService[key]
 }
 
 // take returns the totals, and resets them.
-func (c *unavailableCounter) take() (totals map[cluster.ServiceKey]int64) {
+func (c *failureCounter) take() map[cluster.ServiceKey]*traffic.ServiceSample {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	totals, c.byService = c.byService, nil
+	totals := c.byService
+	c.byService = nil
 	return totals
 }
 
@@ -79,6 +104,12 @@ func (b *backend) count(x *exchange, status int) {
 // countResponse records the result of an exchange's last attempt. A failed attempt has status 502.
 func (s *Server) countResponse(x *exchange, status int) {
 	x.last.count(x, status)
+	switch {
+	case status == statusUnanswered, status >= http.StatusInternalServerError:
+		s.failures.add(x, status)
+	case x.isOverdue:
+		x.last.responses.late.Add(1)
+	}
 	s.requestSample()
 }
 
@@ -109,26 +140,25 @@ func (s *Server) TakeResponses() (sample traffic.Sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	index := map[cluster.ServiceKey]int{}
-	for key, n := range s.unavailable.take() {
-		index[key] = len(sample)
-		sample = append(sample, traffic.ServiceSample{Deployment: key.Deployment, Service: key.Service, Counts: traffic.Counts{Unavailable: n}})
+	serviceSample := func(key cluster.ServiceKey) *traffic.ServiceSample {
+		if _, listed := index[key]; !listed {
+			index[key] = len(sample)
+			sample = append(sample, traffic.ServiceSample{Deployment: key.Deployment, Service: key.Service})
+		}
+		return &sample[index[key]]
 	}
 	for _, b := range s.backends {
 		if b.service.Deployment == "" { // built-in routes have no deployment
 			continue
 		}
-		if b.countOverdue(now) {
+		if b.countOverdue(&s.failures, now) {
 			s.requestSample()
 		}
 		counts, canary := b.responses.take(), b.canaryResponses.take()
 		if counts.Requests+canary.Requests == 0 {
 			continue
 		}
-		if _, listed := index[b.service]; !listed {
-			index[b.service] = len(sample)
-			sample = append(sample, traffic.ServiceSample{Deployment: b.service.Deployment, Service: b.service.Service})
-		}
-		service := &sample[index[b.service]]
+		service := serviceSample(b.service)
 		service.Add(counts)
 		service.Canary = addCounts(service.Canary, b.replica, canary)
 		if counts.Failures() > 0 {
@@ -136,6 +166,13 @@ func (s *Server) TakeResponses() (sample traffic.Sample) {
 		}
 		if now.Sub(b.lastFailure) < traffic.Window {
 			service.Replicas = addCounts(service.Replicas, b.replica, counts)
+		}
+	}
+	for key, failed := range s.failures.take() {
+		if key.Deployment != "" {
+			service := serviceSample(key)
+			service.Unavailable = failed.Unavailable
+			service.Failures = failed.Failures
 		}
 	}
 	return sample

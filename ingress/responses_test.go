@@ -20,7 +20,7 @@ func shopPages(name string) http.Handler {
 func TestResponsesAreCounted(t *testing.T) {
 	w := start(t, nil)
 	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", shopPages("a"))), plain("b.example", "/", dead(t, "b")), plain("c.example", "/")}})
-	for _, path := range []string{"/", "/", "/broken", "/missing"} {
+	for _, path := range []string{"/", "/", "/broken?token=secret", "/missing"} {
 		w.get("a.example", path)
 	}
 	w.get("b.example", "/")
@@ -30,6 +30,10 @@ func TestResponsesAreCounted(t *testing.T) {
 	want := traffic.Sample{{
 		Deployment: "shop", Service: "web", Counts: traffic.Counts{Requests: 5, Errors: 2, Successes: 2, NotFound: 1, Unavailable: 1},
 		Replicas: map[string]traffic.Counts{"a": {Requests: 4, Errors: 1, Successes: 2, NotFound: 1}, "b": {Requests: 1, Errors: 1}},
+		Failures: traffic.Failures{
+			Statuses: map[int]int64{500: 1, 502: 1, 503: 1},
+			Paths:    map[string]int64{"/broken": 1, "/": 2},
+		},
 	}}
 	if got := w.server.TakeResponses(); !reflect.DeepEqual(got, want) {
 		t.Errorf("sample = %+v, want %+v", got, want)

@@ -46,7 +46,7 @@ type Server struct {
 	draining         atomic.Bool   // close each connection after its next response
 	changed          chan struct{} // capacity 1; wakes Run to apply a new plan or due retries
 	idle             chan struct{} // capacity 1; signals that a departing backend has become idle
-	unavailable      unavailableCounter
+	failures         failureCounter
 	hasResponses     atomic.Bool   // responded was signalled since TakeResponses
 	responded        chan struct{} // capacity 1; see Responded
 

@@ -28,6 +28,8 @@ type exchange struct {
 	sent     bool          // a replica may have received the request in a failed attempt
 	final    bool          // do not retry: the client is at fault, the replica timed out, or no replica is left
 	latency  time.Duration // time until the response header
+	// isOverdue is set once the request has counted as unanswered. Read it only after waitingRequests.remove.
+	isOverdue bool
 	// identity holds the headers that describe the logged-in user to the service.
 	identity http.Header
 	sticky   *stickySession // nil unless the route has `sticky`

@@ -38,13 +38,15 @@ func (w *waitingRequests) remove(x *exchange, now time.Time) time.Duration {
 
 // countOverdue counts and removes the requests that have waited for traffic.UnansweredTimeout. They are not cancelled. It
 // reports whether other requests still wait.
-func (b *backend) countOverdue(now time.Time) (remain bool) {
+func (b *backend) countOverdue(failures *failureCounter, now time.Time) (remain bool) {
 	w := &b.waiting
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for x, sent := range w.sent {
 		if x.waited(sent, now) >= traffic.UnansweredTimeout {
 			b.count(x, statusUnanswered)
+			failures.add(x, statusUnanswered)
+			x.isOverdue = true
 			delete(w.sent, x)
 		}
 	}

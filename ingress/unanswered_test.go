@@ -117,7 +117,7 @@ func TestOverdueRequestIsCountedOnceAndNotCancelled(t *testing.T) {
 	s.wantSample("during a long poll", oneUnanswered)
 	close(s.respond)
 	s.awaitIdle()
-	s.wantSample("after its response", traffic.Counts{Requests: 1, Successes: 1})
+	s.wantSample("after its response", traffic.Counts{Requests: 1, Successes: 1, Late: 1})
 }
 
 func TestTimeOfAnUploadDoesNotCount(t *testing.T) {

@@ -232,6 +232,7 @@ func (p *pass) reconcile(s *service) bool {
 	p.space.stopBlocked(s)
 	if sl, r := p.healer.next(s); r != nil {
 		p.stopReplica(s, sl, r, "the replica stays unhealthy")
+		p.healer.recordReplacement(r)
 	}
 	s.addCrashLoopReason(p.in, p.out)
 	return true

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -39,6 +40,16 @@ func (h *healer) next(s *service) (*slot, *cluster.Replica) {
 		}
 	}
 	return nil, nil
+}
+
+// recordReplacement adds the event for a replica that next has returned.
+func (h *healer) recordReplacement(r *cluster.Replica) {
+	h.out.events = append(h.out.events, cluster.Event{
+		Type: cluster.EventReplicaReplaced, Node: r.Node, Deployment: r.Deployment, Service: r.Service, Replica: r.ID,
+		Revision: r.Revision,
+		Message: fmt.Sprintf("%s/%s.%d on node %s is replaced, because it stays unhealthy%s",
+			r.Deployment, r.Service, r.Slot, r.Node, causeSuffix(r)),
+	})
 }
 
 // replaces reports whether the settings of s let r be replaced if it stays unhealthy. A rollout in progress handles

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -35,6 +36,7 @@ func Deps() agent.Deps {
 			HostNames:         &list[agent.HostName]{},
 			AwaitedProjects:   &list[string]{},
 			StoppedAtShutdown: func() []string { return nil },
+			RecentOOMKill:     func(time.Time) bool { return false },
 			Isolation:         &leader{},
 			RouteLocally:      func([]cluster.ReplicaReport) {},
 		},

@@ -33,6 +33,13 @@ type DeploymentHealth struct {
 	Code   status.Code
 	// Problem is set if the newest revision is rolled back or held.
 	Problem *status.Problem
+	// Services holds the health of each service, without Problem and Services.
+	Services map[string]DeploymentHealth
+}
+
+// isSettled reports whether the replicas are as declared.
+func (h DeploymentHealth) isSettled() bool {
+	return h.Health == status.HealthHealthy || h.Health == status.HealthSuspended
 }
 
 // Soft holds the inputs that are not stored in the raft log.
@@ -62,6 +69,9 @@ type Soft struct {
 	// Unchecked is true if the answering node has had no leader since jacod started, and does not work without a
 	// leader either. Its state is then from before that start, and it has not compared the state with its containers.
 	Unchecked bool
+	// Leaderless is true if the answering node has had no leader for longer than an election takes. Its records of the
+	// other nodes and their replicas are then out of date.
+	Leaderless bool
 	// Unloaded is true if the answering node has not loaded the cluster state since jacod started.
 	Unloaded bool
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot

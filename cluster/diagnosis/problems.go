@@ -170,13 +170,17 @@ func diagnosisSteps(in Input, d *status.Deployment) []status.Step {
 		for _, r := range s.Replicas {
 			switch {
 			case r.Node != "" && outageOf(in.Snapshot, r.Node) != "":
-				return []status.Step{{Text: "To see what to do about node " + r.Node, Command: "jaco status nodes"}}
+				return []status.Step{nodeStep(r.Node)}
 			case r.ContainerID != "" && (r.Phase == cluster.Unhealthy || r.Phase == cluster.Failed || s.CrashLoop):
 				return []status.Step{{Text: "To read its log", Command: "jaco status logs " + d.DisplayName() + "/" + s.Name}}
 			}
 		}
 	}
 	return nil
+}
+
+func nodeStep(node string) status.Step {
+	return status.Step{Text: "To see what to do about node " + node, Command: "jaco status nodes"}
 }
 
 // awaitsUnverifiedBackup reports whether before_update holds a deployment because a backup has failed verification.

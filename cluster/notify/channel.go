@@ -26,16 +26,10 @@ var _ sender = (*channelSender)(nil)
 
 // send implements sender.
 func (s *channelSender) send(ctx context.Context, m message) error {
-	address, hide := s.channel.URL, ""
-	if s.channel.URLSecret != "" {
-		var err error
-		if address, err = s.client.secret(ctx, s.channel.URLSecret); err != nil {
-			return err
-		}
-		hide = address
+	c, err := s.client.channelRequest(ctx, &s.channel)
+	if err != nil {
+		return err
 	}
-	c := postRequest{address: address, insecure: s.channel.Insecure, header: http.Header{}, secrets: []string{hide}}
-	var err error
 	if s.channel.Type == desired.SlackChannel {
 		if c.body, err = encode(map[string]string{"text": slackText(m)}); err != nil {
 			return err
@@ -54,6 +48,18 @@ func (s *channelSender) send(ctx context.Context, m message) error {
 	}
 	c.secrets = append(c.secrets, secret)
 	return s.client.post(ctx, c)
+}
+
+// channelRequest returns a request to a channel's URL, without a body.
+func (c *client) channelRequest(ctx context.Context, channel *desired.Channel) (request, error) {
+	r := request{address: channel.URL, insecure: channel.Insecure, header: http.Header{}}
+	if channel.URLSecret == "" {
+		return r, nil
+	}
+	address, err := c.secret(ctx, channel.URLSecret)
+	r.address = address
+	r.secrets = []string{address}
+	return r, err
 }
 
 // payload is the JSON body of a webhook request. Receivers depend on its fields, so add fields but
@@ -80,7 +86,7 @@ func newPayload(m message) payload {
 	_, environment := signing.SplitUnitName(m.info.environments, n.Deployment)
 	return payload{"jaco." + string(n.Kind), m.at.UTC(), payloadData{
 		ClusterID: m.info.id, Cluster: m.info.name, Deployment: n.Deployment, Environment: environment,
-		Node: n.Node, Revision: n.Revision, Message: n.Text, Command: n.Command,
+		Node: n.Node, Revision: n.Revision, Message: n.message(), Command: n.Command,
 	}}
 }
 
@@ -111,7 +117,7 @@ const maxSlackText = 3000
 // command follows in a code block.
 func slackText(m message) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
-	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.qualifiedName()), escape(truncate(m.notice.Text, maxSlackText/2)))
+	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.qualifiedName()), escape(truncate(m.notice.message(), maxSlackText/2)))
 	if command := truncate(strings.ReplaceAll(m.notice.Command, "```", ""), maxSlackText/4); command != "" {
 		text += "\n```" + escape(command) + "```"
 	}

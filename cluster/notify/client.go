@@ -51,7 +51,7 @@ func NewTransport() *http.Transport {
 	}
 }
 
-// client posts JSON. It does not follow redirects, because a redirect would send the credentials
+// client sends requests to receivers. It does not follow redirects, because a redirect would send the credentials
 // and the body to another address.
 type client struct {
 	http    *http.Client
@@ -87,8 +87,8 @@ func secretLabel(secret string) string {
 	return "secret " + secret
 }
 
-// postRequest is an HTTP POST request.
-type postRequest struct {
+// request is an HTTP request to a receiver.
+type request struct {
 	address  string
 	insecure bool // allows an http:// address
 	header   http.Header
@@ -96,19 +96,26 @@ type postRequest struct {
 	secrets  []string // secrets to redact when an error quotes the response
 }
 
-// post sends a request. If the response status is not 2xx, the error wraps a *responseError.
-func (c *client) post(ctx context.Context, p postRequest) error {
+// post is like do for a request with a JSON body.
+func (c *client) post(ctx context.Context, p request) error {
+	return c.do(ctx, http.MethodPost, p)
+}
+
+// do sends a request. If the response status is not 2xx, the error wraps a *responseError.
+func (c *client) do(ctx context.Context, method string, p request) error {
 	if err := desired.CheckEndpoint(p.address, p.insecure); err != nil {
 		return fmt.Errorf("the URL %w", err)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.address, bytes.NewReader(p.body))
+	r, err := http.NewRequestWithContext(ctx, method, p.address, bytes.NewReader(p.body))
 	if err != nil { // not wrapped, because err contains the URL
 		return errors.New("the URL is invalid")
 	}
-	request.Header = p.header.Clone()
-	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set("User-Agent", "jacod")
-	response, err := c.http.Do(request)
+	r.Header = p.header.Clone()
+	if p.body != nil {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	r.Header.Set("User-Agent", "jacod")
+	response, err := c.http.Do(r)
 	if err != nil {
 		return withoutURL(err)
 	}

@@ -135,7 +135,7 @@ func TestClient(t *testing.T) {
 	})
 	c := newClient(transport, noSecrets{})
 	post := func(path string) error {
-		return c.post(t.Context(), postRequest{address: s.URL + path, header: http.Header{"Authorization": {"x"}}, body: []byte(`{}`)})
+		return c.post(t.Context(), request{address: s.URL + path, header: http.Header{"Authorization": {"x"}}, body: []byte(`{}`)})
 	}
 	if err := post("/ok"); err != nil {
 		t.Errorf("ok: %v", err)
@@ -153,17 +153,17 @@ func TestClient(t *testing.T) {
 	if err := post("/later"); !errors.As(err, &later) || later.after != 7*time.Second || errors.Is(err, errPermanent) {
 		t.Errorf("later: %v", err)
 	}
-	if err := c.post(t.Context(), postRequest{address: "http://example.com/"}); err == nil || !strings.Contains(err.Error(), "must be https") {
+	if err := c.post(t.Context(), request{address: "http://example.com/"}); err == nil || !strings.Contains(err.Error(), "must be https") {
 		t.Errorf("http: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := c.post(ctx, postRequest{address: s.URL + "/ok", header: http.Header{}}); !errors.Is(err, context.Canceled) {
+	if err := c.post(ctx, request{address: s.URL + "/ok", header: http.Header{}}); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}
 	strange := newClient(NewTransport(), noSecrets{})
 	var unknown *tls.CertificateVerificationError
-	if err := strange.post(t.Context(), postRequest{address: s.URL + "/ok", header: http.Header{}}); !errors.As(err, &unknown) {
+	if err := strange.post(t.Context(), request{address: s.URL + "/ok", header: http.Header{}}); !errors.As(err, &unknown) {
 		t.Errorf("an unknown authority: %v", err)
 	}
 }
@@ -176,7 +176,7 @@ func TestClientGivesUp(t *testing.T) {
 			return nil, r.Context().Err()
 		})
 		begun := time.Now()
-		err := newClient(silent, noSecrets{}).post(t.Context(), postRequest{address: "https://example.com/", header: http.Header{}})
+		err := newClient(silent, noSecrets{}).post(t.Context(), request{address: "https://example.com/", header: http.Header{}})
 		if took := time.Since(begun); err == nil || took != requestTimeout {
 			t.Errorf("%v after %v", err, took)
 		}

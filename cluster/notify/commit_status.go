@@ -96,7 +96,13 @@ func forgeFacts(in input) []fact {
 		case o.State == status.OutcomeWithdrawn:
 			add(d.Name, d.Target, stateFailure, "rolled back", o.Reason)
 		case d.IsFailing() && !in.status.Sync.Verifying:
-			if f := add(d.Name, d.Target, stateFailure, "degraded", "degraded: "+o.Reason); f != nil {
+			detail := "degraded"
+			reason := o.Reason
+			if outage := d.Outage(); outage != nil && !o.IsStuck() {
+				detail += " outage"
+				reason = outage.Reason
+			}
+			if f := add(d.Name, d.Target, stateFailure, detail, "degraded: "+reason); f != nil {
 				f.delay = degradedDelay
 			}
 		case d.Revision == d.Target, in.status.Sync.Verifying: // the state is about to change without help

@@ -35,6 +35,10 @@ type delivery struct {
 func deliveryEvent(receiver string, f fact) cluster.Event {
 	sent := cluster.Notification{Receiver: receiver, Subject: f.subject, Value: f.value}
 	e := cluster.Event{Type: cluster.EventNotified, Deployment: f.notice.Deployment, Notification: sent, Message: sent.Message()}
+	if receiver == journalReceiver {
+		e.Type = journalEventType(f)
+		e.Message = f.notice.Text
+	}
 	revision := f.notice.Revision
 	if f.status.revision != "" {
 		revision = f.status.revision
@@ -54,7 +58,7 @@ func loadDeliveries(snapshot *cluster.Snapshot) (map[string]deliveries, error) {
 			return all, fmt.Errorf("read earlier notifications from the audit log: %w", err)
 		}
 		sent := e.Notification
-		if e.Type != cluster.EventNotified || sent == (cluster.Notification{}) {
+		if sent == (cluster.Notification{}) {
 			continue
 		}
 		if all[sent.Receiver] == nil {
@@ -74,6 +78,7 @@ type tracker struct {
 	delayed map[string]delayedValue // by subject
 	// commits holds the subjects in sent that are commit statuses, by unit.
 	commits map[string][]string
+	open    openFaults
 	started bool
 }
 
@@ -85,7 +90,7 @@ type delayedValue struct {
 }
 
 func newTracker(known deliveries) *tracker {
-	t := &tracker{sent: deliveries{}, delayed: map[string]delayedValue{}, commits: map[string][]string{}}
+	t := &tracker{sent: deliveries{}, delayed: map[string]delayedValue{}, commits: map[string][]string{}, open: openFaults{}}
 	for subject, last := range known {
 		t.set(subject, last)
 	}
@@ -100,6 +105,7 @@ func (t *tracker) set(subject string, last delivery) {
 		}
 	}
 	t.sent[subject] = last
+	t.open.set(subject, last.value)
 }
 
 // selectNew returns the facts to send now, sorted by subject, and marks them as sent. The facts must

@@ -7,6 +7,9 @@
 // recorded as an event in the raft log, so that a later leader does not repeat it. If the leader
 // fails between sending and recording, the next leader sends the message again with the same ID.
 //
+// Each fault of a deployment (see status.Fault) is a subject of its own, so that no fault hides another. One receiver
+// always exists, and records those faults as events.
+//
 // After a change to some deployments, the notifier computes only their facts and a few facts about the
 // cluster. It computes all facts after any other change, and within a minute of a partial evaluation.
 //

@@ -15,10 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// degradedDelay is how long a deployment must stay degraded before it is reported. A failed replica that
-// is replaced immediately needs no notification.
-const degradedDelay = 3 * time.Second
-
 // certificateDelay is how long a domain must lack a certificate before it is reported. The DNS
 // record of a new route may not point to the cluster yet.
 const certificateDelay = 5 * time.Minute
@@ -55,9 +51,13 @@ type fact struct {
 	unsubscribed bool
 	// isCovered marks a fact that another fact's notice reports. It counts as sent too.
 	isCovered bool
-	notice    notice
-	status    commitStatus
-	previous  delivery // the subject's previous delivery
+	// fault is set in the alarm and the recovery for a fault. isConverged marks a recovery after which the
+	// deployment is deployed and healthy.
+	fault       status.FaultID
+	isConverged bool
+	notice      notice
+	status      commitStatus
+	previous    delivery // the subject's previous delivery
 }
 
 // notice is the content of a notification to a channel.
@@ -68,6 +68,15 @@ type notice struct {
 	Revision   string
 	Text       string // human-readable description
 	Command    string // command that resolves the problem, or ""
+	Purpose    string // of the command, such as "To roll back"; may be empty
+}
+
+// message returns the text, and the introduction of the command.
+func (n *notice) message() string {
+	if n.Purpose == "" {
+		return n.Text
+	}
+	return n.Text + "\n" + n.Purpose + ", run:"
 }
 
 // input holds the cluster state from which facts are computed.
@@ -77,6 +86,8 @@ type input struct {
 	view   *verified.View
 	nodes  []cluster.Node
 	drift  []cluster.RecordedEvent // drift corrections that are new to the receiver
+	open   openFaults              // of the receiver
+	gap    Gap                     // zero unless the cluster has just got a leader again
 	// waiting groups the waiting changes. Unlike status, it includes previews, so that its commands approve them too.
 	waiting []status.PendingGroup
 	// undecided lists the waiting changes of new environments that may be previews. The status omits them.
@@ -114,7 +125,7 @@ func channelFacts(in input) []fact {
 	for _, p := range in.status.Sync.Pending {
 		if p.Invalid {
 			add("invalid/"+p.Deployment, "invalid "+p.Revision, notice{
-				Kind: desired.NoticeRefused, Revision: p.Revision, Command: p.Command,
+				Kind: desired.NoticeRefused, Revision: p.Revision, Command: p.NextStep(),
 				Text: fmt.Sprintf("%s at %s is not in force: %s", unitName(p.Deployment), short(p.Revision), p.Reason),
 			})
 			continue
@@ -135,6 +146,10 @@ func channelFacts(in input) []fact {
 	}
 	for i := range in.status.Deployments {
 		facts = append(facts, deploymentFacts(&in, &in.status.Deployments[i])...)
+	}
+	facts = append(facts, faultFacts(&in)...)
+	if !in.gap.From.IsZero() {
+		facts = append(facts, gapFact(in.gap))
 	}
 	if f, found := repositoryFact(in.status); found {
 		facts = append(facts, f)
@@ -172,7 +187,10 @@ func channelFacts(in input) []fact {
 	return facts
 }
 
-// deploymentFacts returns the notifications about one deployment.
+// deploymentPrefix starts the subject of the fact that a deployment is healthy.
+const deploymentPrefix = "deployment/"
+
+// deploymentFacts returns the notifications about one deployment, except for its faults.
 func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 	add := func(subject, value string, n notice) *fact {
 		facts = append(facts, fact{subject: subject, value: value, notice: n})
@@ -198,26 +216,17 @@ func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 	}
 	switch {
 	case in.status.Sync.Verifying: // the notifier asks again
-	case d.IsFailing():
-		value := "degraded " + d.Target
-		if d.FallbackFault != "" {
-			value += " fallback"
-		}
-		add("deployment/"+d.Name, value, notice{
-			Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
-			Text: fmt.Sprintf("deployment %s at %s is degraded: %s", d.DisplayName(), short(d.Target), d.Outcome.Reason),
-		}).delay = degradedDelay
 	case isServing(d):
 		result := "is fully deployed and healthy"
 		if d.Health == status.HealthSuspended {
 			result = "is deployed, and runs no replica"
 		}
-		add("deployment/"+d.Name, "converged "+d.Target, notice{
+		add(deploymentPrefix+d.Name, "converged "+d.Target, notice{
 			Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Target,
 			Text: fmt.Sprintf("deployment %s at %s %s", d.DisplayName(), short(d.Target), result),
 		}).healthy = true
-	case d.Outcome.State == status.OutcomeWithdrawn && d.IsHealthy(): // so that the next fault is a change
-		f := add("deployment/"+d.Name, "withdrawn "+d.Target, notice{
+	case d.Outcome.State == status.OutcomeWithdrawn && d.IsHealthy():
+		f := add(deploymentPrefix+d.Name, "withdrawn "+d.Target, notice{
 			Kind: desired.NoticeConverged, Deployment: d.Name, Revision: d.Revision,
 			Text: fmt.Sprintf("deployment %s is healthy after its rollback", d.DisplayName()),
 		})

@@ -78,7 +78,7 @@ func (s *forgeSender) advice(response *responseError) string {
 // https://docs.github.com/en/rest/commits/statuses#create-a-commit-status,
 // https://docs.gitlab.com/api/commits/#set-commit-pipeline-status, and repoCreateStatus in
 // https://docs.gitea.com/api/ and https://forgejo.org/docs/latest/user/api-usage/.
-func (s *forgeSender) request(m message, token string) (postRequest, error) {
+func (s *forgeSender) request(m message, token string) (request, error) {
 	name := "jaco/" + m.info.qualifiedName()
 	if m.status.unit != "" {
 		name = "jaco/" + m.info.name + "/" + m.info.qualify(m.status.unit)
@@ -88,7 +88,7 @@ func (s *forgeSender) request(m message, token string) (postRequest, error) {
 		fields["target_url"] = s.config.Link
 	}
 	body, err := encode(fields)
-	c := postRequest{
+	c := request{
 		address:  s.config.API + "/repos/" + s.config.Repository + "/statuses/" + m.status.revision,
 		insecure: s.config.Insecure, header: http.Header{}, body: body, secrets: []string{token},
 	}

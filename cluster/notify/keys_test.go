@@ -27,7 +27,11 @@ func TestStoredKeys(t *testing.T) {
 			},
 			Deployments: []status.Deployment{
 				{Name: "a", Revision: "t", Target: "t", Health: status.HealthHealthy, Sync: status.AxisSuspect, Reason: text},
-				{Name: "b", Revision: "t", Target: "t", Health: status.HealthDegraded, Sync: status.AxisPolicyOutdated, Reason: text},
+				{Name: "b", Revision: "t", Target: "t", Health: status.HealthDegraded, Sync: status.AxisPolicyOutdated, Reason: text,
+					Faults: []status.Fault{
+						faultOf(status.FaultOutage, "web"), {FaultID: status.FaultID{Kind: status.FaultOutage, Object: "api"}, Partial: true},
+						faultOf(status.FaultRelease, ""), faultOf(status.FaultRoutes, "login-failed"), faultOf(status.FaultCertificate, "a"),
+					}},
 				{Name: "c", Target: "t", Health: status.HealthProgressing, Reason: text},
 			},
 			Nodes: []status.Node{
@@ -52,6 +56,8 @@ func TestStoredKeys(t *testing.T) {
 		},
 		view:  &verified.View{Deployments: map[string]*verified.Accepted{"c": {Invalid: &verified.Invalid{Revision: signing.Hash{1}, Reason: text}}}},
 		nodes: []cluster.Node{{Name: "n4", State: cluster.NodeDown, Since: at, Reason: text}, {Name: "n5", State: cluster.NodeReady, Cause: cluster.NodeDiskLow}},
+		open:  openFaults{"b": {{Kind: status.FaultReplicas, Object: "db"}: true}},
+		gap:   Gap{From: at},
 		drift: []cluster.RecordedEvent{{Number: 7}},
 	}
 	in.status.AddLegacyOutcomes()
@@ -74,16 +80,22 @@ certificate/c expired 2026-03-01T12:00:00Z
 certificate/d valid
 certificate/e own
 deployment/a converged t
-deployment/b degraded t
 disk/n5 disk-low
 drain/n1 active
 drain/n2 active
 drain/n3 drained
 drift 7
 failover/a/data restored 2026-03-01T12:00:00Z
+fault/b/certificate/a open
+fault/b/outage/api partial
+fault/b/outage/web open
+fault/b/release/ open t
+fault/b/replicas/db ended
+fault/b/routes/login-failed open
 invalid/c invalid 0100000000000000000000000000000000000000
 job/a/bad failed 2026-03-01T12:00:00Z
 job/a/good Complete
+leader absent 2026-03-01T12:00:00Z
 node/n4 down 2026-03-01T12:00:00Z
 node/n5 ready
 pending/waits awaiting p
@@ -95,7 +107,7 @@ upgrade/n2 failed v2
 upgrade/n3 done
 status//r failure unsigned
 status/a/t success
-status/b/t failure degraded
+status/b/t failure degraded outage
 status/c/0100000000000000000000000000000000000000 failure invalid
 status/c/t pending
 status/waits/p pending approval p

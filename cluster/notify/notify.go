@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -55,6 +56,8 @@ type Config struct {
 	Transport http.RoundTripper
 	Now       func() time.Time
 	Logger    *slog.Logger
+	// Gap is the time without a leader that this term has ended. It is zero if there was none, or a short one.
+	Gap Gap
 }
 
 // Notifier sends commit statuses and notifications during one raft term of the leader.
@@ -63,9 +66,10 @@ type Notifier struct {
 	client *client
 
 	// Only Run's goroutine uses the fields below.
-	receivers map[string]*activeReceiver
-	scoper    scoper
-	previews  previewFilter
+	receivers  map[string]*activeReceiver
+	heartbeats map[string]*heartbeat // by channel name
+	scoper     scoper
+	previews   previewFilter
 	// provisional lists the deployments that the next evaluation must cover, and recheck delays that evaluation.
 	provisional []string
 	recheck     wait.Backoff
@@ -84,11 +88,12 @@ type activeReceiver struct {
 // New returns a Notifier. It does nothing until Run is called.
 func New(config Config) *Notifier {
 	return &Notifier{
-		config:    config,
-		client:    newClient(config.Transport, config.Secrets),
-		receivers: map[string]*activeReceiver{},
-		previews:  previewFilter{declaresPreview: config.DeclaresPreview, logger: config.Logger, declarations: map[string]declaration{}},
-		recheck:   wait.Backoff{Min: evaluateInterval, Max: fullInterval},
+		config:     config,
+		client:     newClient(config.Transport, config.Secrets),
+		receivers:  map[string]*activeReceiver{},
+		heartbeats: map[string]*heartbeat{},
+		previews:   previewFilter{declaresPreview: config.DeclaresPreview, logger: config.Logger, declarations: map[string]declaration{}},
+		recheck:    wait.Backoff{Min: evaluateInterval, Max: fullInterval},
 	}
 }
 
@@ -103,9 +108,6 @@ func (n *Notifier) Run(ctx context.Context) error {
 		state, views := n.config.State.Changed(), n.config.Views.Changed()
 		n.syncReceivers(ctx, &working)
 		next := n.evaluate(ctx)
-		if len(n.receivers) == 0 {
-			state = nil // without receivers, only a new cluster.yaml matters
-		}
 		if !n.waitForChange(ctx, state, views, next) || !wait.Sleep(ctx, evaluateInterval) {
 			return nil
 		}
@@ -138,7 +140,9 @@ func (n *Notifier) syncReceivers(ctx context.Context, working *sync.WaitGroup) {
 	if view == nil {
 		return // the configuration is not known yet
 	}
-	wanted := n.configuredReceivers(view.Cluster.Notifications)
+	settings := cmp.Or(view.Cluster.Notifications, &desired.Notifications{})
+	n.syncHeartbeats(ctx, settings.Channels, working)
+	wanted := n.configuredReceivers(settings)
 	for name, r := range n.receivers {
 		if w := wanted[name]; w == nil || !reflect.DeepEqual(w.definition, r.definition) {
 			r.stop()
@@ -160,12 +164,29 @@ func (n *Notifier) syncReceivers(ctx context.Context, working *sync.WaitGroup) {
 	}
 }
 
+// syncHeartbeats starts and stops heartbeats to match the channels.
+func (n *Notifier) syncHeartbeats(ctx context.Context, channels []desired.Channel, working *sync.WaitGroup) {
+	for name, h := range n.heartbeats {
+		if !slices.ContainsFunc(channels, func(c desired.Channel) bool { return reflect.DeepEqual(c, h.channel) }) {
+			h.stop()
+			delete(n.heartbeats, name)
+		}
+	}
+	for _, c := range channels {
+		if c.Type == desired.HeartbeatChannel && n.heartbeats[c.Name] == nil {
+			running, stop := context.WithCancel(ctx)
+			h := &heartbeat{channel: c, client: n.client, logger: n.config.Logger, stop: stop}
+			n.heartbeats[c.Name] = h
+			working.Go(func() { h.run(running) })
+		}
+	}
+}
+
 // configuredReceivers returns the receivers that the notification settings define, by name. The
 // receivers are not started yet.
 func (n *Notifier) configuredReceivers(settings *desired.Notifications) map[string]*activeReceiver {
-	wanted := map[string]*activeReceiver{}
-	if settings == nil {
-		return wanted
+	wanted := map[string]*activeReceiver{
+		journalReceiver: {facts: journalFacts, receiver: &receiver{sender: journalSender{}}},
 	}
 	if s := settings.Statuses; s != nil {
 		wanted[statusReceiver] = &activeReceiver{
@@ -174,6 +195,9 @@ func (n *Notifier) configuredReceivers(settings *desired.Notifications) map[stri
 		}
 	}
 	for _, c := range settings.Channels {
+		if c.Type == desired.HeartbeatChannel {
+			continue
+		}
 		wanted[c.Name] = &activeReceiver{
 			definition: c, facts: func(in input) []fact { return markUnsubscribed(channelFacts(in), c.Events) },
 			receiver: &receiver{sender: &channelSender{channel: c, client: n.client, now: n.config.Now}},
@@ -209,7 +233,8 @@ func (n *Notifier) evaluate(ctx context.Context) (next time.Time) {
 		return next
 	}
 	snapshot, now := n.config.State.Read(), n.config.Now()
-	in := input{view: n.config.Views.View(), nodes: snapshot.Nodes(), content: n.config.Content}
+	in := input{view: n.config.Views.View(), nodes: snapshot.Nodes(), content: n.config.Content, gap: n.config.Gap}
+	n.config.Gap = Gap{} // a channel that is added later does not get it
 	drift, due := n.scanEvents(snapshot)
 	for _, r := range n.receivers {
 		due = append(due, r.dueDeployments(now)...)
@@ -230,7 +255,7 @@ func (n *Notifier) evaluate(ctx context.Context) (next time.Time) {
 		if in.view != nil {
 			r.info.environments = in.view.Environments
 		}
-		if due := r.enqueueNew(r.facts(in), in.scope, now); !due.IsZero() && (next.IsZero() || due.Before(next)) {
+		if due := r.enqueueNew(r.facts, in, now); !due.IsZero() && (next.IsZero() || due.Before(next)) {
 			next = due
 		}
 	}
@@ -284,7 +309,12 @@ func markUnsubscribed(facts []fact, kinds []desired.NoticeKind) []fact {
 	for _, k := range kinds {
 		wanted[k] = true
 	}
+	wanted[noticeRecovered] = wanted[desired.NoticeDegraded]
 	for i := range facts {
+		// A subscriber of NoticeConverged expects that kind when a deployment is healthy again.
+		if facts[i].isConverged && wanted[desired.NoticeConverged] {
+			facts[i].notice.Kind = desired.NoticeConverged
+		}
 		facts[i].unsubscribed = !wanted[facts[i].notice.Kind]
 	}
 	return facts

@@ -218,9 +218,13 @@ func TestSameIDFromTwoLeaders(t *testing.T) {
 			}
 			return calls[0].header.Get("Webhook-Id")
 		}
+		stop := r.lead()
+		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
+		id("the release")
+		stop()
 		r.deployment(shop(revisionA, revisionA, status.HealthDegraded, "x"))
 		r.failed = errors.New("not the leader any more")
-		stop := r.lead()
+		stop = r.lead()
 		first := id("the first leader")
 		stop()
 		r.failed = nil
@@ -254,8 +258,8 @@ func TestSameIDFromTwoLeaders(t *testing.T) {
 	})
 }
 
-// TestChannelSubscriptions checks that a channel receives only the kinds that it subscribes to.
-// Other kinds still count as sent, so a recurring problem is reported again.
+// TestChannelSubscriptions checks that a channel receives only the kinds that it subscribes to, and
+// the end of each problem.
 func TestChannelSubscriptions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
@@ -265,7 +269,7 @@ func TestChannelSubscriptions(t *testing.T) {
 			r.deployment(shop(revisionA, revisionA, status.HealthDegraded, "x"))
 			r.want("degraded", "*degraded*")
 			r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
-			r.want("healthy")
+			r.want("healthy", "*recovered*")
 		}
 	})
 }
@@ -289,7 +293,7 @@ func TestReceiversFollowClusterYAML(t *testing.T) {
 		settings(channels(moved))
 		r.want("moved")
 		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
-		if calls := r.took(); len(calls) != 1 || calls[0].url != moved.URL {
+		if calls := r.took(); len(calls) != 2 || calls[0].url != moved.URL { // the release, and the end of the fault
 			t.Errorf("calls after it moved: %v", calls)
 		}
 		settings(nil)

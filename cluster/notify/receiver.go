@@ -98,10 +98,11 @@ type receiver struct {
 
 // enqueueNew queues the facts that are new to the receiver. It returns the time at which the next
 // delayed fact is due, or the zero time if no fact is delayed.
-func (r *receiver) enqueueNew(facts []fact, of scope, now time.Time) (next time.Time) {
+func (r *receiver) enqueueNew(facts func(input) []fact, in input, now time.Time) (next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	send, next := r.tracker.selectNew(facts, of, now)
+	in.open = r.tracker.open
+	send, next := r.tracker.selectNew(facts(in), in.scope, now)
 	for _, f := range send {
 		r.enqueueLocked(message{fact: f, id: messageID(r.info.id, r.name, f), at: now, info: r.info})
 	}
@@ -128,6 +129,9 @@ func (r *receiver) dueDeployments(now time.Time) (names []string) {
 func (r *receiver) enqueueLocked(m message) {
 	if m.subject != driftSubject {
 		r.queue = slices.DeleteFunc(r.queue, func(o message) bool { return o.subject == m.subject })
+	}
+	if m.fault.Kind != "" && m.value != faultEnded { // the news that the deployment is healthy is outdated too
+		r.queue = slices.DeleteFunc(r.queue, func(o message) bool { return o.subject == deploymentPrefix+m.notice.Deployment })
 	}
 	if len(r.queue) == maxQueue {
 		r.logger.Warn("notification queue is full; dropping the oldest notification", "receiver", r.name, "subject", r.queue[0].subject)

@@ -41,6 +41,7 @@ type rig struct {
 	state   *cluster.State
 	logged  *bytes.Buffer
 	secrets map[string]string
+	gap     Gap
 
 	mu     sync.Mutex // guards the fields below
 	index  uint64
@@ -170,10 +171,21 @@ func (r *rig) Status() *status.Status {
 	return withOutcomes(*r.status)
 }
 
-// withOutcomes returns a copy of a handwritten status, with the outcomes that its other fields imply.
+// withOutcomes returns a copy of a handwritten status, with the outcomes and faults that its other fields imply.
 func withOutcomes(st status.Status) *status.Status {
 	st.Deployments = slices.Clone(st.Deployments)
 	st.AddLegacyOutcomes()
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		id := status.FaultID{Kind: status.FaultReplicas}
+		switch {
+		case len(d.Faults) > 0, d.IsHealthy():
+		case d.IsFailing():
+			d.Faults = []status.Fault{{FaultID: id, Reason: d.Outcome.Reason}}
+		default:
+			d.Unsettled = []status.FaultID{id}
+		}
+	}
 	return &st
 }
 
@@ -255,6 +267,7 @@ func (r *rig) lead() (stop func()) {
 		State: r.state, Views: r, Secrets: r, Transport: r, Now: time.Now,
 		Logger:          slog.New(slog.NewTextHandler(r.logged, nil)),
 		Statuses:        r,
+		Gap:             r.gap,
 		DeclaresPreview: r.declaresPreview,
 		Content: func(string) string {
 			r.mu.Lock()

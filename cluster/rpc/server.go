@@ -287,7 +287,7 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 // partial scope needs the whole status, which supplies the names that must be hidden.
 func statusFor(member Member, scope desired.ReadScope, deployment string) *status.Status {
 	if deployment != "" && !scope.Partial() {
-		return member.StatusOf([]string{deployment})
+		return status.NewReader(scope, nil).Status(member.StatusOf([]string{deployment}))
 	}
 	all := member.Status()
 	return status.NewReader(scope, all).Status(all)

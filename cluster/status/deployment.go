@@ -67,6 +67,11 @@ type Deployment struct {
 	Unserved        bool `json:"unserved,omitempty"`
 	// FallbackFault describes why clients get errors from the revision that runs in place of a failed or held revision.
 	FallbackFault string `json:"fallback_fault,omitempty"`
+	// Faults lists everything that is wrong with the running deployment and its newest revision, with outages first.
+	Faults []Fault `json:"faults,omitempty"`
+	// Unsettled lists the faults that are not present, but whose end is not certain either. For example, the
+	// replacement of a failed replica is still starting. Only the leader's notifier reads it.
+	Unsettled []FaultID `json:"-"`
 	// Problems has the content of Reason in parts, if a user may have to act.
 	Problems []Problem `json:"problems,omitempty"`
 }
@@ -87,7 +92,8 @@ func (d *Deployment) IsHealthy() bool {
 // IsFailing reports whether the deployment has a problem that is not expected to end without help.
 func (d *Deployment) IsFailing() bool {
 	hasRun := d.Target != "" && d.Revision == d.Target
-	return d.Outcome.IsStuck() || d.Health == HealthDegraded || d.Health == HealthMissing && hasRun
+	lacksService := d.Health == HealthMissing || d.Outage() != nil
+	return d.Outcome.IsStuck() || d.Health == HealthDegraded || lacksService && hasRun
 }
 
 // IsRolledOut reports whether the deployment's replicas and every live ingress node are in their desired state. Failing

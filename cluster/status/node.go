@@ -45,7 +45,9 @@ type Node struct {
 	// edgestate.MaxReportedPeers peers, with priority given to broken connections.
 	Peers []edgestate.PeerStatus `json:"peers"`
 	// Running is true if the node is Down, although it answers this request or its tunnel works.
-	Running bool   `json:"running,omitempty"`
+	Running bool `json:"running,omitempty"`
+	// Stopped is set with Running if the last heartbeat announced that jacod stops.
+	Stopped bool   `json:"stopped,omitempty"`
 	Reason  string `json:"reason"`
 	Code    Code   `json:"code,omitempty"`
 }

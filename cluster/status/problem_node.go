@@ -102,7 +102,14 @@ func cutOffAdvice(node string, leader Node, isLocal bool) string {
 	return text
 }
 
+// StoppedSummary describes a node for which Node.Stopped is set.
+const StoppedSummary = "jacod is stopped, although the machine is running"
+
 func (s *Status) cutOffProblem(n *Node) *Problem {
+	if n.Stopped {
+		step := Step{Text: "To start it on node " + n.Name, Command: "systemctl start jacod"}
+		return &Problem{Summary: StoppedSummary, Running: "Running now: " + s.describeDeployments(), Steps: []Step{step}}
+	}
 	leader := Node{Name: s.Cluster.Leader}
 	if i := slices.IndexFunc(s.Nodes, func(other Node) bool { return other.Name == leader.Name }); i >= 0 {
 		leader = s.Nodes[i]

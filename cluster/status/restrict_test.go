@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -35,5 +36,18 @@ func TestProblemsHideOtherDeployments(t *testing.T) {
 	}
 	if all.Deployments[1].Problems[0].Steps[0].Text != text {
 		t.Error("the shared status has changed")
+	}
+}
+
+func TestFailingPathsNeedTheRightToReadLogs(t *testing.T) {
+	web := Service{Name: "web", FailingPaths: []traffic.FailingPath{{Path: "/reset/token", Failed: 3}}}
+	all := &Status{Deployments: []Deployment{{Name: "shop", Services: []Service{web}}}}
+	for _, scope := range []desired.ReadScope{
+		{NoLogs: true}, {NoLogs: true, Deployments: []string{"shop"}}, {Deployments: []string{"shop"}}, {},
+	} {
+		paths := NewReader(scope, all).Status(all).Deployments[0].Services[0].FailingPaths
+		if (len(paths) == 0) != scope.NoLogs {
+			t.Errorf("a reader of %s sees %v", scope, paths)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 )
 
 // Service is one service of a deployment.
@@ -35,6 +36,10 @@ type Service struct {
 	// Note is additional information that does not indicate a failure, for example that each
 	// replica has its own data.
 	Note string `json:"note"`
+	// LastFailure is set after an outage has ended for lack of requests, until a request is served.
+	LastFailure *time.Time `json:"last_failure,omitempty"`
+	// FailingPaths lists the paths whose requests have failed most. A reader who may not read logs does not get it.
+	FailingPaths []traffic.FailingPath `json:"failing_paths,omitempty"`
 	// CanaryNote is set if the last rollout's canary passed because it had too few requests.
 	CanaryNote string    `json:"canary_note,omitempty"`
 	Replicas   []Replica `json:"replicas"`

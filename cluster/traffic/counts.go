@@ -1,14 +1,3 @@
-// Package traffic detects failing services from the HTTP responses of their replicas.
-//
-// Each ingress records responses, and its node sends the totals to the leader as a Sample in a heartbeat. The leader's
-// Monitor sums the samples, and applies three rules:
-//   - A canary fails if its replicas respond clearly worse than the old replicas do at the same time.
-//   - A service or a replica is failing if most of its requests have failed for two minutes.
-//   - A release has a regression if a service responds clearly worse than before that release.
-//
-// Only the first rule affects the scheduler, because any client can cause errors. The totals exist only in the
-// leader's memory, so a new leader starts from zero, and inherits only the recorded faults. Missing samples neither
-// cause a fault (guarantee G5) nor end one.
 package traffic
 
 import (
@@ -37,6 +26,7 @@ type ServiceSample struct {
 	Canary map[string]Counts `json:"canary,omitempty"`
 	// Replicas holds, by replica ID, the requests of the replicas that have had a failure within the last Window.
 	Replicas map[string]Counts `json:"replicas,omitempty"`
+	Failures Failures          `json:"failures,omitzero"`
 }
 
 // A request without a response is unanswered if its client leaves after at least ImpatientTimeout, and after
@@ -58,10 +48,11 @@ type Counts struct {
 	Unanswered int64 `json:"unanswered,omitempty"`
 	// NotFound is the number of 404 responses.
 	NotFound int64 `json:"not_found,omitempty"`
+	// Late is the number of responses to requests that had already counted as unanswered, such as long polls.
+	Late int64 `json:"late,omitempty"`
 	// Abandoned requests matter only while none is served, because a working service can be slower than its clients' patience.
 	Abandoned int64 `json:"abandoned,omitempty"`
-	// Unavailable is the number of further requests that got status 503, because no replica was ready. It is only displayed,
-	// because the replicas' health already reports that outage.
+	// Unavailable is the number of further requests that got status 503, because no replica was ready.
 	Unavailable int64 `json:"unavailable,omitempty"`
 }
 
@@ -72,6 +63,7 @@ func (c *Counts) Add(other Counts) {
 	c.Successes += other.Successes
 	c.Unanswered += other.Unanswered
 	c.NotFound += other.NotFound
+	c.Late += other.Late
 	c.Abandoned += other.Abandoned
 	c.Unavailable += other.Unavailable
 }
@@ -84,6 +76,7 @@ func (c Counts) minus(part Counts) Counts {
 		Successes:  max(c.Successes-part.Successes, 0),
 		Unanswered: max(c.Unanswered-part.Unanswered, 0),
 		NotFound:   max(c.NotFound-part.NotFound, 0),
+		Late:       max(c.Late-part.Late, 0),
 		Abandoned:  max(c.Abandoned-part.Abandoned, 0),
 	}
 }
@@ -91,12 +84,14 @@ func (c Counts) minus(part Counts) Counts {
 // halved returns c with half the weight.
 func (c Counts) halved() Counts {
 	return Counts{
-		Requests:   c.Requests / 2,
-		Errors:     c.Errors / 2,
-		Successes:  c.Successes / 2,
-		Unanswered: c.Unanswered / 2,
-		NotFound:   c.NotFound / 2,
-		Abandoned:  c.Abandoned / 2,
+		Requests:    c.Requests / 2,
+		Errors:      c.Errors / 2,
+		Successes:   c.Successes / 2,
+		Unanswered:  c.Unanswered / 2,
+		NotFound:    c.NotFound / 2,
+		Late:        c.Late / 2,
+		Abandoned:   c.Abandoned / 2,
+		Unavailable: c.Unavailable / 2,
 	}
 }
 
@@ -109,9 +104,25 @@ func (c Counts) unserved() int64 { return c.Failures() + c.Abandoned + c.NotFoun
 // served returns the number of requests that got any other response than an error or 404.
 func (c Counts) served() int64 { return c.Requests - c.unserved() }
 
-// failedPercent returns the share of the failures, rounded up.
+// total returns the number of requests, including those without a replica.
+func (c Counts) total() int64 { return c.Requests + c.Unavailable }
+
+// allErrors returns the number of errors, including the requests without a replica.
+func (c Counts) allErrors() int64 { return c.Errors + c.Unavailable }
+
+// failed returns the number of requests that count towards an outage. A late response makes up for an unanswered
+// request, and abandoned requests count only if no request has got a response without an error.
+func (c Counts) failed() int64 {
+	failed := c.allErrors() + max(c.Unanswered-c.Late, 0)
+	if c.Failures()+c.Abandoned == c.Requests {
+		failed += c.Abandoned
+	}
+	return failed
+}
+
+// failedPercent returns the share of the failed requests, rounded up.
 func (c Counts) failedPercent() uint32 {
-	return uint32(math.Ceil(100 * share{c.Failures(), c.Requests}.rate()))
+	return uint32(math.Ceil(100 * share{c.failed(), c.total()}.rate()))
 }
 
 // ErrorRate returns the share of the errors among the requests, from 0 to 1.
@@ -144,6 +155,6 @@ const maxCount = 1 << 32
 // isPossible reports whether an ingress can have counted c.
 func (c Counts) isPossible() bool {
 	isOutOfRange := func(n int64) bool { return n < 0 || n > maxCount }
-	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Abandoned, c.Unavailable}
+	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Late, c.Abandoned, c.Unavailable}
 	return !slices.ContainsFunc(all, isOutOfRange) && c.unserved()+c.Successes <= c.Requests
 }

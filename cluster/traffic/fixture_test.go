@@ -41,11 +41,6 @@ func (s *shop) Service(_, name string) (cluster.Service, bool) {
 	return s.service, name == web.Service && !s.removed
 }
 
-// Node knows only the node "down".
-func (s *shop) Node(name string) (cluster.Node, bool) {
-	return cluster.Node{Name: name, State: cluster.NodeDown}, name == "down"
-}
-
 func (s *shop) Replica(id string) (cluster.Replica, bool) {
 	r, found := s.replicas[id]
 	return r, found
@@ -60,16 +55,9 @@ func (s *shop) accept(revision byte, spec desired.Service) {
 
 // release lets a revision converge at once.
 func (s *shop) release(revision byte) {
-	s.accept(revision, desired.Service{Name: "web"})
-	s.service.Rollout.SpecHash = signing.Hash{revision}.String()
+	s.accept(revision, desired.Service{Name: "web", Replicas: 1})
+	s.service.Rollout = cluster.Rollout{State: cluster.RolloutDone, SpecHash: signing.Hash{revision}.String(), StartedAt: s.now}
 	s.status = cluster.DeploymentStatus{Converged: signing.Hash{revision}}
-}
-
-// rollBack returns to a revision on request.
-func (s *shop) rollBack(revision byte) {
-	withdrawn := s.status.Converged
-	s.release(revision)
-	s.status.RolledBack, s.status.OnRequest = withdrawn, true
 }
 
 // startCanary starts a rollout, in which the replica "new" becomes healthy beside the replica "old".
@@ -91,14 +79,18 @@ func counts(requests, errors int64) Counts {
 
 // record adds a sample of node n1, and reports whether it has failed the canary.
 func (s *shop) record(c Counts, canary map[string]Counts) bool {
-	return s.Record("n1", Sample{{Deployment: "shop", Service: "web", Counts: c, Canary: canary}}, s, s.view, s.now)
+	sample := ServiceSample{Deployment: "shop", Service: "web", Counts: c, Canary: canary}
+	if c.Errors > 0 {
+		sample.Failures = Failures{Statuses: map[int]int64{500: c.Errors}}
+	}
+	return s.Record("n1", Sample{sample}, s, s.view, s.now)
 }
 
 // serve records one sample per SampleInterval for a period, and collects the events as the leader does.
 func (s *shop) serve(period time.Duration, sample func() Counts) {
 	for range period / SampleInterval {
 		s.now = s.now.Add(SampleInterval)
-		if c := sample(); c.Requests > 0 {
+		if c := sample(); c.total() > 0 {
 			s.record(c, nil)
 		}
 		events, _ := s.Events(s, s.now)
@@ -116,4 +108,17 @@ func steady(requests, errors int64) func() Counts {
 // summary returns the summary of shop/web, or the zero value.
 func (s *shop) summary() *Summary {
 	return &append(s.Summaries(s, s.now), Summary{})[0]
+}
+
+// reason returns the reason of the outage, or "".
+func (s *shop) reason() string {
+	if o := s.summary().Outage; o != nil {
+		return o.Reason
+	}
+	return ""
+}
+
+// loseReplica reports that the service has no ready replica.
+func (s *shop) loseReplica(isPlanned bool) {
+	s.SetMissing(map[cluster.ServiceKey]MissingReplica{web: {Reason: "no replica", IsPlanned: isPlanned}}, s.now)
 }

@@ -2,12 +2,12 @@ package traffic
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -15,7 +15,6 @@ import (
 type State interface {
 	DeploymentStatus(name string) (cluster.DeploymentStatus, bool)
 	Service(deployment, name string) (cluster.Service, bool)
-	Node(name string) (cluster.Node, bool)
 	Replica(id string) (cluster.Replica, bool)
 	ReplicasOf(deployment string) []cluster.Replica
 }
@@ -25,53 +24,27 @@ type Summary struct {
 	Deployment string `json:"deployment"`
 	Service    string `json:"service"`
 	Recent     Counts `json:"recent"` // totals for the last Window
-	// Failing is set if most requests have failed for two minutes.
-	Failing    bool        `json:"failing,omitempty"`
-	Regression *Regression `json:"regression,omitempty"`
-	// BadReplicas lists the replicas that fail on their own.
-	BadReplicas []BadReplica `json:"bad_replicas,omitempty"`
-	// Inherited is a fault from an earlier leader or revision, whose end this leader has not seen.
-	Inherited *cluster.ServingFault `json:"inherited,omitempty"`
-	// Unserved is set with a fault, if no request of the last Window with requests has got a 2xx response.
-	Unserved bool `json:"unserved,omitempty"`
+	// Outage is set while clients are not served.
+	Outage *Outage `json:"outage,omitempty"`
+	// LastFailure is set after an outage has ended for lack of requests, until a request is served.
+	LastFailure time.Time `json:"last_failure,omitzero"`
+	// Paths lists the paths that have failed most in the last Window, or during the outage.
+	Paths []FailingPath `json:"paths,omitempty"`
 	// Canary is set during a rollout with x-jaco-canary, once a request has counted.
 	Canary *Canary `json:"canary,omitempty"`
+
+	// Older nodes read these fields instead of Outage.
+	Failing  bool `json:"failing,omitempty"`
+	Unserved bool `json:"unserved,omitempty"`
+}
+
+// hasActivity reports whether the summary can change without a new sample.
+func (s *Summary) hasActivity() bool {
+	return s.Recent != Counts{} || s.Outage != nil || s.Canary != nil
 }
 
 func (s *Summary) key() cluster.ServiceKey {
 	return cluster.ServiceKey{Deployment: s.Deployment, Service: s.Service}
-}
-
-// Fault describes the failing requests, or returns "".
-func (s *Summary) Fault() string {
-	fault := s.serviceFault()
-	for _, r := range s.BadReplicas {
-		text := fmt.Sprintf("failed %d of %d requests in the last 2 minutes%s", r.Recent.Failures(), r.Recent.Requests, r.Recent.unansweredNote())
-		if r.Recent.Failures() == 0 {
-			text = "failed its last requests"
-		}
-		fault = cluster.JoinReasons(fault, fmt.Sprintf("replica %s.%d on node %s %s", s.Service, r.Slot, r.Node, text))
-	}
-	return fault
-}
-
-func (s *Summary) serviceFault() string {
-	switch r := s.Regression; {
-	case r != nil && r.NothingServed:
-		return fmt.Sprintf("no request has been served since release %s: %s", r.Release.Short(), r.Since.describeUnserved())
-	case r != nil:
-		return fmt.Sprintf("errors have risen since release %s: %d of %d requests failed (%s), and %s before",
-			r.Release.Short(), r.Since.Errors, r.Since.Requests, r.Since.Percent(), r.Before.Percent())
-	case s.Inherited != nil:
-		return fmt.Sprintf("requests have not shown a recovery since this report of %s: %s", s.Inherited.Since.UTC().Format("2006-01-02 15:04 UTC"), s.Inherited.Reason)
-	case s.Failing && s.Recent.Abandoned > 0 && s.Recent.served() == 0:
-		return "no request was served in the last 2 minutes: " + s.Recent.describeUnserved()
-	case s.Failing && s.Recent.Failures() == 0:
-		return "the last requests failed, and none has succeeded since"
-	case s.Failing:
-		return fmt.Sprintf("%d of %d requests failed in the last 2 minutes%s", s.Recent.Failures(), s.Recent.Requests, s.Recent.unansweredNote())
-	}
-	return ""
 }
 
 // Monitor sums the samples that the leader receives in one term. It performs no I/O and never reads the clock. The zero
@@ -82,16 +55,11 @@ type Monitor struct {
 
 // serviceTraffic holds the request statistics of one service.
 type serviceTraffic struct {
-	converged signing.Hash          // the deployment's converged revision, to which the window belongs
-	specHash  string                // of the service in that revision
-	fault     *cluster.ServingFault // of the last summary, or nil
-	window    window
-	replicas  replicaWindows
-	releases  releaseWatch
-	canary    *comparison // nil before the first request of a rollout has counted
-	announced bool        // the last event about the service reported a fault
-	inherited *inheritedFault
-	unserved  bool // the last window with requests had no 2xx response
+	outageWatch
+	converged signing.Hash // the deployment's converged revision at the last sample
+	canary    *comparison  // nil before the first request of a rollout has counted
+	announced bool         // the last event about the service reported an outage
+	unserved  bool         // the last window with requests had no 2xx response
 }
 
 // Record adds a node's sample, and reports whether it has failed a canary. The view must be as the leader has accepted it.
@@ -104,22 +72,13 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		}
 		s := m.service(cluster.ServiceKey{Deployment: in.Deployment, Service: in.Service})
 		status, _ := state.DeploymentStatus(in.Deployment)
-		s.follow(&status, &record, now)
-		s.window.add(in.Counts, now)
-		if in.Requests == 0 && in.Unavailable > 0 {
-			continue
+		s.followRelease(view.Deployments[in.Deployment], status.Converged, now)
+		s.followRollout(&record.Rollout)
+		isExpected := in.Unavailable == 0 || ExpectsReplica(view.Deployments[in.Deployment], &status, in.Service)
+		if isExpected && in.total() > 0 {
+			s.add(in.Counts, in.Failures, now)
 		}
 		s.replicas.record(node, in, state, now)
-		if s.inherited != nil {
-			s.inherited.round.Add(in.Counts)
-		}
-		s.releases.skipUnchanged(view.Deployments[in.Deployment].Find(status.Converged))
-		// An outage must not enter the baseline, where it would hide the next regression.
-		isOutage := (s.window.failing || in.isOutage()) && s.releases.suspect == nil && s.releases.revision == status.Converged
-		hasOtherCause := in.Errors > 0 && isRecovering(state, in.Deployment, now)
-		if view.Deployments[in.Deployment].Revision == status.Converged && !isOutage && !hasOtherCause {
-			s.releases.add(status.Converged, in.Counts, now)
-		}
 		if spec, _ := view.Spec(in.Deployment, in.Service, record.Rollout.SpecHash); spec != nil && spec.Canary > 0 {
 			failed = s.compare(node, in, state, &record.Rollout, spec.Canary, now) || failed
 		}
@@ -127,39 +86,70 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 	return failed
 }
 
+// ExpectsReplica reports whether the routes of a service must have a ready replica. That is not so before the service's
+// first rollout has finished, or while it is scaled to 0.
+func ExpectsReplica(a *verified.Accepted, status *cluster.DeploymentStatus, service string) bool {
+	runs := func(revision *verified.Accepted) bool {
+		if revision == nil || revision.Desired == nil {
+			return false
+		}
+		s := revision.Desired.Service(service)
+		return s != nil && !s.Job && (s.Mode == desired.Global || s.Replicas > 0)
+	}
+	if a == nil || status.Converged.IsZero() {
+		return false
+	}
+	inForce := a
+	if a.RunsEarlierRevision(*status) {
+		inForce = a.RollbackTarget(*status)
+	}
+	return runs(inForce) && runs(cmp.Or(a.Find(status.Converged), inForce))
+}
+
+// SetMissing takes all services whose routes have lost their last ready replica.
+func (m *Monitor) SetMissing(missing map[cluster.ServiceKey]MissingReplica, now time.Time) {
+	for key, s := range m.services {
+		if _, isMissing := missing[key]; !isMissing {
+			s.missing = nil
+		}
+	}
+	for key, replica := range missing {
+		s := m.service(key)
+		if s.missing == nil {
+			s.missingSince = now
+		}
+		s.missing = &replica
+	}
+}
+
 func (m *Monitor) service(key cluster.ServiceKey) *serviceTraffic {
 	if m.services == nil {
 		m.services = map[cluster.ServiceKey]*serviceTraffic{}
 	}
 	if m.services[key] == nil {
-		m.services[key] = &serviceTraffic{replicas: replicaWindows{}}
+		m.services[key] = &serviceTraffic{outageWatch: outageWatch{replicas: replicaWindows{}}}
 	}
 	return m.services[key]
 }
 
-// follow drops the verdicts that belong to an earlier release or rollout.
-func (s *serviceTraffic) follow(status *cluster.DeploymentStatus, record *cluster.Service, now time.Time) {
-	if status.Converged != s.converged {
-		isRollback := status.OnRequest && s.releases.revision == status.RolledBack
-		if failedBefore := s.window.failing && s.releases.suspect == nil; isRollback || failedBefore {
-			s.releases.excuse(status.Converged)
-		}
-		// If a rollback has left the service as it is, its failures so far still count towards a fault.
-		isKept := isRollback && slices.ContainsFunc(status.Kept, func(k cluster.KeptService) bool { return k.Service == record.Name })
-		if !isKept || s.fault != nil {
-			s.window.judgedFrom = now
-		}
-		s.converged, s.window.failing = status.Converged, false
-		s.inherited = nil
-		// A revision that keeps the service's containers, such as one that scales it, is no evidence of a repair.
-		if s.fault != nil && s.specHash == record.Rollout.SpecHash {
-			s.inherited = &inheritedFault{ServingFault: *s.fault, roundEnd: now.Add(regressionRound)}
-			s.inherited.Revision = status.Converged
-		}
-		s.specHash = ""
+// followRelease starts to watch a converged revision. A revision that runs the same as its predecessor is
+// no release: for example, it reverts a commit that was already rolled back.
+func (s *serviceTraffic) followRelease(a *verified.Accepted, converged signing.Hash, now time.Time) {
+	if converged == s.converged {
+		return
 	}
-	s.specHash = cmp.Or(s.specHash, record.Rollout.SpecHash)
-	if s.canary != nil && (record.Rollout.State != cluster.RolloutProgressing || !s.canary.StartedAt.Equal(record.Rollout.StartedAt)) {
+	before, after := a.Find(s.converged), a.Find(converged)
+	isSame := before != nil && after != nil && verified.RunsTheSame(before.Desired, after.Desired)
+	if !s.converged.IsZero() && !isSame {
+		s.notFound = &notFoundWatch{before: s.history.known()}
+		s.history.releasedAt = now
+	}
+	s.converged = converged
+}
+
+// followRollout drops the comparison of an earlier rollout.
+func (s *serviceTraffic) followRollout(rollout *cluster.Rollout) {
+	if s.canary != nil && (rollout.State != cluster.RolloutProgressing || !s.canary.StartedAt.Equal(rollout.StartedAt)) {
 		s.canary = nil
 	}
 }
@@ -199,7 +189,7 @@ func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, ro
 	return s.canary.Failed && !hadFailed
 }
 
-// Summaries returns the services that have recent requests or a fault, sorted. It forgets the services that were removed.
+// Summaries returns the services that have recent requests, an outage or a note, sorted. It forgets the services that were removed.
 func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 	for key, s := range m.services {
 		record, exists := state.Service(key.Deployment, key.Service)
@@ -207,11 +197,9 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 			delete(m.services, key)
 			continue
 		}
-		status, _ := state.DeploymentStatus(key.Deployment)
-		s.follow(&status, &record, now)
-		summary := s.summarize(key, state, now)
-		hasContent := summary.Recent != Counts{} || summary.Fault() != "" || summary.Canary != nil
-		if hasContent || s.announced {
+		summary := s.summarize(key, &record.Rollout, state, now)
+		isWatched := s.announced || s.missing != nil
+		if summary.hasActivity() || !summary.LastFailure.IsZero() || isWatched {
 			all = append(all, summary)
 		}
 	}
@@ -221,26 +209,33 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 	return all
 }
 
-// summarize applies the rules to the requests so far. Call follow first.
-func (s *serviceTraffic) summarize(key cluster.ServiceKey, state State, now time.Time) Summary {
-	summary := Summary{Deployment: key.Deployment, Service: key.Service, Recent: s.window.advance(now)}
-	summary.Failing, summary.Regression = s.window.failing, s.releases.regression(s.converged)
-	summary.BadReplicas = s.replicas.bad(summary.Recent, state, now)
+// summarize applies the rules to the requests so far.
+func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Rollout, state State, now time.Time) Summary {
+	s.followRollout(rollout)
+	bad := s.replicas.bad(state, now)
+	s.update(rollout, bad, now)
+	shown := s.history.recent(now)
+	summary := Summary{Deployment: key.Deployment, Service: key.Service, Recent: sum(shown), LastFailure: s.lastFailure}
 	if s.canary != nil {
 		summary.Canary = new(s.canary.Canary)
 	}
-	if s.inherited != nil && (summary.Fault() != "" || s.inherited.hasEnded(now)) {
-		s.inherited = nil
-	}
-	if s.inherited != nil {
-		summary.Inherited = new(s.inherited.ServingFault)
-	}
-	if summary.Recent.Requests > 0 {
+	if summary.Recent.total() > 0 {
 		s.unserved = summary.Recent.Successes == 0
 	}
-	summary.Unserved = s.unserved && summary.Fault() != ""
-	if s.fault = nil; summary.Fault() != "" {
-		s.fault = new(summary.record(s.converged, now))
+	if o := s.outage; o != nil {
+		status, _ := state.DeploymentStatus(key.Deployment)
+		o.ServiceKey = key
+		o.Revision = status.Converged
+		o.Reason = s.describe(key.Service, bad)
+		o.Unserved = s.unserved || o.Code == CodeNoEndpoint
+		summary.Outage = new(*o)
+		summary.Failing = true
+		summary.Unserved = o.Unserved
+		shown = s.history.buckets
+	}
+	if sum(shown).failed() > 0 {
+		failures := failuresOf(shown)
+		summary.Paths = failures.topPaths()
 	}
 	return summary
 }
@@ -265,25 +260,4 @@ func CanariesOf(summaries []Summary) map[cluster.ServiceKey]Canary {
 		}
 	}
 	return all
-}
-
-// Events returns an event for each service whose requests have started or stopped failing since the last call. If active is
-// set, the caller must call Events again after SampleInterval, even without a new sample.
-func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, active bool) {
-	summaries := m.Summaries(state, now)
-	for i := range summaries {
-		summary := &summaries[i]
-		s, fault := m.services[summary.key()], summary.Fault()
-		event := cluster.Event{Deployment: summary.Deployment, Service: summary.Service, Revision: s.converged}
-		switch {
-		case fault != "" && !s.announced:
-			event.Type, event.Message = cluster.EventRequestsFailing, summary.Service+": "+fault
-		case fault == "" && s.announced:
-			event.Type, event.Message = cluster.EventRequestsRecovered, summary.Service+": requests no longer fail"
-		default:
-			continue
-		}
-		s.announced, events = fault != "", append(events, event)
-	}
-	return events, len(summaries) > 0
 }

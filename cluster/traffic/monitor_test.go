@@ -1,13 +1,13 @@
 package traffic
 
 import (
-	"math/rand/v2"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
-
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -23,253 +23,190 @@ func (s *shop) wantEvents(t *testing.T, want ...string) {
 	}
 }
 
+// The beginnings of events.
 const (
-	risenSinceSecond = "web: errors have risen since release 020000000000"
-	recovered        = "web: requests no longer fail"
+	begun     = "web: "
+	recovered = "web: requests no longer fail"
+	quiet     = "web: requests failed until "
 )
 
 func TestOutageIsReportedOnce(t *testing.T) {
 	s := newShop()
 	s.serve(10*time.Minute, steady(10, 0))
-	s.serve(time.Minute, steady(10, 10))
-	s.wantEvents(t)
-	s.serve(10*time.Minute, steady(10, 10))
-	if got, want := s.summary().Fault(), "240 of 240 requests failed in the last 2 minutes"; got != want || len(s.events) != 1 {
-		t.Fatalf("fault = %q with the events %q, want %q", got, s.events, want)
-	}
-	s.serve(2*time.Minute, steady(10, 0))
-	s.wantEvents(t, "web: ", recovered)
+	s.serve(25*time.Second, steady(10, 10))
+	s.wantEvents(t, "web: 40 of 40 requests failed since 2026-03-01 12:10:05 UTC, with status 500")
+	s.serve(time.Hour, steady(10, 10))
+	s.serve(25*time.Second, steady(10, 0))
+	s.wantEvents(t, begun, recovered)
 
-	s.release(2) // the outage must not hide this regression
-	s.serve(time.Minute, steady(10, 6))
-	s.wantEvents(t, "web: ", recovered, risenSinceSecond)
+	s.serve(3*time.Minute, steady(9, 3)) // the outage must not hide this rise
+	s.wantEvents(t, begun, recovered, begun)
 }
 
-func TestFailureEndsOnlyOnEvidence(t *testing.T) {
+// The main page always fails, while two other URLs work. The service is new, so it has no usual share yet.
+func TestBrokenMainPageIsAnOutage(t *testing.T) {
 	s := newShop()
-	s.serve(3*time.Minute, steady(1, 1))
-	s.serve(time.Hour, steady(0, 0))
-	s.wantEvents(t, "web: ")
-	s.record(counts(1, 0), nil)
-	s.serve(3*time.Minute, steady(0, 0))
-	s.wantEvents(t, "web: ", recovered)
+	s.serve(10*time.Second, steady(15, 0))
+	s.serve(2*time.Minute, steady(15, 5))
+	s.wantEvents(t, begun)
+	s.serve(24*time.Hour, steady(15, 5))
+	if !s.summary().Outage.IsPartial() {
+		t.Error("a third of the requests fail, but the outage is not partial")
+	}
+	s.serve(time.Minute, steady(15, 15))
+	if s.summary().Outage.IsPartial() {
+		t.Error("the partial outage hides that all requests fail")
+	}
+	s.serve(time.Minute, steady(15, 0))
+	s.wantEvents(t, begun, recovered)
+}
+
+// A scanner gets status 404 each second, and an error every ten seconds. A visitor is served twice a minute.
+func TestFewErrorsAreNoOutage(t *testing.T) {
+	s := newShop()
+	sample := int64(0)
+	s.serve(time.Hour, func() Counts {
+		sample++
+		c := Counts{Requests: 5 + sample%2, NotFound: 5, Errors: sample % 2}
+		if sample%6 == 0 {
+			c.Add(served)
+		}
+		return c
+	})
+	s.wantEvents(t)
+}
+
+// A tenth of the requests fail. That is a rise only shortly after a release.
+func TestSmallRiseAfterRelease(t *testing.T) {
+	for delay, want := range map[time.Duration][]string{0: {begun}, ReleasePeriod: nil} {
+		s := newShop()
+		s.serve(10*time.Minute, steady(50, 0))
+		s.release(2)
+		s.serve(delay, steady(50, 0))
+		s.serve(time.Hour, steady(50, 5))
+		s.wantEvents(t, want...)
+	}
+}
+
+func TestBurstIsNoOutage(t *testing.T) {
+	s := newShop()
+	s.serve(10*time.Minute, steady(1, 0))
+	s.serve(15*time.Second, steady(500, 500))
+	for range 20 {
+		s.serve(15*time.Second, steady(1, 0))
+		s.serve(30*time.Second, steady(0, 0))
+	}
+	s.wantEvents(t)
+}
+
+func TestQuietOutageBecomesANote(t *testing.T) {
+	s := newShop()
+	s.serve(100*time.Second, steady(1, 1))
+	failedAt := s.now
+	s.serve(5*time.Minute, steady(0, 0))
+	s.wantEvents(t, begun, quiet+TimeText(failedAt))
+	if got := s.summary(); got.Outage != nil || !got.LastFailure.Equal(failedAt) {
+		t.Errorf("summary = %+v", got)
+	}
 	if _, active := s.Events(s, s.now); active {
 		t.Error("the monitor needs further calls without traffic")
 	}
-	s.serve(time.Minute, steady(1, 1))
+	s.serve(SampleInterval, steady(1, 0))
+	if got := s.summary().LastFailure; !got.IsZero() {
+		t.Errorf("a served request has left the note of %s", got)
+	}
+	s.serve(100*time.Second, steady(1, 1))
+	s.wantEvents(t, begun, quiet, begun)
 	if s.removed = true; len(s.Summaries(s, s.now))+len(s.services) > 0 {
 		t.Error("the monitor keeps a removed service")
 	}
 }
 
-func TestRegressionNamesTheRelease(t *testing.T) {
-	for name, fix := range map[string]func(*shop){
-		"rollback":     func(s *shop) { s.rollBack(1) },
-		"next release": func(s *shop) { s.release(3) },
-		"by itself":    func(*shop) {},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newShop()
-			s.serve(10*time.Minute, steady(8, 0))
-			s.release(2)
-			s.serve(time.Minute, steady(8, 2))
-			s.wantEvents(t, risenSinceSecond)
-			s.serve(time.Hour, steady(8, 2))
-			s.wantEvents(t, risenSinceSecond)
-			if r := s.summary().Regression; r.Previous != (signing.Hash{1}) || r.Since.Percent() != "25%" || r.Before.Errors != 0 {
-				t.Errorf("regression = %+v", r)
-			}
-			fix(s)
-			s.serve(3*time.Minute, steady(8, 0))
-			s.wantEvents(t, risenSinceSecond, recovered)
-		})
-	}
-}
-
-func TestLaterReleaseKeepsTheBlameOnTheFirst(t *testing.T) {
-	s := newShop()
-	s.serve(10*time.Minute, steady(8, 0))
-	for revision := byte(2); revision < 5; revision++ {
-		s.release(revision)
-		s.serve(5*time.Minute, steady(8, 2))
-	}
-	if r := s.summary().Regression; r == nil || r.Release != (signing.Hash{2}) || r.Previous != (signing.Hash{1}) {
-		t.Errorf("regression = %+v", r)
-	}
-}
-
-func TestErrorsLongAfterAReleaseAreNoRegression(t *testing.T) {
-	s := newShop()
-	s.serve(10*time.Minute, steady(8, 0))
-	s.release(2)
-	s.serve(watchPeriod+time.Minute, steady(8, 0))
-	s.serve(10*time.Minute, steady(8, 2))
-	s.wantEvents(t)
-}
-
-// TestRegressionRates counts the regressions in 200 releases with random errors.
-func TestRegressionRates(t *testing.T) {
-	for _, test := range []struct {
-		perSample     int64
-		before, after float64
-		watch         time.Duration
-		least, most   int
-	}{
-		{5, 0.01, 0.01, watchPeriod, 0, 2},
-		{5, 0.1, 0.1, watchPeriod, 0, 2},
-		{50, 0.01, 0.01, watchPeriod, 0, 2},
-		{5, 0.01, 0.25, 3 * time.Minute, 200, 200},
-		{1, 0.01, 0.25, 3 * time.Minute, 170, 200},
-	} {
-		random := rand.New(rand.NewPCG(1, 2))
-		sampleWith := func(errorRate float64) func() Counts {
-			return func() Counts {
-				var errors int64
-				for range test.perSample {
-					if random.Float64() < errorRate {
-						errors++
-					}
-				}
-				return counts(test.perSample, errors)
-			}
+func TestRareRequestsShowAnOutage(t *testing.T) {
+	for perMinute, minutes := range map[int64]int{1: 11, 20: 2} {
+		s := newShop()
+		for range minutes {
+			s.serve(SampleInterval, steady(perMinute, perMinute))
+			s.serve(time.Minute-SampleInterval, steady(0, 0))
 		}
-		reported := 0
-		for range 200 {
-			s := newShop()
-			s.serve(15*time.Minute, sampleWith(test.before))
-			s.release(2)
-			s.serve(test.watch, sampleWith(test.after))
-			reported += min(len(s.events), 1)
+		s.wantEvents(t, begun)
+	}
+}
+
+func TestMissingReplicaNeedsNoVisitor(t *testing.T) {
+	for isPlanned, delay := range map[bool]time.Duration{false: noReplicaDelay, true: replacementDelay} {
+		s := newShop()
+		s.loseReplica(isPlanned)
+		if _, active := s.Events(s, s.now); !active {
+			t.Error("the monitor would not be called again")
 		}
-		if t.Logf("%+v: %d", test, reported); reported < test.least || reported > test.most {
-			t.Errorf("%+v: %d regressions", test, reported)
-		}
+		s.serve(delay-SampleInterval, steady(0, 0))
+		s.wantEvents(t)
+		s.serve(time.Hour, steady(0, 0))
+		s.wantEvents(t, "web: no replica")
+		s.SetMissing(nil, s.now)
+		s.serve(SampleInterval, steady(0, 0))
+		s.wantEvents(t, begun, recovered)
 	}
 }
 
-func TestEarlierOutageBlamesNoWrongRelease(t *testing.T) {
-	s := newShop()
-	s.serve(time.Minute, steady(8, 0))
-	s.serve(time.Minute, steady(8, 8)) // a third of the requests so far
-	s.serve(time.Minute, steady(8, 0))
-	s.release(3)
-	s.serve(20*time.Second, steady(8, 8))
-	s.serve(time.Minute, steady(8, 0))
-	s.events = nil
-	s.release(2)
-	s.serve(time.Minute, steady(8, 2))
-	s.wantEvents(t, risenSinceSecond)
-}
-
-func TestReleaseDuringAnOutageIsNoRegression(t *testing.T) {
-	s := newShop()
-	s.serve(10*time.Minute, steady(8, 0))
-	s.serve(3*time.Minute, steady(8, 8))
-	s.release(2)
-	s.serve(3*time.Minute, steady(8, 8))
-	if got := s.summary(); !got.Failing || got.Regression != nil {
-		t.Errorf("summary = %+v", got)
-	}
-}
-
-func TestOutageAfterAReleaseHidesNoLaterRegression(t *testing.T) {
-	s := newShop()
-	s.serve(time.Minute, steady(50, 3))
-	s.release(3)
-	s.serve(10*time.Second, steady(50, 50)) // too short to make this release a regression
-	s.serve(2*time.Minute, steady(50, 3))
-	s.release(2)
-	s.serve(time.Minute, steady(50, 10))
-	s.wantEvents(t, risenSinceSecond)
-}
-
-func TestRecoveredReleaseIsNotBlamed(t *testing.T) {
-	s := newShop()
-	s.serve(10*time.Minute, steady(40, 0))
-	s.release(3)
-	s.serve(15*time.Second, steady(40, 10)) // the first round
-	s.serve(5*time.Second, steady(40, 0))
-	s.release(2)
-	s.serve(time.Minute, steady(40, 10))
-	s.wantEvents(t, risenSinceSecond)
-}
-
-// A quiet site would keep such a fault, because only further requests can end it.
-func TestNoFaultBeginsAfterTheRecovery(t *testing.T) {
-	for name, fail := range map[string]func(*shop){
-		"a burst that ages into both minutes": func(s *shop) {
-			s.serve(2*SampleInterval, steady(100, 100))
-		},
-		"a round that a much later request ends": func(s *shop) {
-			s.release(2)
-			s.serve(time.Minute, steady(1, 0))
-			s.serve(4*SampleInterval, steady(100, 25))
-			s.serve(time.Minute, steady(0, 0))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newShop()
-			s.serve(10*time.Minute, steady(1, 0))
-			fail(s)
-			s.serve(SampleInterval, steady(6, 0))
-			s.wantEvents(t)
-			s.serve(time.Minute, steady(0, 0))
-			s.wantEvents(t)
-			s.elect()
-			s.serve(time.Hour, steady(0, 0))
-			if fault := s.summary().Fault(); fault != "" {
-				t.Errorf("the next leader has the fault %q", fault)
-			}
-		})
-	}
-}
-
-func TestRequestsWithoutReplicaAreOnlyDisplayed(t *testing.T) {
-	s := newShop()
-	for range 2 * Window / SampleInterval {
-		s.now = s.now.Add(SampleInterval)
-		s.record(Counts{Unavailable: 10}, nil)
-	}
-	if got := s.summary(); got.Recent != (Counts{Unavailable: 240}) || got.Fault() != "" {
-		t.Errorf("the summary has %+v, and the fault %q", got.Recent, got.Fault())
-	}
-}
-
-func TestRebootIsNotBlamedOnRelease(t *testing.T) {
-	restarts := cluster.Restarts{Count: 1}
+func TestRequestsWithoutReplicaFail(t *testing.T) {
 	for name, test := range map[string]struct {
-		database cluster.Replica
-		isBlamed bool
+		prepare  func(*shop)
+		isOutage bool
 	}{
-		"its node is down":      {cluster.Replica{Node: "down", Phase: cluster.Healthy, HealthyAt: epoch}, false},
-		"it restarts":           {cluster.Replica{Phase: cluster.Starting, Restarts: restarts}, false},
-		"it restarted long ago": {cluster.Replica{Phase: cluster.Healthy, HealthyAt: epoch, Restarts: restarts}, true},
+		"the service has run": {func(*shop) {}, true},
+		"a first rollout":     {func(s *shop) { s.status.Converged = signing.Hash{} }, false},
+		"scaled to 0":         {func(s *shop) { s.accept(2, desired.Service{Name: "web"}) }, false},
 	} {
 		s := newShop()
-		s.serve(10*time.Minute, steady(10, 0))
-		s.release(2)
-		s.serve(3*time.Minute, steady(10, 0))
-		s.replicas = map[string]cluster.Replica{"db": test.database}
-		s.serve(50*time.Second, steady(10, 10))
-		if got := s.summary().Regression; (got != nil) != test.isBlamed {
-			t.Errorf("%s: the regression is %+v", name, got)
+		test.prepare(s)
+		s.serve(30*time.Second, repeated(Counts{Unavailable: 5}))
+		if reason := s.reason(); (reason != "") != test.isOutage {
+			t.Errorf("%s: the outage is %q", name, reason)
 		}
 	}
 }
 
-func TestRevisionThatChangesNothingIsNotBlamed(t *testing.T) {
-	for image, isBlamed := range map[string]bool{"": false, "shop:2": true} {
-		s := newShop()
-		s.serve(10*time.Minute, steady(10, 0))
-		first := s.view.Deployments["shop"]
-		s.release(2)
-		second := s.view.Deployments["shop"]
-		second.Previous = first
-		second.Desired.Services[0].Container.Image = image
-		second.Desired.Services[0].SpecHash = image
-		s.serve(50*time.Second, steady(10, 4))
-		if got := s.summary().Regression; (got != nil) != isBlamed {
-			t.Errorf("with the image %q, the regression is %+v", image, got)
+func TestRolloutEndsAnOutage(t *testing.T) {
+	s := newShop()
+	s.serve(time.Minute, steady(8, 8))
+	began := s.summary().Outage.Began
+	s.release(2)
+	s.serve(SampleInterval, steady(0, 0))
+	s.wantEvents(t, begun, recovered)
+	s.serve(30*time.Second, steady(8, 8))
+	if o := s.summary().Outage; o == nil || !o.Began.Equal(began) {
+		t.Errorf("the release is broken too, so the outage must continue the one of %s: %+v", began, o)
+	}
+}
+
+func TestFailingPathsAreBounded(t *testing.T) {
+	var f Failures
+	for i := range 10_000 {
+		f.Record(500, fmt.Sprint("/scan/", i, strings.Repeat("\xff.", 4000)))
+		if i%10 == 0 {
+			f.Record(502, "/checkout")
 		}
 	}
+	forged := Failures{Statuses: map[int]int64{200: 1, 503: -1}, Paths: map[string]int64{"/forged": 1 << 62}}
+	s := newShop()
+	for _, failures := range []Failures{f, forged} {
+		s.Record("n1", Sample{{Deployment: "shop", Service: "web", Counts: counts(9, 9), Failures: failures}}, s, s.view, s.now)
+	}
+	paths := s.summary().Paths
+	isTooLong := func(p FailingPath) bool { return len(p.Path) > 2*maxPathBytes }
+	if len(f.Paths) > maxKinds || len(paths) != MaxPaths || slices.ContainsFunc(paths, isTooLong) {
+		t.Fatalf("the ingress keeps %d paths, and the summary has %v", len(f.Paths), paths)
+	}
+	if want := (FailingPath{"/checkout", 1000}); paths[0] != want {
+		t.Errorf("the first path is %v, want %v", paths[0], want)
+	}
+}
+
+func TestHangIsAnOutageDespiteLongPolls(t *testing.T) {
+	s := newShop()
+	s.serve(time.Hour, repeated(Counts{Requests: 10, Unanswered: 5, Successes: 5, Late: 5}))
+	s.serve(3*time.Minute, repeated(Counts{Requests: 5, Unanswered: 5}))
+	s.wantEvents(t, begun)
 }

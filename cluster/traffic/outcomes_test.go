@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // The outcomes of one request.
@@ -19,7 +18,7 @@ var (
 	notFound   = Counts{Requests: 1, NotFound: 1}
 	abandoned  = Counts{Requests: 1, Abandoned: 1}
 	// longPoll is unanswered after UnansweredTimeout, and succeeds later.
-	longPoll = Counts{Requests: 2, Unanswered: 1, Successes: 1}
+	longPoll = Counts{Requests: 2, Unanswered: 1, Successes: 1, Late: 1}
 )
 
 // clientMix gives the outcome of a request. The parameter kind is a random number below 1, which selects the client.
@@ -93,10 +92,10 @@ func isReported(random *rand.Rand, perSecond float64, mix clientMix) bool {
 			return c
 		}
 	}
-	s.serve(watchPeriod, sample(false))
+	s.serve(15*time.Minute, sample(false))
 	s.events = nil
 	s.release(2)
-	s.serve(watchPeriod, sample(true))
+	s.serve(15*time.Minute, sample(true))
 	return len(s.events) > 0
 }
 
@@ -173,7 +172,7 @@ func TestReleaseWithOnly404IsReportedUntilItServes(t *testing.T) {
 	s.release(2)
 	s.serve(SampleInterval, steady(8, 0)) // the last responses of the old replicas
 	s.serve(time.Hour, repeated(notFound))
-	const fault = "web: no request has been served since release 020000000000: 0 got no response, 0 an error, and "
+	const fault = "web: the release has served no request since 2026-03-01 12:10:05 UTC, and responds with status 404"
 	s.wantEvents(t, fault)
 	s.serve(time.Minute, repeated(served))
 	s.wantEvents(t, fault, recovered)
@@ -183,7 +182,7 @@ func TestServiceThatStopsRespondingIsFailing(t *testing.T) {
 	s := newShop()
 	s.serve(time.Hour, steady(8, 0))
 	s.serve(3*time.Minute, repeated(unanswered))
-	if got, want := s.summary().Fault(), "24 of 24 requests failed in the last 2 minutes (24 without a response)"; got != want {
+	if got, want := s.reason(), "36 of 36 requests failed since 2026-03-01 13:00:05 UTC, without a response"; got != want {
 		t.Errorf("fault = %q, want %q", got, want)
 	}
 }
@@ -199,17 +198,18 @@ func TestBadReplicaIsNamed(t *testing.T) {
 			s.Record("n1", Sample{{Deployment: "shop", Service: "web", Counts: others, Replicas: map[string]Counts{"bad": own}}}, s, s.view, s.now)
 			s.summary()
 		}
-		return s.summary().Fault()
+		return s.reason()
 	}
+	const named = "replica web.2 on node n3 failed 48 of 48 requests in the last 2 minutes, with a server error"
 	if fault := serve(counts(4, 4), counts(2, 2)); strings.Contains(fault, "replica") {
 		t.Errorf("all replicas fail, and the fault is %q", fault)
 	}
-	if fault, want := serve(counts(4, 0), counts(2, 2)), "replica web.2 on node n3 failed 48 of 48 requests in the last 2 minutes"; fault != want {
+	if fault, want := serve(counts(40, 0), counts(2, 2)), named; !strings.HasSuffix(fault, want) {
 		t.Errorf("fault = %q, want %q", fault, want)
 	}
 	bad.Stop = true
 	s.replicas["bad"] = bad
-	if fault := s.summary().Fault(); fault != "" {
+	if fault := s.reason(); fault != "" {
 		t.Errorf("the replica is being replaced, and the fault is %q", fault)
 	}
 }
@@ -233,37 +233,19 @@ func TestBrokenLinkBlamesNoReplica(t *testing.T) {
 		s.Record("n2", Sample{{Deployment: "shop", Service: "web", Counts: lost, Replicas: map[string]Counts{"only": lost}}}, s, s.view, s.now)
 		return counts(4, 0)
 	})
-	s.wantEvents(t)
+	if reason := s.reason(); !strings.Contains(reason, "requests failed") || strings.Contains(reason, "replica") {
+		t.Errorf("one ingress node fails all its requests, and the outage is %q", reason)
+	}
 }
 
 func TestScalingEndsNoFault(t *testing.T) {
 	s := newShop()
 	s.serve(3*time.Minute, repeated(abandoned))
-	spec := s.service.Rollout.SpecHash
+	rollout := s.service.Rollout
 	s.release(2)
-	s.service.Rollout.SpecHash = spec
-	s.serve(time.Hour, repeated(Counts{}))
-	const fault = "web: no request was served in the last 2 minutes"
-	s.wantEvents(t, fault)
+	s.service.Rollout = rollout
+	s.serve(time.Minute, repeated(Counts{}))
+	s.wantEvents(t, begun)
 	s.serve(2*SampleInterval, repeated(served))
-	s.wantEvents(t, fault, recovered)
-}
-
-func TestPartialRollbackDelaysNoFault(t *testing.T) {
-	for _, isKept := range []bool{true, false} {
-		s := newShop()
-		s.service.Name = web.Service
-		s.serve(10*time.Minute, steady(8, 0))
-		s.release(2)
-		s.serve(20*time.Second, steady(8, 8))
-		s.rollBack(1)
-		if isKept {
-			s.status.Kept = []cluster.KeptService{{Service: web.Service}}
-		}
-		s.accept(2, desired.Service{Name: web.Service})
-		s.serve(45*time.Second, steady(8, 8))
-		if got := s.summary(); got.Failing != isKept {
-			t.Errorf("with kept=%t, the summary after 65 s of errors is %+v", isKept, got)
-		}
-	}
+	s.wantEvents(t, begun, recovered)
 }

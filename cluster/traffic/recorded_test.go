@@ -24,46 +24,56 @@ func (s *shop) elect() []cluster.ServingFault {
 }
 
 func TestFaultOutlastsTheLeader(t *testing.T) {
-	outage := func(s *shop) { s.serve(3*time.Minute, steady(8, 8)) }
-	regression := func(s *shop) {
-		s.release(2)
-		s.serve(3*time.Minute, steady(8, 2))
+	serving := func(period time.Duration, c Counts) func(*shop) {
+		return func(s *shop) { s.serve(period, repeated(c)) }
 	}
-	oneGoodRequest := func(s *shop) {
-		s.record(counts(1, 0), nil)
-		s.serve(2*time.Minute, steady(0, 0))
+	outage, rise := serving(3*time.Minute, counts(8, 8)), serving(3*time.Minute, counts(9, 3))
+	oneGoodRequest := serving(SampleInterval, served)
+	noReplica := func(s *shop) {
+		s.loseReplica(false)
+		s.serve(time.Minute, steady(0, 0))
+	}
+	only404 := func(s *shop) {
+		s.release(2)
+		s.serve(10*time.Minute, repeated(notFound))
 	}
 	for _, test := range []struct {
 		name          string
 		before, after func(*shop)
-		ends          bool
+		end           string // the event, or "" if the outage continues
 	}{
-		{"an outage continues", outage, outage, false},
-		{"an outage without requests", outage, func(s *shop) { s.serve(time.Hour, steady(0, 0)) }, false},
-		{"an outage with a scanner", outage, func(s *shop) { s.serve(time.Hour, func() Counts { return Counts{Requests: 9, NotFound: 9} }) }, false},
-		{"an outage and one good request", outage, oneGoodRequest, true},
-		{"an outage and a release", outage, func(s *shop) { s.release(3) }, true},
-		{"a regression continues", regression, func(s *shop) { s.serve(time.Hour, steady(8, 2)) }, false},
-		{"a regression and one good request", regression, oneGoodRequest, false},
-		{"a regression ends", regression, func(s *shop) { s.serve(2*time.Minute, steady(8, 0)) }, true},
+		{"an outage continues", outage, outage, ""},
+		{"an outage without requests", outage, serving(time.Hour, Counts{}), quiet},
+		{"an outage with a scanner", outage, serving(time.Hour, notFound), quiet},
+		{"an outage and one good request", outage, oneGoodRequest, recovered},
+		{"an outage and a release", outage, func(s *shop) { s.release(3) }, recovered},
+		{"a rise continues", rise, serving(time.Hour, counts(9, 3)), ""},
+		{"a rise and one good request", rise, oneGoodRequest, ""},
+		{"a rise ends", rise, serving(2*time.Minute, counts(8, 0)), recovered},
+		{"a replica stays missing", noReplica, noReplica, ""},
+		{"a replica returns", noReplica, func(s *shop) { s.SetMissing(nil, s.now) }, recovered},
+		{"status 404 continues", only404, serving(time.Hour, notFound), ""},
+		{"status 404 ends", only404, oneGoodRequest, recovered},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newShop()
 			s.serve(10*time.Minute, steady(8, 0))
 			test.before(s)
 			recorded := s.elect()
-			if len(recorded) != 1 || s.summary().Fault() == "" {
-				t.Fatalf("the new leader has the fault %q from the records %+v", s.summary().Fault(), recorded)
+			if len(recorded) != 1 || s.reason() == "" {
+				t.Fatalf("the new leader has the outage %q from the records %+v", s.reason(), recorded)
 			}
 			test.after(s)
 			s.serve(SampleInterval, steady(0, 0))
-			if now := s.recordFaults(recorded); (len(now) == 0) != test.ends || !test.ends && !slices.Equal(now, recorded) {
-				t.Errorf("the records %+v became %+v", recorded, now)
-			}
-			if test.ends {
-				s.wantEvents(t, recovered)
-			} else {
+			want := recorded
+			if test.end == "" {
 				s.wantEvents(t)
+			} else {
+				want = nil
+				s.wantEvents(t, test.end)
+			}
+			if now := s.recordFaults(recorded); !slices.Equal(now, want) {
+				t.Errorf("the records %+v became %+v", recorded, now)
 			}
 		})
 	}

@@ -19,6 +19,9 @@ import (
 func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	c := st.Cluster
 	line := fmt.Sprintf("%s (%s)  %d of %d nodes ready", c.Name, c.ID, c.Ready, c.Nodes)
+	if c.Leader == "" {
+		line += " when last known"
+	}
 	if c.Nodes != 1 || c.Leader == "" {
 		line += ", leader " + cmp.Or(c.Leader, "none")
 	}
@@ -292,6 +295,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	if d.Requests != nil {
 		fmt.Fprintf(out, "Requests %s\n", d.Requests)
 	}
+	renderFailingPaths(out, d, service)
 	for _, w := range d.Warnings {
 		newProblemWriter(out, false).text("Warning  ", strings.Repeat(" ", labelWidth), w.Message)
 	}

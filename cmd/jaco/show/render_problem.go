@@ -83,3 +83,18 @@ func renderReleases(out io.Writer, st *status.Status, deployment string) {
 		}
 	}
 }
+
+// renderFailingPaths prints the paths whose requests have failed most. For the service "", it prints those of all services.
+func renderFailingPaths(out io.Writer, d *status.Deployment, service string) {
+	label := "Failing  "
+	for i := range d.Services {
+		s := &d.Services[i]
+		if service != "" && s.Name != service {
+			continue
+		}
+		for _, p := range s.FailingPaths {
+			fmt.Fprintf(out, "%s%s: %d for %q\n", label, s.Name, p.Failed, p.Path)
+			label = strings.Repeat(" ", labelWidth)
+		}
+	}
+}

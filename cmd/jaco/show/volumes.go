@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
@@ -120,6 +121,9 @@ func renderNotes(out io.Writer, deployments []status.Deployment, service string)
 			note := s.CanaryNote
 			if s.Note != "" {
 				note = s.Note + " (docs/data/volumes.md)"
+			}
+			if s.LastFailure != nil {
+				note = cluster.JoinLines(traffic.QuietNote(*s.LastFailure), note)
 			}
 			if note == "" || service != "" && s.Name != service {
 				continue

@@ -14,7 +14,7 @@ func TestOutcomes(t *testing.T) {
 		if isHealthy := page.Healthy == 1; isHealthy != (want.Health == status.HealthHealthy) {
 			t.Errorf("the page counts %d healthy deployments", page.Healthy)
 		}
-		needsAttention := want.Notice == "degraded" || want.HasLaterCommit
+		needsAttention := want.Forge == "failure" || want.HasLaterCommit
 		if got := page.Filters[1]; (got.Count == 1) != needsAttention {
 			t.Errorf("filter = %+v", got)
 		}

@@ -49,6 +49,7 @@ type heartbeatSender struct {
 	prefetch       atomic.Pointer[liveness.PrefetchStatus] // the agent's latest report on image prefetching
 	metricsProblem atomic.Pointer[string]                  // why the metrics listener cannot start, or nil or ""
 	pressure       agent.PressureGauge
+	oomKills       agent.OOMKills
 	resources      resources.Gauge
 	stopping       atomic.Bool
 	shutdown       atomic.Bool // jacod is stopping because the machine is shutting down

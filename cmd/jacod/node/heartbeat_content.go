@@ -65,6 +65,7 @@ func (p *heartbeatSender) build(knownRound int64) liveness.Heartbeat {
 	hb.Images = p.prefetch.Load()
 	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(knownRound), m.feed.Traffic()
 	var err error
+	p.oomKills.Recent(time.Now()) // dates the kills, for the agent
 	if hb.CPUPressure, hb.MemoryPressure, err = p.pressure.Read(m.machine.Proc, time.Now()); err != nil {
 		m.logger.Debug("cannot read the machine's CPU and memory pressure", "error", err)
 	}

@@ -37,6 +37,7 @@ var (
 		cluster.EventDriftCorrected, cluster.EventEngineLost, cluster.EventEngineBack, cluster.EventVolumePruned, cluster.EventStopUnconfirmed,
 		cluster.EventLeaderMisbehaviour, cluster.EventReanchored, cluster.EventUpgraded, cluster.EventUpgradeFailed,
 		cluster.EventFirewallRepaired, cluster.EventMeshRepaired, cluster.EventReplicaCrashed, cluster.EventExecEnded, cluster.EventManualExec,
+		cluster.EventBooted,
 	}
 	repositoryEvents = []cluster.EventType{
 		cluster.EventInvalid, cluster.EventAwaitingApproval, cluster.EventPolicyOutdated, cluster.EventRunRefused, cluster.EventBackupRefused,

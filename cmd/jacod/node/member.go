@@ -74,6 +74,7 @@ type member struct {
 	logGate    *logGate
 	heartbeats *heartbeatSender
 	isolation  isolation
+	witness    *leaderWitness
 	addresses  *address.Keeper
 	recovery   *recovery
 
@@ -130,6 +131,10 @@ func (m *member) open(d *Node, port net.Listener) error {
 	requests := &requestChecker{node: m.info.Node, verifier: m.verifier, replay: replay, diskFault: m.diskFault}
 	m.openServices(requests)
 	m.guard = &stateGuard{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
+	m.witness = &leaderWitness{
+		node: m.info.Node, path: filepath.Join(m.config.DataDir, leaderSeenFile), leaders: m.consensus, views: m.verifier,
+		clock: m.clock, logger: m.logger,
+	}
 	m.openUpgrader()
 	if err := m.openFeed(); err != nil {
 		return err
@@ -149,7 +154,7 @@ func (m *member) open(d *Node, port net.Listener) error {
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.feed.Run, leader.run, keys.run,
 		m.heartbeats.run, m.heartbeats.backfill.Run, m.heartbeats.reserve.Run, m.repo.ForwardPokes, replay.run,
 		certificates.Serve, certificates.MaintainRecipients, m.newMetricsListener(d.metricsSources()).Run,
-		m.upgrade, m.recordUsage, m.adoptHostMounts, m.auditExecs,
+		m.upgrade, m.recordUsage, m.adoptHostMounts, m.auditExecs, m.witness.run,
 		m.recovery.sendCutOffs, m.recovery.confirmContinuity, m.addresses.Watch, m.addresses.Exchange,
 		func(ctx context.Context) error { return m.serveMembers(ctx, d.control) },
 		func(ctx context.Context) error { return m.roster.watch(ctx, m.control, m.peers) },
@@ -206,7 +211,7 @@ func (m *member) openNetwork(port net.Listener) {
 func (m *member) newHeartbeatSender(findings *atomic.Pointer[string]) *heartbeatSender {
 	p := &heartbeatSender{
 		member: m, instance: uint32(m.machine.Random()*math.MaxUint32) | 1, findings: findings,
-		reserve: newReserveKeeper(m), beatNow: make(chan struct{}, 1),
+		reserve: newReserveKeeper(m), beatNow: make(chan struct{}, 1), oomKills: agent.OOMKills{Proc: m.machine.Proc},
 	}
 	p.contact = fence.NewContact(fence.Deps{
 		Cluster: m.info.Cluster, Node: m.info.Node, Directory: filepath.Dir(m.config.Socket), Proc: m.machine.Proc,
@@ -317,6 +322,7 @@ func (m *member) openAgent(requests *requestChecker) (err error) {
 			AwaitedProjects:   agentstore.AwaitedProjects{DataDir: dataDir},
 			HostNames:         agentstore.HostNames{DataDir: dataDir},
 			StoppedAtShutdown: m.stoppedAtShutdown,
+			RecentOOMKill:     m.heartbeats.oomKills.Recent,
 			Isolation:         &m.isolation,
 			RouteLocally:      m.feed.SetLocal,
 		},

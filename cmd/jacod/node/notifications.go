@@ -13,7 +13,7 @@ func (t *term) sendNotifications(ctx context.Context) error {
 	return notify.New(notify.Config{
 		State: m.state, Views: m.verifier, Statuses: m.api, Record: m.raftLog.RecordAsLeader, Content: m.contentAtTip,
 		DeclaresPreview: m.repo.DeclaresPreview, Secrets: m.secrets, Transport: notify.NewTransport(), Now: m.clock,
-		Logger: m.logger.With("component", "notify"),
+		Logger: m.logger.With("component", "notify"), Gap: m.witness.takeGap(),
 	}).Run(ctx)
 }
 

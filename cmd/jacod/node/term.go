@@ -100,6 +100,8 @@ func newTerm(l *leadership, over <-chan struct{}) (*term, error) {
 		propose:  m.raftLog.ProposeAsLeader,
 		logger:   m.logger,
 		troubled: make(chan struct{}, 1),
+
+		setMissing: t.traffic.setMissing,
 	}
 	return t, nil
 }

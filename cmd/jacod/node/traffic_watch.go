@@ -41,6 +41,16 @@ func (w *trafficWatch) add(node string, sample traffic.Sample) {
 	wait.Wake(w.sampled)
 }
 
+// setMissing takes the services whose routes have lost their last ready replica.
+func (w *trafficWatch) setMissing(missing map[cluster.ServiceKey]traffic.MissingReplica) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.monitor.SetMissing(missing, w.clock())
+	if len(missing) > 0 {
+		wait.Wake(w.sampled)
+	}
+}
+
 func (w *trafficWatch) summaries() []traffic.Summary {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -76,6 +76,7 @@ var table = []struct {
 	{"some requests fail", failRequests(false), deployed, degraded, Succeeds, Fails, true, "failure", "degraded"},
 	{"all requests fail", failRequests(true), deployed, degraded, Succeeds, Fails, false, "failure", "degraded"},
 	{"all requests failed, and there is no leader", recordFault("web"), deployed, degraded, Succeeds, Fails, false, "failure", "degraded"},
+	{"the node has had no leader for a while", loseLeader, deployed, degraded, Waits, Fails, false, "failure", ""},
 	{"the ingress lacks its port", losePort, deployed, degraded, Waits, Fails, false, "failure", "degraded"},
 	{"the ingress failed, and there is no leader", recordFault(""), deployed, degraded, Waits, Fails, false, "failure", "degraded"},
 	{"the mesh is broken", breakMesh, deployed, degraded, Waits, Fails, false, "failure", "degraded"},
@@ -117,7 +118,8 @@ func stopNode(w *World) {
 
 func failRequests(all bool) func(*World) {
 	return func(w *World) {
-		summary := traffic.Summary{Deployment: Deployment, Service: "web", Failing: true, Unserved: all, Recent: traffic.Counts{Requests: 600, Errors: 600}}
+		fault := cluster.ServingFault{Code: traffic.CodeFailing, Reason: "600 of 600 requests failed", Unserved: all}
+		summary := traffic.Summary{Deployment: Deployment, Service: "web", Outage: traffic.OutageOf(fault)}
 		w.adjust = func(s *diagnosis.Soft) { s.FromLeader.Traffic = []traffic.Summary{summary} }
 	}
 }
@@ -132,6 +134,10 @@ func recordFault(service string) func(*World) {
 		w.apply(&cluster.RecordServing{Begun: []cluster.ServingFault{fault}})
 		w.adjust = func(s *diagnosis.Soft) { s.Leader, s.FromLeader = "", nil }
 	}
+}
+
+func loseLeader(w *World) {
+	w.adjust = func(s *diagnosis.Soft) { *s = diagnosis.Soft{Node: s.Node, Leaderless: true} }
 }
 
 func losePort(w *World) {

@@ -4,9 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/diagnosis"
+	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/scheduler/receipt"
@@ -120,5 +122,60 @@ func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
 	d := w.Status().Deployments[0]
 	if text := d.Reason + d.Services[1].Reason; d.Outcome.State != status.OutcomeFailed || strings.Contains(text, "being removed") {
 		t.Errorf("the outcome is %s: %s", d.Outcome.State, text)
+	}
+}
+
+func TestRouteToAJobIsAFault(t *testing.T) {
+	w := newWorld(t)
+	w.push(`web:1", deploy: {replicas: 1}`, `web:1", x-jaco-schedule: "0 3 * * *"`)
+	d := w.Status().Deployments[0]
+	if len(d.Faults) != 1 || d.Faults[0].Code != status.CodeNoEndpoint {
+		t.Errorf("the deployment is %s, with the faults %+v", d.Health, d.Faults)
+	}
+}
+
+func TestDeliberateAbsenceIsNoOutage(t *testing.T) {
+	for name, reach := range map[string]func(*World){
+		"scaled to 0": scaleToZero,
+		"scaled up again": func(w *World) {
+			scaleToZero(w)
+			w.accept()
+		},
+		"a new route": func(w *World) { w.accept("service: web, port: 80", "service: db, port: 81") },
+	} {
+		w := newWorld(t)
+		reach(w)
+		if missing := diagnosis.AssessRoutes(w.Input()).Missing; len(missing) > 0 {
+			t.Errorf("%s: %+v", name, missing)
+		}
+	}
+}
+
+// The first certificate of a domain is ordered during the rollout that adds the domain.
+func TestNewDomainIsNoFault(t *testing.T) {
+	w := newWorld(t)
+	w.now = w.now.Add(time.Hour)
+	w.accept(`tls: "off"`, "tls: auto", "db:1", "db:2")
+	if faults := w.Status().Deployments[0].Faults; len(faults) > 0 {
+		t.Errorf("faults = %+v", faults)
+	}
+}
+
+func TestStoppedDaemonIsNotAFirewall(t *testing.T) {
+	w := newWorld(t)
+	w.apply(&cluster.UpdateNode{Node: node("n2", cluster.NodeDown)})
+	w.now = w.now.Add(time.Hour)
+	w.adjust = func(s *diagnosis.Soft) {
+		last := s.FromLeader.Nodes["n2"]
+		last.Stopping = true
+		s.FromLeader.Nodes["n2"] = last
+		mesh := s.FromLeader.Nodes["n1"].Mesh
+		mesh.PeersAt = w.now.Unix()
+		mesh.Peers = []edgestate.PeerStatus{{Node: "n2"}}
+	}
+	st := w.Status()
+	n := &st.Nodes[1]
+	if p := st.NodeProblem(n); !n.Stopped || strings.Contains(n.Reason, "firewall") || p.Steps[0].Command != "systemctl start jacod" {
+		t.Errorf("the reason is %q, and the problem %+v", n.Reason, p)
 	}
 }

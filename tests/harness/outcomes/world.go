@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -39,7 +40,8 @@ type World struct {
 	view  *verified.View
 	now   time.Time
 	// adjust changes the soft state, in which both nodes are otherwise up to date and without a fault.
-	adjust func(*diagnosis.Soft)
+	adjust  func(*diagnosis.Soft)
+	traffic []traffic.Summary // of the leader
 }
 
 func newWorld(t testing.TB) *World {
@@ -206,6 +208,7 @@ func (w *World) Input() diagnosis.Input {
 			},
 		}}
 	}
+	leader.Traffic = w.traffic
 	soft := diagnosis.Soft{Node: "n1", Leader: "n1", Quorum: true, FromLeader: leader}
 	w.adjust(&soft)
 	return diagnosis.Input{Snapshot: snapshot, View: w.view, Now: w.now, Soft: soft}

@@ -4,6 +4,7 @@ notifications:
     api: "https://git.example.com/api/v1", link: "https://status.example.com"}
   channels:
     ops: {type: slack, url_secret: ops-url, insecure: false}
+    alive: {type: heartbeat, url_secret: ping-url}
     pager: {type: webhook, url: "https://pager.example.com/jaco", secret: pager-secret, events: [degraded, node-down]}
 upgrade:
   version: v1.5.0

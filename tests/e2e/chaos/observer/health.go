@@ -1,7 +1,6 @@
 package observer
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -12,10 +11,6 @@ import (
 // alive fails all requests for the deployment. The period is longer than two rounds of mesh probes,
 // which run every 30 s.
 const UnservedPeriod = 75 * time.Second
-
-// ErrorsPeriod replaces UnservedPeriod while the application itself responds with errors. JACO reports those after
-// two minutes at the latest, and its nodes send their counts every 5 s.
-const ErrorsPeriod = 2*time.Minute + 15*time.Second
 
 // minSamples is the least number of statuses and of failed requests in a violation. It keeps a stall
 // of the whole machine from counting as one.
@@ -57,7 +52,7 @@ func (h healthCheck) update(node string, st *Status, routes map[route]*traffic, 
 		u.statuses++
 		u.failing = len(t.streak) == 0
 		failed := t.failed - u.failed
-		isOverdue := now.Sub(u.since) >= t.reportPeriod() && min(u.statuses, failed) >= minSamples
+		isOverdue := now.Sub(u.since) >= UnservedPeriod && min(u.statuses, failed) >= minSamples
 		if isOverdue && !u.reported {
 			u.reported = true
 			violations = append(violations, fmt.Sprintf(
@@ -66,14 +61,6 @@ func (h healthCheck) update(node string, st *Status, routes map[route]*traffic, 
 		}
 	}
 	return violations
-}
-
-// reportPeriod returns the time within which the status must report the route's failures.
-func (t *traffic) reportPeriod() time.Duration {
-	if errors.Is(t.lastError, errApplication) {
-		return ErrorsPeriod
-	}
-	return UnservedPeriod
 }
 
 // healthyRoutes returns the routes of the Healthy deployments on the nodes that are alive.

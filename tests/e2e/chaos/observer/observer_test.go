@@ -63,31 +63,6 @@ func TestHealthyMeansServed(t *testing.T) {
 	}
 }
 
-func TestErrorsOfTheApplicationHaveTwoMinutes(t *testing.T) {
-	healthy := &Status{
-		Nodes:       []Node{{Name: "n2", State: "Ready"}},
-		Deployments: []Deployment{{Name: Store, Health: "Healthy"}},
-	}
-	for failure, want := range map[error]time.Duration{
-		errApplication:                ErrorsPeriod,
-		errors.New("502 Bad Gateway"): UnservedPeriod,
-	} {
-		check := healthCheck{}
-		routes := map[route]*traffic{{"n2", Store}: {}}
-		var at time.Duration
-		for ; at < time.Hour; at += time.Second {
-			now := time.Time{}.Add(at)
-			routes[route{"n2", Store}].record(now, now, failure)
-			if len(check.update("n1", healthy, routes, now)) > 0 {
-				break
-			}
-		}
-		if at != want {
-			t.Errorf("%v: the violation came after %s, want %s", failure, at, want)
-		}
-	}
-}
-
 func TestSurfacesAgreeWithClients(t *testing.T) {
 	for _, test := range []struct {
 		name, health, code, state string

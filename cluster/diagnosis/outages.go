@@ -1,0 +1,183 @@
+package diagnosis
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/traffic"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// outage describes a service whose clients are not served.
+type outage struct {
+	fault      status.Fault
+	problem    status.Problem
+	isUnserved bool // no request succeeds
+}
+
+// outageFinder describes the outages that the leader has found.
+type outageFinder struct {
+	snapshot  *cluster.Snapshot
+	view      *verified.View // may be nil
+	routes    []status.Route
+	summaries map[string][]traffic.Summary // by deployment
+	hold      bool                         // an advised rollback has --hold
+}
+
+// find returns the outages of a deployment, which needs its services and rollbacks.
+func (f *outageFinder) find(d *status.Deployment) (outages []outage) {
+	for _, s := range f.summaries[d.Name] {
+		if s.Outage == nil || s.Outage.Code == traffic.CodeNoEndpoint && !f.lacksEndpoint(d.Name, s.Service) {
+			continue // the leader notices the return of a replica a few seconds later
+		}
+		outages = append(outages, f.describe(d, s.Service, s.Outage))
+	}
+	return outages
+}
+
+func (f *outageFinder) lacksEndpoint(deployment, service string) bool {
+	return slices.ContainsFunc(f.routes, func(r status.Route) bool {
+		return r.Deployment == deployment && r.Service == service && r.Endpoints == 0
+	})
+}
+
+func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic.Outage) outage {
+	fault := status.Fault{
+		FaultID: status.FaultID{Kind: status.FaultOutage, Object: service},
+		Code:    status.CodeFailingRequests,
+		Reason:  o.Reason,
+		Partial: o.IsPartial(),
+		Step:    status.Step{Text: "To read the logs", Command: "jaco status logs " + d.DisplayName() + "/" + service + " --since 10m"},
+	}
+	if o.Code == traffic.CodeNoEndpoint {
+		fault.Code = status.CodeNoEndpoint
+	}
+	node := f.failedNode(d)
+	if node != "" {
+		fault.Step = nodeStep(node)
+	}
+	steps := []status.Step{fault.Step}
+	release := f.releaseBefore(d.Name, o)
+	if release != nil && node == "" {
+		fault.Reason += "; this began after release " + release.Revision.Short()
+	}
+	switch {
+	case slices.Contains(d.KeptServices, service):
+		steps = append(steps, revertStep(service))
+	case release != nil && node == "" && !f.isRolledBack(d.Name):
+		steps = append(steps, rollbackFrom(d, service, release, f.hold))
+	}
+	if last := steps[len(steps)-1]; last.Command != "" {
+		fault.Step = last
+	} else {
+		fault.Step.Text = last.Text + "\n" + fault.Step.Text
+	}
+	problem := status.Problem{Summary: "requests to " + service + " are failing", Details: []string{fault.Reason}, Steps: steps}
+	fault.Reason = service + ": " + fault.Reason
+	return outage{fault: fault, problem: problem, isUnserved: o.Unserved}
+}
+
+// failedNode returns a node that has failed with a replica of the deployment, or "".
+func (f *outageFinder) failedNode(d *status.Deployment) string {
+	for i := range d.Services {
+		for _, r := range d.Services[i].Replicas {
+			if n, known := f.snapshot.Node(r.Node); known && !n.TakesTraffic() {
+				return r.Node
+			}
+		}
+	}
+	return ""
+}
+
+func (f *outageFinder) isRolledBack(deployment string) bool {
+	recorded, _ := f.snapshot.DeploymentStatus(deployment)
+	return f.view.Deployments[deployment].RunsEarlierRevision(recorded)
+}
+
+// releaseBefore returns the release shortly after which an outage began, or nil. A revision that runs the same as its
+// predecessor is no release, and neither is a held revision, or the first.
+func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *verified.Accepted {
+	if f.view == nil {
+		return nil
+	}
+	recorded, _ := f.snapshot.DeploymentStatus(deployment)
+	for a := f.view.Deployments[deployment]; a != nil && a.Previous != nil; a = a.Previous {
+		claim, _ := f.snapshot.Claim(a.Claim)
+		isCompiled := a.Desired != nil && a.Previous.Desired != nil
+		hasStarted := !claim.Time.After(o.Began) && a.State(recorded) != verified.Held
+		if !isCompiled || !hasStarted || verified.RunsTheSame(a.Previous.Desired, a.Desired) {
+			continue
+		}
+		releasedAt := claim.Time
+		if a.Revision == recorded.Converged {
+			releasedAt = recorded.ConvergedAt
+		}
+		if o.ServedAt.Sub(releasedAt) > traffic.ReleasePeriod { // on a quiet site, the first request can come much later
+			return nil
+		}
+		return a
+	}
+	return nil
+}
+
+// rollbackFrom returns the step that undoes a release for a service.
+func rollbackFrom(d *status.Deployment, service string, bad *verified.Accepted, hold bool) status.Step {
+	previous := bad.Previous.Revision
+	isNewest := bad.Revision.String() == d.Revision || bad.Revision.String() == d.Target
+	release, found := d.Rollback.Release(previous.String())
+	if !found && d.Rollback != nil && isNewest {
+		release, found = d.Rollback.Release(d.Rollback.Revision)
+	}
+	switch {
+	case !found:
+		return status.Step{Text: "A rollback cannot return to " + previous.Short() + "; " + verified.RevertAdvice}
+	case slices.Contains(release.Kept, service):
+		return revertStep(service)
+	case release.Revision == d.Rollback.Revision:
+		return d.Rollback.Step("To roll back", release.Revision, verified.RollbackCommand(d.DisplayName(), hold))
+	}
+	return d.Rollback.Step("To roll back", release.Revision, verified.RollbackToCommand(d.DisplayName(), previous, hold))
+}
+
+// revertStep returns the advice for a failing service that a rollback leaves on its new version.
+func revertStep(service string) status.Step {
+	return status.Step{Text: "A rollback leaves " + service + " on its new version, because the old version may be unable to read its data. " +
+		"To undo that change, revert its commit, and read `jaco status plan` before you push."}
+}
+
+// missingReplicas returns the services whose routes have lost their last ready replica.
+func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
+	missing := map[cluster.ServiceKey]traffic.MissingReplica{}
+	if in.View == nil {
+		return missing
+	}
+	for _, r := range edgestate.Routes(in.Snapshot, in.View, in.Soft.Node) {
+		if r.Route.RedirectTo() != "" || slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Ready }) {
+			continue
+		}
+		recorded, _ := in.Snapshot.DeploymentStatus(r.Deployment)
+		a := in.View.Deployments[r.Deployment]
+		if !traffic.ExpectsReplica(a, &recorded, r.Route.Service) || !hasRoute(a.Find(recorded.Converged), &r) {
+			continue
+		}
+		effect := "clients get status 503"
+		if r.Route.Listen != 0 {
+			effect = "clients cannot connect"
+		}
+		missing[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}] = traffic.MissingReplica{
+			Reason:    effect + " from " + r.Route.Key() + ", because " + missingEndpointReason(in, &r),
+			IsPlanned: r.Replacing,
+		}
+	}
+	return missing
+}
+
+// hasRoute reports whether a revision has a route to the same service. An unknown revision counts as having it.
+func hasRoute(a *verified.Accepted, r *edgestate.Route) bool {
+	return a == nil || slices.ContainsFunc(a.Desired.Routes, func(other desired.Route) bool {
+		return other.Key() == r.Route.Key() && other.Service == r.Route.Service
+	})
+}

@@ -1,0 +1,98 @@
+package traffic
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/display"
+)
+
+const (
+	// maxKinds limits the entries in each map of Failures, because clients choose the paths.
+	maxKinds = 16
+	// maxPathBytes limits the length of a path.
+	maxPathBytes = 120
+	// MaxPaths is the greatest length of Summary.Paths.
+	MaxPaths = 5
+)
+
+// Failures counts failed requests by status code and by path. Each map keeps only its most frequent keys, so the counts
+// are lower bounds. The zero value is ready for use.
+type Failures struct {
+	Statuses map[int]int64    `json:"statuses,omitempty"` // omits the requests without a response
+	Paths    map[string]int64 `json:"paths,omitempty"`
+}
+
+// FailingPath is the number of failed requests for a path.
+type FailingPath struct {
+	// Path has no query. A client has chosen it, and it may contain a secret.
+	Path   string `json:"path"`
+	Failed int64  `json:"failed"`
+}
+
+// Record counts a failed request. The status is 0 for a request without a response.
+func (f *Failures) Record(status int, path string) {
+	f.addStatus(status, 1)
+	f.addPath(path, 1)
+}
+
+// Add adds other to f. It skips the values that no ingress can have counted.
+func (f *Failures) Add(other Failures) {
+	for _, status := range byFrequency(other.Statuses) {
+		f.addStatus(status, other.Statuses[status])
+	}
+	for _, path := range byFrequency(other.Paths) {
+		f.addPath(path, other.Paths[path])
+	}
+}
+
+func (f *Failures) addStatus(status int, n int64) {
+	if status >= 500 && status <= 999 {
+		f.Statuses = addBounded(f.Statuses, status, n)
+	}
+}
+
+func (f *Failures) addPath(path string, n int64) {
+	path = display.Shorten(strings.ToValidUTF8(path, "?"), maxPathBytes)
+	f.Paths = addBounded(f.Paths, strings.Clone(path), n) // the path may be a part of a long request line
+}
+
+// addBounded adds n to the count of a key. In a full map, a new key replaces the rarest key, so that many rare keys
+// cannot displace a frequent one.
+func addBounded[K cmp.Ordered](counts map[K]int64, key K, n int64) map[K]int64 {
+	if n <= 0 || n > maxCount {
+		return counts
+	}
+	if counts == nil {
+		counts = map[K]int64{}
+	}
+	if counts[key] == 0 && len(counts) == maxKinds {
+		var rarest K
+		for k, count := range counts {
+			if counts[rarest] == 0 || count < counts[rarest] {
+				rarest = k
+			}
+		}
+		delete(counts, rarest)
+	}
+	counts[key] += n
+	return counts
+}
+
+// byFrequency returns the keys of a map, with the most frequent first.
+func byFrequency[K cmp.Ordered](counts map[K]int64) []K {
+	return slices.SortedFunc(maps.Keys(counts), func(a, b K) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
+	})
+}
+
+// topPaths returns the paths that have failed most.
+func (f *Failures) topPaths() (top []FailingPath) {
+	paths := byFrequency(f.Paths)
+	for _, path := range paths[:min(len(paths), MaxPaths)] {
+		top = append(top, FailingPath{Path: path, Failed: f.Paths[path]})
+	}
+	return top
+}
