@@ -28,10 +28,13 @@ type cluster struct {
 	*stage.Cluster
 	t        *testing.T
 	observer *observer.Observer
+	pager    *stage.Chat // the webhook channel
 
 	release  int    // of the web service in the latest commit
 	head     string // the latest commit
 	rolledAt time.Time
+	// earlierOutages is the result of storeOutages before the fault failing-requests.
+	earlierOutages string
 	// exited holds the nodes whose jacod has exited unexpectedly in this round.
 	exited map[string]bool
 	// clone is the most recent copy of the store's node.
@@ -46,8 +49,15 @@ func startCluster(t *testing.T, seed uint64) *cluster {
 		Transport: stage.HTTP,
 		Settings:  map[string]any{"log": map[string]string{"level": "info"}}, // debug would log every request
 		Images:    []rig.Image{{Ref: storeImage, Binary: rig.Must[string](t)(rig.Bin("store"))}},
-		Daemon:    func(_ *rig.Node, config *rig.DaemonConfig) { config.DataSize, config.DataOnLoop = diskSize, onLoop },
+		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
+			config.DataSize = diskSize
+			config.DataOnLoop = onLoop
+			if err := addPagerSecret(node, config); err != nil {
+				t.Fatal(err)
+			}
+		},
 	})
+	c.pager = c.NewChat(t)
 	dir := filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), "tmp", "chaos", fmt.Sprintf("%s-seed-%d", time.Now().Format("20060102-150405"), seed))
 	c.Check(os.MkdirAll(dir, 0o755))
 	timeline := rig.Must[*os.File](t)(os.Create(filepath.Join(dir, "timeline.log")))
@@ -65,7 +75,7 @@ func startCluster(t *testing.T, seed uint64) *cluster {
 		timeline.Close()
 		c.saveLogs(dir)
 	})
-	c.push(workloadFiles())
+	c.push(workloadFiles(c.pager.URL))
 	c.awaitRecovery()
 	return c
 }

@@ -17,6 +17,8 @@ type fault struct {
 	inject func(c *cluster, m stage.Member, random *rand.Rand) (end func(context.Context) error)
 	// expect, if set, checks how the cluster handles the active fault.
 	expect func(c *cluster, m stage.Member)
+	// afterwards, if set, checks the result of the fault once the cluster has recovered.
+	afterwards func(c *cluster)
 
 	restartsAll    bool
 	restartsLeader bool // even if that is the survivor
@@ -40,7 +42,10 @@ var faults = []*fault{
 	{name: "read-only-disk", target: restartableNode, inject: failDisk, expect: expectCause("read-only file system"), needsLoop: true},
 	{name: "hung-dockerd", target: anyNode, inject: pauseEngine, expect: expectCause("Docker Engine")},
 	{name: "paused-jacod", target: storeNode, inject: pauseDaemon, expect: expectStoreKeepsTraffic},
-	{name: "failing-requests", target: storeNode, inject: failRequests, expect: expectFailureOutlastsLeader, restartsLeader: true},
+	{
+		name: "failing-requests", target: storeNode, inject: failRequests, expect: expectFailureOutlastsLeader,
+		afterwards: expectOneRecovery, restartsLeader: true,
+	},
 	{name: "blocked-udp", target: anyNode, inject: blockUDP, network: true, canBeSecond: true},
 	{name: "one-way-partition", target: anyNode, inject: blockOneWay, network: true, canBeSecond: true},
 	{name: "partition", target: anyNode, inject: partition, network: true, canBeSecond: true},

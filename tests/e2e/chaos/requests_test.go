@@ -12,6 +12,7 @@ import (
 
 // failRequests makes the store respond to every write with an error, although its container stays healthy.
 func failRequests(c *cluster, m stage.Member, _ *rand.Rand) func(context.Context) error {
+	c.awaitQuietPager()
 	c.Check(c.observer.SetStoreFailing(c.t.Context(), m.Name(), true))
 	return func(ctx context.Context) error { return c.observer.SetStoreFailing(ctx, m.Name(), false) }
 }
@@ -22,10 +23,12 @@ func expectFailureOutlastsLeader(c *cluster, _ stage.Member) {
 	c.expectStatus("the store's requests to be reported", c.Members(), func(st *observer.Status) bool {
 		return st.Deployment(observer.Store).Outcome.Code == "failing-requests"
 	})
+	c.expectAlarms("one alarm", "A")
 	c.expectSurfaceChecks()
 	c.Kill(c.Leader())
 	c.Start()
 	c.expectSurfaceChecks()
+	c.expectAlarms("no message from the next leader", "A")
 }
 
 // expectSurfaceChecks waits until the observer has checked the surfaces of every node again.

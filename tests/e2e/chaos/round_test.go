@@ -35,6 +35,10 @@ func (c *cluster) runRound(r round, random *rand.Rand) {
 	defer c.reportViolations()
 	c.runFaults(r, random)
 	c.awaitRecovery()
+	if r[0].afterwards != nil {
+		r[0].afterwards(c)
+		c.awaitRecovery()
+	}
 }
 
 // runFaults starts the faults, and ends them in a random order. It also ends them if the test fails.

@@ -25,9 +25,9 @@ volumes:
 
 // workloadFiles returns the files of the first commit. The services are in separate deployments, so
 // that the store stays Healthy during a rollout of the web service.
-func workloadFiles() map[string]string {
+func workloadFiles(pagerURL string) map[string]string {
 	files := map[string]string{
-		"cluster.yaml":             "sync: {interval: 5s}\n",
+		"cluster.yaml":             "sync: {interval: 5s}\n" + pagerChannel(pagerURL),
 		stage.Path(observer.Web):   webCompose(0),
 		stage.Path(observer.Store): storeCompose,
 	}

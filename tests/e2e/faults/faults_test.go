@@ -78,6 +78,7 @@ func TestFaults(t *testing.T) {
 		{"clock of a follower ahead", full(followerAhead)},
 		{"leader killed during rollouts", leaderKilled},
 		{"volume moved off a full disk", movedOffFullDisk},
+		{"a bad night", full(badNight)},
 	} {
 		whole := false
 		passed := t.Run(fault.name, func(t *testing.T) {

@@ -28,15 +28,16 @@ func failOrders(m *month) {
 	m.shop.configure("new-checkout", "orders")
 	m.shop.pushApproved("Release the new checkout")
 	m.shop.waitForRollout()
-	began, cause := time.Now(), "errors have risen since release "+m.Head()[:12]
+	began := time.Now()
+	cause := "with status 500; this began after release " + m.Head()[:12]
 	var message string
 	rig.Eventually(m.t, 3*time.Minute, "a notification that names the release", func(context.Context) (bool, string) {
 		message = strings.Join(chat.Messages(cause), "\n")
 		return message != "", strings.Join(chat.Messages(""), "\n")
 	}, m)
 	m.t.Logf("after %s:\n%s", time.Since(began).Round(time.Second), message)
-	m.mustPrint("jaco status shop@prod", `Requests +\d+ in the last 2 minutes, \d+ errors`)
-	m.mustPrint(printedCommand(m, message, "To read the logs"), "the order was refused")
+	m.mustPrint("jaco status shop@prod", `Requests +\d+ in the last 2 minutes, \d+ errors.*\nFailing +web: \d+ for "/`)
+	m.mustPrint(printedCommand(m, m.Any().Jaco("status", "shop@prod"), "To read the logs"), "the order was refused")
 
 	m.bob.Run("yes | " + printedCommand(m, message, "To roll back"))
 	m.shop.expected = good

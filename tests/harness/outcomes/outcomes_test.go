@@ -127,7 +127,7 @@ func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
 
 func TestRouteToAJobIsAFault(t *testing.T) {
 	w := newWorld(t)
-	w.push(`web:1", deploy: {replicas: 1}`, `web:1", x-jaco-schedule: "0 3 * * *"`)
+	w.push(`web:1", deploy: {replicas: 1}`, `web:1", triggers: {schedule: ["0 3 * * *"]}`)
 	d := w.Status().Deployments[0]
 	if len(d.Faults) != 1 || d.Faults[0].Code != status.CodeNoEndpoint {
 		t.Errorf("the deployment is %s, with the faults %+v", d.Health, d.Faults)
@@ -171,7 +171,7 @@ func TestStoppedDaemonIsNotAFirewall(t *testing.T) {
 		s.FromLeader.Nodes["n2"] = last
 		mesh := s.FromLeader.Nodes["n1"].Mesh
 		mesh.PeersAt = w.now.Unix()
-		mesh.Peers = []edgestate.PeerStatus{{Node: "n2"}}
+		mesh.Peers = []edgestate.PeerStatus{{Node: "n2", MTU: 1420}}
 	}
 	st := w.Status()
 	n := &st.Nodes[1]

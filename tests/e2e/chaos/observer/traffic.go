@@ -13,10 +13,6 @@ import (
 	"time"
 )
 
-// errApplication is the error of a request to which the application has responded with status 500. The ingress
-// uses other codes for its own errors.
-var errApplication = errors.New("500 Internal Server Error")
-
 // route is a deployment's route on one machine's ingress.
 type route struct{ ingress, deployment string }
 
@@ -65,9 +61,6 @@ func (o *Observer) send(ctx context.Context, m Machine, deployment, method, path
 	data, err := io.ReadAll(response.Body)
 	if err != nil {
 		return "", err
-	}
-	if response.StatusCode == http.StatusInternalServerError {
-		return "", errApplication
 	}
 	if response.StatusCode != http.StatusOK {
 		return "", errors.New(response.Status)
