@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,6 +57,12 @@ func TestUnhealthyReplicaIsReplaced(t *testing.T) {
 			}
 			if m.run(); (stopped() == 1) != tt.replaced {
 				t.Fatalf("%d replicas were stopped:\n%s", stopped(), tail(m.log.String()))
+			}
+			isAnnounced := slices.ContainsFunc(m.emitted, func(e cluster.Event) bool {
+				return e.Type == cluster.EventReplicaReplaced && strings.HasSuffix(e.Message, "stays unhealthy: hangs")
+			})
+			if isAnnounced != tt.replaced {
+				t.Errorf("events = %+v", m.emitted)
 			}
 			if r := m.get(t, "shop", "web", 1); !tt.replaced {
 				m.pushTag(signing.ActionRestart, "web")

@@ -127,7 +127,7 @@ func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
 
 func TestRouteToAJobIsAFault(t *testing.T) {
 	w := newWorld(t)
-	w.push(`web:1", deploy: {replicas: 1}`, `web:1", triggers: {schedule: ["0 3 * * *"]}`)
+	w.push(`web:1", deploy: {replicas: 1}`, `web:1", deploy: {mode: replicated-job}`)
 	d := w.Status().Deployments[0]
 	if len(d.Faults) != 1 || d.Faults[0].Code != status.CodeNoEndpoint {
 		t.Errorf("the deployment is %s, with the faults %+v", d.Health, d.Faults)
