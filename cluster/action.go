@@ -62,21 +62,9 @@ func (q *TagRequest) Requests(action signing.Action) bool {
 	return q.Action() == action && q.Refused == "" && !q.Revision.IsZero() && q.Approves == RunID{}
 }
 
-// holdPrefix begins the NAME of a rollback tag that sets DeploymentStatus.RollbackHold. The signature covers a tag's name.
-const holdPrefix = "hold/"
-
-// RollbackTag returns the name of a rollback tag: rollback/DEPLOYMENT/NAME, or rollback/DEPLOYMENT/hold/NAME.
-func RollbackTag(deployment, name string, hold bool) string {
-	if hold {
-		name = holdPrefix + name
-	}
-	return string(signing.ActionRollback) + "/" + deployment + "/" + name
-}
-
-// RequestsHold reports whether the tag requests a rollback that only a person's signature ends.
-func (q *TagRequest) RequestsHold() bool {
-	parts := strings.SplitN(q.Tag, "/", 3)
-	return q.Action() == signing.ActionRollback && len(parts) == 3 && strings.HasPrefix(parts[2], holdPrefix)
+// RollbackOptions returns the choices of a rollback tag.
+func (q *TagRequest) RollbackOptions() signing.RollbackOptions {
+	return signing.RollbackOptionsOf(q.Tag)
 }
 
 // Approvals returns the accepted tags among all that approve the request q.

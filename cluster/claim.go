@@ -99,6 +99,8 @@ func (a *AdvanceRevision) apply(t *applier) error {
 // format.
 func RulesOf(format uint32) signing.Rules {
 	switch {
+	case format >= FormatRelease8:
+		return signing.RulesRelease8
 	case format >= FormatRelease7:
 		return signing.RulesRelease7
 	case format >= FormatRelease6:

@@ -231,10 +231,10 @@ func (w *encoder) deploymentWithoutHold(v DeploymentStatus) *jacov1.DeploymentSt
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.RolledBack), Failure: w.text(v.Failure),
 		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
 		OnRequest: v.OnRequest, FailedReplica: v.FailedReplica, RollbackSignedAt: w.time(v.RollbackSignedAt),
-		RollbackHold: v.RollbackHold,
-		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
-			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
-		}),
+		RollbackHold:     v.RollbackHold,
+		Kept:             each(v.Kept, w.keptService),
+		Downgraded:       each(v.Downgrade.Services, w.keptService),
+		DowngradeFailure: w.text(v.Downgrade.Failure),
 	}
 	if len(v.Releases) > 0 {
 		m.ConvergedBefore, m.ConvergedEarlier = w.hash(v.Releases[0]), each(v.Releases[1:], w.hash)
@@ -254,10 +254,17 @@ func (r *decoder) deploymentWithoutHold(m *jacov1.DeploymentStatus) DeploymentSt
 		Releases: releases, OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(),
 		RollbackSignedAt: r.time(m.GetRollbackSignedAt()),
 		RollbackHold:     m.GetRollbackHold(),
-		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
-			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
-		}),
+		Kept:             each(m.GetKept(), r.keptService),
+		Downgrade:        Downgrade{Services: each(m.GetDowngraded(), r.keptService), Failure: m.GetDowngradeFailure()},
 	}
+}
+
+func (w *encoder) keptService(k KeptService) *jacov1.KeptService {
+	return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
+}
+
+func (r *decoder) keptService(k *jacov1.KeptService) KeptService {
+	return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 }
 
 func (w *encoder) sealed(v SealedItem) *jacov1.SealedItem {

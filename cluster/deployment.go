@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -85,4 +86,27 @@ func (k KeptService) Revision() signing.Hash {
 		return k.Healthy
 	}
 	return k.Starting
+}
+
+// Downgrade is the part of a requested rollback that returns services to an old image, although a new image has used their data.
+type Downgrade struct {
+	// Services lists those services until the old images have started, as DeploymentStatus.Kept would list them.
+	Services []KeptService
+	// Failure is set if an old image did not start. The services are then in DeploymentStatus.Kept again.
+	Failure string
+}
+
+// Includes reports whether a service is being downgraded.
+func (d Downgrade) Includes(service string) bool {
+	return slices.ContainsFunc(d.Services, func(k KeptService) bool { return k.Service == service })
+}
+
+// WithoutDowngrade returns the status with the services of an unfinished downgrade kept again.
+func (d DeploymentStatus) WithoutDowngrade() DeploymentStatus {
+	if len(d.Downgrade.Services) > 0 {
+		d.Kept = slices.Concat(d.Kept, d.Downgrade.Services)
+		slices.SortFunc(d.Kept, func(a, b KeptService) int { return strings.Compare(a.Service, b.Service) })
+	}
+	d.Downgrade = Downgrade{}
+	return d
 }

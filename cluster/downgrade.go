@@ -74,6 +74,9 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 
 // ForFormat is like Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatRelease8 {
+		d = d.WithoutDowngrade()
+	}
 	if format < FormatRelease5 {
 		d.Releases, d.Hold.Awaits = d.Releases[:min(len(d.Releases), 1)], nil
 	}

@@ -383,6 +383,8 @@ type DeploymentStatus struct {
 	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
 	// written from formatLineage on.
 	Kept []KeptService
+	// Downgrade is written from FormatRelease8 on.
+	Downgrade Downgrade
 	// Request identifies the last retry or rollback tag that took effect. It is written from FormatRelease3 on.
 	Request RunID
 	// Hold is set while the newest revision must not start on its data.

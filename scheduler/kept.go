@@ -31,6 +31,8 @@ type rollbacks struct {
 	// kept lists, by deployment, the services that are exempt from a rollback. It has an entry for
 	// each deployment whose newest revision has a predecessor and has not converged.
 	kept map[string][]cluster.KeptService
+	// downgrades has the state of the downgrade of each deployment in kept.
+	downgrades map[string]cluster.Downgrade
 	// blamed maps each service that caused a rollback to the hash of its failed spec.
 	blamed map[cluster.ServiceKey]string
 }
@@ -49,7 +51,7 @@ func (rs *rollbacks) findKept() {
 			if rs.kept == nil {
 				rs.kept = map[string][]cluster.KeptService{}
 			}
-			rs.kept[name] = slices.Clone(statuses[name].Kept)
+			rs.kept[name] = nil
 		}
 	}
 	if rs.kept == nil {
@@ -70,12 +72,6 @@ func (rs *rollbacks) findKept() {
 			unnamed[key] = append(unnamed[key], v)
 		}
 	}
-	for name, kept := range rs.kept {
-		for i := range kept {
-			kept[i].Starting = signing.Hash{}
-		}
-		rs.kept[name] = slices.DeleteFunc(kept, func(k cluster.KeptService) bool { return k.Healthy.IsZero() })
-	}
 	rollouts := map[cluster.ServiceKey]cluster.Rollout{}
 	for i := range rs.in.Services {
 		record := &rs.in.Services[i]
@@ -83,8 +79,20 @@ func (rs *rollbacks) findKept() {
 			rollouts[cluster.ServiceKey{Deployment: record.Deployment, Service: record.Name}] = record.Rollout
 		}
 	}
+	rs.downgrades = map[string]cluster.Downgrade{}
+	for name := range rs.kept {
+		status := followDowngrade(rs.accepted.Deployments[name], statuses[name], rollouts)
+		rs.downgrades[name] = status.Downgrade
+		kept := slices.Clone(status.Kept)
+		for i := range kept {
+			kept[i].Starting = signing.Hash{}
+		}
+		rs.kept[name] = slices.DeleteFunc(kept, func(k cluster.KeptService) bool { return k.Healthy.IsZero() })
+	}
 	for key, of := range replicas {
-		rs.updateKept(key, statuses[key.Deployment], of, unnamed[key], pathTrial{rollouts[key], rs.in.Now})
+		if !rs.downgrades[key.Deployment].Includes(key.Service) {
+			rs.updateKept(key, statuses[key.Deployment], of, unnamed[key], pathTrial{rollouts[key], rs.in.Now})
+		}
 	}
 	if rs.in.Format >= cluster.FormatRelease3 {
 		rs.applyKept()
@@ -153,11 +161,12 @@ func (rs *rollbacks) applyKept() {
 		d := &rs.in.Deployments[i]
 		if kept, open := rs.kept[d.Name]; open {
 			known[d.Name] = true
-			if !slices.Equal(d.Kept, kept) {
+			if !hasSameKept(*d, kept, rs.downgrades[d.Name]) {
 				if !copied {
 					rs.in.Deployments, copied = slices.Clone(rs.recorded), true
 				}
 				rs.in.Deployments[i].Kept = kept
+				rs.in.Deployments[i].Downgrade = rs.downgrades[d.Name]
 			}
 		}
 	}
@@ -168,6 +177,11 @@ func (rs *rollbacks) applyKept() {
 	}
 }
 
+// hasSameKept reports whether a status has the given kept services and downgrade.
+func hasSameKept(d cluster.DeploymentStatus, kept []cluster.KeptService, downgrade cluster.Downgrade) bool {
+	return slices.Equal(d.Kept, kept) && slices.Equal(d.Downgrade.Services, downgrade.Services)
+}
+
 // recordKept adds each deployment status whose Kept list has changed to the plan, unless the plan
 // already writes that status. If the change alters which services a past rollback exempts,
 // recordKept records the rollback event again.
@@ -176,7 +190,7 @@ func (rs *rollbacks) recordKept() {
 	before := map[string]cluster.DeploymentStatus{}
 	for i, d := range rs.in.Deployments {
 		if i < len(rs.recorded) { // applyKept keeps the order
-			if slices.Equal(d.Kept, rs.recorded[i].Kept) {
+			if hasSameKept(rs.recorded[i], d.Kept, d.Downgrade) {
 				continue
 			}
 			before[d.Name] = rs.recorded[i]
@@ -192,7 +206,9 @@ func (rs *rollbacks) recordKept() {
 		if !a.RunsEarlierRevision(d) || !a.RunsEarlierRevision(was) {
 			continue
 		}
-		if change := keptChange(a.RollbackTarget(was), a.RollbackTarget(d)); change != "" {
+		if d.Downgrade.Failure != was.Downgrade.Failure {
+			rs.recordRollbackEvent(a, d, "")
+		} else if change := keptChange(a.RollbackTarget(was), a.RollbackTarget(d)); change != "" {
 			rs.recordRollbackEvent(a, d, change)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // requestHold is requestRollback for a rollback that only a person can end.
 func (m *rollbackSim) requestHold(signer string, to signing.Hash, need int) {
 	m.pushTag(signing.ActionRollback, "", func(q *cluster.TagRequest) {
-		q.Tag = cluster.RollbackTag("shop", signer, true)
+		q.Tag = signing.RollbackOptions{Hold: true}.TagName("shop", signer)
 		q.Signer, q.Revision, q.Need, q.Eligible = signer, to, need, []string{"alice", "bob"}
 	})
 	m.rounds(30)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diagnosis"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -41,7 +42,8 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 		}
 		p.Blocked = state == verified.Held && d.Hold.NeedsCommit == ""
 		if state != verified.Held { // otherwise the failure has the remedies
-			p.Summary, p.Steps = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short()), rs.retryAdvice(a, d)
+			p.Summary = fmt.Sprintf("revision %s was rolled back to %s", d.RolledBack.Short(), back.Revision.Short())
+			p.Steps = append(diagnosis.RevertSteps(rs.accepted, a, d), rs.retryAdvice(a, d)...)
 		}
 		if state == verified.Failed && hasAllReplicas(h) {
 			p.Summary = status.ServingPrefix + p.Summary
@@ -102,6 +104,9 @@ func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.Deploym
 // rollback does not undo.
 func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) []string {
 	parts := []string{a.StateReason(d)}
+	if d.Downgrade.Failure != "" {
+		parts = append(parts, "the old image did not start on the present data, so the downgrade was undone: "+d.Downgrade.Failure)
+	}
 	kept := a.RollbackTarget(d).Kept
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
 		why := "its previous version cannot run together with another service that is not rolled back"

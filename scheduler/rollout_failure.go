@@ -105,6 +105,7 @@ func (p *pass) rollBack(s *service, why string) {
 		return
 	}
 	status.RolledBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
+	status.Downgrade.Failure = ""
 	status.OnRequest, status.FailedReplica, status.PullCredentials = false, p.failedReplica(s), p.failedCredentials(s)
 	p.out.status(status.ForFormat(p.in.Format))
 	p.rollbacks.recordRollbackEvent(a, status, "")

@@ -168,35 +168,6 @@ func (t *Trust) SignedRequest(a *RequestTag, src Source, folder string, tree Has
 	return r, err
 }
 
-// SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".
-//
-// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. Without
-// the field, a rollback needs the same signers as a commit that changes the compose files and reverts
-// every file that differs.
-func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, target Hash, now time.Time) (Requirement, error) {
-	r, err := t.SignedRequest(a, src, folder, tree, now)
-	if err != nil {
-		return r, err
-	}
-	paths := r.Paths
-	if t.RollbackApprovals == 0 && !tree.IsZero() && !target.IsZero() {
-		files, err := newHistory(src).changedFiles(path.Join(deployDir, folder), tree, target)
-		if err != nil {
-			return Requirement{}, err
-		}
-		for _, file := range files {
-			paths = append(paths, file.Path)
-		}
-	}
-	if r, err = t.requestRequirement(a.Action, r.Have[0], paths, now); err != nil {
-		return r, fmt.Errorf("%w; with rollback_approvals in trust.yaml, the signers of the compose files may roll back every file", err)
-	}
-	if t.RollbackApprovals > 0 {
-		r.Need = min(r.Need, t.RollbackApprovals)
-	}
-	return r, nil
-}
-
 // requestRequirement returns the approvals that a change of all paths needs. It returns an error
 // unless the signer may approve each path.
 func (t *Trust) requestRequirement(action Action, signer string, paths []string, now time.Time) (Requirement, error) {

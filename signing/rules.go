@@ -27,6 +27,8 @@ const (
 	// RulesRelease7 adds Signer.Images, and tags that list approvals. The withdrawn digest under another tag no longer
 	// ends a requested rollback.
 	RulesRelease7
+	// RulesRelease8 adds Trust.DowngradeApprovals.
+	RulesRelease8
 )
 
 // ruleSet is the behavior that a version of the rules selects. Only this file compares versions. To
@@ -125,6 +127,8 @@ type procedure interface {
 // Accepting such a policy during an upgrade would make the nodes disagree.
 func (r Rules) checkPolicy(t *Trust) error {
 	switch {
+	case t.DowngradeApprovals > 0 && r < RulesRelease8:
+		return errNewField("downgrade_approvals")
 	case t.release7Field != "" && r < RulesRelease7:
 		return errNewField(t.release7Field)
 	case t.release6Field != "" && r < RulesRelease6:

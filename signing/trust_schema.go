@@ -29,6 +29,9 @@ var trustSchema = yamlschema.Mapping(yamlschema.Fields{
 		About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
 	"rollback_approvals": numberSchema.
 		About("How many approvers of a deployment must sign a rollback tag. By default, a rollback needs the same approvals as a revert."),
+	"downgrade_approvals": numberSchema.
+		About("How many approvers must sign a rollback tag that returns a web service with a volume to its old image. " +
+			"By default, that needs the same approvals as a revert."),
 	"combine_approvals": flagSchema.
 		About("If true, an approved change still counts after other approved changes, if they merge cleanly. Changes that were reviewed apart then run together."),
 	"cloud_metadata": yamlschema.Words("open", "restricted").

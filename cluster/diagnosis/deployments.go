@@ -63,11 +63,10 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPendi
 	services, running := map[string]*desired.Service{}, accepted
 	if accepted != nil {
 		state.Target = hashText(accepted.Revision)
-		for _, a := range accepted.Signers {
-			state.Signers = append(state.Signers, a.Signer)
+		state.Signers = append(state.Signers, signersOf(accepted)...)
+		if earlier := accepted.Previous.Find(recorded.Converged); earlier != nil && state.Revision != state.Target {
+			state.RevisionSigners = signersOf(earlier)
 		}
-		slices.Sort(state.Signers)
-		state.Signers = slices.Compact(state.Signers) // a signer may have signed several commits
 		if accepted.RunsEarlierRevision(recorded) {
 			running = accepted.RollbackTarget(recorded)
 		}
@@ -103,6 +102,15 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPendi
 		state.Code, state.Reason = status.CodeDataHeld, "the deployment was removed, and keeps running while another deployment waits for its data"
 	}
 	return state
+}
+
+// signersOf returns the names of a revision's signers, sorted.
+func signersOf(a *verified.Accepted) (names []string) {
+	for _, approval := range a.Signers {
+		names = append(names, approval.Signer)
+	}
+	slices.Sort(names)
+	return slices.Compact(names) // a signer may have signed several commits
 }
 
 // syncAxis returns the sync state of a deployment whose accepted revision may be nil. Problems with the repository's

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // outage describes a service whose clients are not served.
@@ -64,9 +65,12 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	if release != nil && node == "" {
 		fault.Reason += "; this began after release " + release.Revision.Short()
 	}
-	switch {
+	switch failed := f.failedReturn(d); {
+	case failed != nil && failed.service == service:
+		fault.Reason += "; neither the new nor the old image runs"
+		steps = append(steps, failed.step(d))
 	case slices.Contains(d.KeptServices, service):
-		steps = append(steps, revertStep(service))
+		steps = append(steps, f.downgradeOfKept(d, service))
 	case release != nil && node == "" && !f.isRolledBack(d.Name):
 		steps = append(steps, rollbackFrom(d, service, release, f.hold))
 	}
@@ -90,6 +94,13 @@ func (f *outageFinder) failedNode(d *status.Deployment) string {
 		}
 	}
 	return ""
+}
+
+func (f *outageFinder) failedReturn(d *status.Deployment) *failedReturn {
+	if f.view == nil {
+		return nil
+	}
+	return findFailedReturn(f.snapshot, f.view.Deployments[d.Name], d)
 }
 
 func (f *outageFinder) isRolledBack(deployment string) bool {
@@ -123,23 +134,50 @@ func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *veri
 	return nil
 }
 
+// downgradeOfKept returns the step for a failing service that the rollback in force has left on its new image.
+func (f *outageFinder) downgradeOfKept(d *status.Deployment, service string) status.Step {
+	recorded, _ := f.snapshot.DeploymentStatus(d.Name)
+	if recorded.Downgrade.Failure != "" {
+		return status.Step{Text: "The old image of " + service + " cannot use the present data. Deploy a fixed image, or restore a backup."}
+	}
+	if step, found := rollbackStep(d, service, recorded.Converged, f.hold); found {
+		return step
+	}
+	return revertStep(service)
+}
+
 // rollbackFrom returns the step that undoes a release for a service.
 func rollbackFrom(d *status.Deployment, service string, bad *verified.Accepted, hold bool) status.Step {
 	previous := bad.Previous.Revision
 	isNewest := bad.Revision.String() == d.Revision || bad.Revision.String() == d.Target
-	release, found := d.Rollback.Release(previous.String())
-	if !found && d.Rollback != nil && isNewest {
-		release, found = d.Rollback.Release(d.Rollback.Revision)
+	widest := d.Rollback.WithDowngrade()
+	if _, found := widest.Release(previous.String()); !found && isNewest && widest.HasRevision() {
+		previous, _ = signing.ParseHash(widest.Revision) // it comes from the view
 	}
-	switch {
-	case !found:
-		return status.Step{Text: "A rollback cannot return to " + previous.Short() + "; " + verified.RevertAdvice}
-	case slices.Contains(release.Kept, service):
+	if step, found := rollbackStep(d, service, previous, hold); found {
+		return step
+	}
+	if _, found := widest.Release(previous.String()); found {
 		return revertStep(service)
-	case release.Revision == d.Rollback.Revision:
-		return d.Rollback.Step("To roll back", release.Revision, verified.RollbackCommand(d.DisplayName(), hold))
 	}
-	return d.Rollback.Step("To roll back", release.Revision, verified.RollbackToCommand(d.DisplayName(), previous, hold))
+	return status.Step{Text: "A rollback cannot return to " + previous.Short() + "; " + verified.RevertAdvice}
+}
+
+// rollbackStep returns the step that returns a service to a release, if a tag can do that. It prefers a tag without --downgrade.
+func rollbackStep(d *status.Deployment, service string, to signing.Hash, hold bool) (_ status.Step, found bool) {
+	for _, rollback := range []*status.Rollback{d.Rollback, d.Rollback.WithDowngrade()} {
+		release, found := rollback.Release(to.String())
+		if !found || slices.Contains(release.Kept, service) {
+			continue
+		}
+		options := signing.RollbackOptions{Hold: hold, Downgrade: len(release.Downgraded) > 0}
+		command := verified.RollbackToCommand(d.DisplayName(), to, options)
+		if release.Revision == rollback.Revision {
+			command = verified.RollbackCommand(d.DisplayName(), options)
+		}
+		return rollback.Step("To roll back", release.Revision, command), true
+	}
+	return status.Step{}, false
 }
 
 // revertStep returns the advice for a failing service that a rollback leaves on its new version.

@@ -102,7 +102,9 @@ func healthProblem(in Input, d *status.Deployment) *status.Problem {
 		p.Steps = diagnosisSteps(in, d)
 		p.Blocked = awaitsUnverifiedBackup(in, d)
 	}
-	if d.FallbackFault != "" {
+	if failed := findFailedReturn(in.Snapshot, a, d); failed != nil {
+		failed.explain(&p, d)
+	} else if d.FallbackFault != "" {
 		p.Summary = strings.TrimPrefix(p.Summary, status.ServingPrefix) + ", and clients get errors"
 		p.Details = append(p.Details, d.FallbackFault)
 	}
@@ -154,6 +156,7 @@ func pausedProblem(in Input, a *verified.Accepted, s *status.Service) status.Pro
 		Steps: []status.Step{{Text: "To fix it, push a commit that corrects or reverts the change"}},
 	}
 	recorded, _ := in.Snapshot.DeploymentStatus(a.Name)
+	p.Steps = append(RevertSteps(in.View, a, recorded), p.Steps...)
 	if why := a.WhyNoRollback(recorded); why != "" {
 		p.Details = append(p.Details, "It is not rolled back, because "+why)
 	}

@@ -142,7 +142,8 @@ func (f *Forecast) summarize(unit, name string, predictions []*signing.Predictio
 	}
 	if unit == signing.TrustUnit && o.State == Approved && !f.Estimated {
 		if names := f.newlyOutdated(predictions[0]); len(names) > 0 {
-			o.Notes = append(o.Notes, "These keep running, but then need a new approval: "+strings.Join(names, ", ")+".")
+			o.Notes = append(o.Notes, "These keep running, but then need a new approval: "+strings.Join(names, ", ")+".",
+				"If a rule becomes stricter, their next release cannot be rolled back until they have that approval.")
 		}
 	}
 	if commit, found := f.earlierApproval(name); found {

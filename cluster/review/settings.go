@@ -77,17 +77,18 @@ func (r *Review) addPolicyChanges(c *signing.Comparison) error {
 
 // policyDangers describes the sections of trust.yaml that grant rights.
 var policyDangers = map[string]string{
-	"root":               "the root signers or their threshold change",
-	"revoked":            "the revoked keys change",
-	"rules":              "the approval rules change",
-	"allow":              "the privileges of deployments change",
-	"cluster_sections":   "the signers of guarded sections of cluster.yaml change",
-	"rollback_approvals": "the number of approvals for a rollback changes",
-	"combine_approvals":  "combine_approvals changes, which lets separately reviewed changes run together without a new approval",
-	"cloud_metadata":     "the access of containers to the cloud's metadata service changes",
-	"service_names":      "the environment in which names such as db.shop resolve changes",
-	"history":            "the commits that need a signature change",
-	"merges_approve":     "the effect of a signed merge changes",
+	"root":                "the root signers or their threshold change",
+	"revoked":             "the revoked keys change",
+	"rules":               "the approval rules change",
+	"allow":               "the privileges of deployments change",
+	"cluster_sections":    "the signers of guarded sections of cluster.yaml change",
+	"rollback_approvals":  "the number of approvals for a rollback changes",
+	"downgrade_approvals": "the number of approvals changes that can start an old image on a web service's present data",
+	"combine_approvals":   "combine_approvals changes, which lets separately reviewed changes run together without a new approval",
+	"cloud_metadata":      "the access of containers to the cloud's metadata service changes",
+	"service_names":       "the environment in which names such as db.shop resolve changes",
+	"history":             "the commits that need a signature change",
+	"merges_approve":      "the effect of a signed merge changes",
 }
 
 // addSettings adds the values that differ between two versions of a YAML file, and returns the new version.

@@ -23,15 +23,17 @@ type Deployment struct {
 	// Preview is set for an environment with `preview: true`.
 	Preview *Preview `json:"preview,omitempty"`
 
-	Revision string     `json:"revision"`
-	Target   string     `json:"target"`
-	Signers  []string   `json:"signers"`
-	Sync     SyncAxis   `json:"sync"`
-	Health   HealthAxis `json:"health"`
-	Reason   string     `json:"reason"`
-	Code     Code       `json:"code,omitempty"`
-	Outcome  Outcome    `json:"outcome,omitzero"`
-	Services []Service  `json:"services"`
+	Revision string   `json:"revision"`
+	Target   string   `json:"target"`
+	Signers  []string `json:"signers"` // of Target
+	// RevisionSigners is set if Revision is not Target, and the node still has that revision.
+	RevisionSigners []string   `json:"revision_signers,omitempty"`
+	Sync            SyncAxis   `json:"sync"`
+	Health          HealthAxis `json:"health"`
+	Reason          string     `json:"reason"`
+	Code            Code       `json:"code,omitempty"`
+	Outcome         Outcome    `json:"outcome,omitzero"`
+	Services        []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
 	// warnings about those files.
 	Ignored []IgnoredField `json:"ignored"`
@@ -192,57 +194,6 @@ type IgnoredField struct {
 	Warning bool `json:"warning,omitempty"`
 }
 
-// Rollback describes the rollbacks that a tag can request. All fields except Releases are about the newest release.
-type Rollback struct {
-	// Revision is the revision to which the deployment would return. It is "" if that is not possible.
-	Revision string `json:"revision"`
-	// Kept lists the services that would stay on the newer revision, to protect their data.
-	Kept    []string `json:"kept,omitempty"`
-	Command string   `json:"command"` // "" without a Revision, and if a rollback would not help
-	Reason  string   `json:"reason"`  // why there is no Revision
-	Code    Code     `json:"code,omitempty"`
-	// CanHold is set if every node supports a rollback that only a person can end.
-	CanHold bool `json:"can_hold,omitempty"`
-	// Releases lists the earlier releases that a tag can name, newest first.
-	Releases []Release `json:"releases,omitempty"`
-}
-
-// Release is an earlier revision that has converged.
-type Release struct {
-	Revision string   `json:"revision"`
-	Kept     []string `json:"kept,omitempty"`   // see Rollback.Kept
-	Reason   string   `json:"reason,omitempty"` // why the deployment cannot return to the release
-	Code     Code     `json:"code,omitempty"`
-	// OldPassword is set if a database's password has changed in the files since the release. JACO does not know
-	// which password the database accepts.
-	OldPassword bool `json:"old_password,omitempty"`
-}
-
-// Step returns the advice to roll back to a release with a command. The text begins with purpose, such as "To roll back".
-func (r *Rollback) Step(purpose, revision, command string) Step {
-	release, _ := r.Release(revision)
-	if len(release.Kept) > 0 {
-		purpose += ", except for " + cluster.ListNames(release.Kept)
-	}
-	if release.OldPassword {
-		purpose += ", first set the previous password in the database, or its clients cannot log in. After that"
-	}
-	return Step{Text: purpose, Command: command}
-}
-
-// Release returns the release with the given revision, if a tag can return to it. The receiver may be nil.
-func (r *Rollback) Release(revision string) (_ Release, found bool) {
-	if r == nil {
-		return Release{}, false
-	}
-	for _, release := range r.Releases {
-		if release.Revision == revision && release.Reason == "" {
-			return release, true
-		}
-	}
-	return Release{}, false
-}
-
 // FailedReplica identifies the log of a replica that has failed.
 type FailedReplica struct {
 	Service string `json:"service"`
@@ -290,4 +241,12 @@ func (r *Requests) String() string {
 	}
 	percent := traffic.Counts{Requests: r.Total, Errors: r.Errors}.Percent()
 	return fmt.Sprintf("%s%d %s (%s)", text, r.Errors, cluster.OneOrMany(int(r.Errors), "error", "errors"), percent)
+}
+
+// ShownSigners returns the signers of Revision, or those of Target if no revision has converged.
+func (d *Deployment) ShownSigners() []string {
+	if d.Revision == "" || d.Revision == d.Target {
+		return d.Signers
+	}
+	return d.RevisionSigners
 }

@@ -108,7 +108,7 @@ func Overtaken(q *cluster.TagRequest, v *View) bool {
 	for seen != nil && seen.ClaimIndex > q.CreateIndex {
 		seen = seen.Previous
 	}
-	if seen == a || q.RequestsHold() && a.hasNoPersonSince(seen) {
+	if seen == a || q.RollbackOptions().Hold && a.hasNoPersonSince(seen) {
 		return false
 	}
 	return q.Action() != signing.ActionRollback || !a.keepsSettingsOf(seen, q.Revision)

@@ -41,7 +41,7 @@ func (a *Accepted) InUse(u Usage) []signing.Hash {
 	add(a.Find(u.Status.Converged))
 	add(a.withdrawn(u.Status))
 	add(a.lastRolledOut(deployedSpecs(u.Services)))
-	for _, k := range u.Status.Kept {
+	for _, k := range u.Status.WithoutDowngrade().Kept {
 		add(a.Find(k.Healthy))
 		add(a.Find(k.Starting))
 	}

@@ -20,6 +20,8 @@ type Rollbacks struct {
 	// Volumes and HostPaths must include the records of the deployment's data.
 	Volumes   []cluster.Volume
 	HostPaths []cluster.HostPath
+	// Downgrade is the tag's choice; see signing.RollbackOptions.
+	Downgrade bool
 }
 
 // ErrNoRelease is returned for a deployment that has no release to return to.
@@ -37,9 +39,16 @@ func (r *Rollbacks) Releases() []signing.Hash {
 	moving := slices.ContainsFunc(r.Volumes, func(c cluster.Volume) bool { return c.Deployment == a.Name && c.IsFollowing() })
 	return commitsOf(slices.DeleteFunc(a.releases(s), func(release *Accepted) bool {
 		isLast := release.Revision == s.Converged
-		requested, cancelsMove := isLast && a.HasRequestedRollback(s), isLast && moving
+		requested := isLast && a.HasRequestedRollback(s) && !r.downgradesMore()
+		cancelsMove := isLast && moving
 		return release == a || requested || !cancelsMove && RunsTheSame(release.Desired, a.Desired)
 	}))
+}
+
+// downgradesMore reports whether the tag would downgrade a service that the rollback in force has kept.
+func (r *Rollbacks) downgradesMore() bool {
+	a := r.View.Deployments[r.Status.Name]
+	return r.Downgrade && len(a.downgraded(a.RollbackTarget(r.Status), r.Status).Kept) < len(r.Status.Kept)
 }
 
 // To returns the status with which the deployment returns to a release, or an error that explains why it
@@ -54,6 +63,7 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 		return s, err
 	}
 	s.Kept = r.keptOnRequest()
+	s.Downgrade = cluster.Downgrade{}
 	running := a
 	if release != s.Converged {
 		if target.BelowFloor != "" {
@@ -71,6 +81,9 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 		s.RolledBack, s.OnRequest, s.Hold = a.Revision, true, cluster.Hold{}
 	}
 	s.Failure, s.FailedService, s.FailedReplica, s.PullCredentials = "", "", "", ""
+	if r.Downgrade {
+		s = a.downgraded(running, s)
+	}
 	back := a.RollbackTarget(s)
 	switch {
 	case back == nil:
@@ -103,7 +116,7 @@ func (r *Rollbacks) checkListed(commit signing.Hash) error {
 // unfinished update of an image on a host path.
 func (r *Rollbacks) keptOnRequest() (kept []cluster.KeptService) {
 	a := r.View.Deployments[r.Status.Name]
-	for _, k := range r.Status.Kept {
+	for _, k := range r.Status.WithoutDowngrade().Kept {
 		base := a.Find(cmp.Or(k.Healthy, r.Status.Converged))
 		if source := a.Find(k.Starting); source != nil && !ChangesData(base, source, k.Service, r.unnamedVolumes(k.Service)) {
 			k.Starting = signing.Hash{}

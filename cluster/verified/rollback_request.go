@@ -24,6 +24,7 @@ const UndoAdvice = "push a change of any setting, such as a new environment vari
 func (v *View) CheckRollback(snapshot *cluster.Snapshot, q *cluster.TagRequest) error {
 	s, _ := snapshot.DeploymentStatus(q.Deployment)
 	rollbacks := Rollbacks{View: v, Status: s, Nodes: snapshot.Nodes(), Volumes: snapshot.Volumes(), HostPaths: snapshot.HostPaths()}
+	rollbacks.Downgrade = q.RollbackOptions().Downgrade
 	releases := rollbacks.Releases()
 	switch _, err := rollbacks.To(q.Revision); {
 	case err == nil && predates(snapshot, q, v.Deployments[q.Deployment]):
@@ -31,7 +32,7 @@ func (v *View) CheckRollback(snapshot *cluster.Snapshot, q *cluster.TagRequest) 
 	case err == nil, q.Revision == s.Converged && v.Deployments[q.Deployment].RunsEarlierRevision(s):
 		return err
 	case len(releases) > 0 && !slices.Contains(releases, q.Revision):
-		return fmt.Errorf("%w; run: %s", err, RollbackCommand(v.DisplayName(q.Deployment), q.RequestsHold()))
+		return fmt.Errorf("%w; run: %s", err, RollbackCommand(v.DisplayName(q.Deployment), q.RollbackOptions()))
 	default:
 		return fmt.Errorf("%w; %s", err, RevertAdvice)
 	}
@@ -45,16 +46,20 @@ func predates(snapshot *cluster.Snapshot, q *cluster.TagRequest, a *Accepted) bo
 }
 
 // RollbackCommand returns the command that shows and requests the rollback of a deployment.
-func RollbackCommand(name string, hold bool) string {
-	if hold {
-		return "jaco audit review " + name + " --rollback --hold --sign"
+func RollbackCommand(name string, options signing.RollbackOptions) string {
+	command := "jaco audit review " + name + " --rollback"
+	if options.Hold {
+		command += " --hold"
 	}
-	return ReviewCommand(name, signing.ActionRollback)
+	if options.Downgrade {
+		command += " --downgrade"
+	}
+	return command + " --sign"
 }
 
 // RollbackToCommand is like RollbackCommand, but names the release.
-func RollbackToCommand(name string, release signing.Hash, hold bool) string {
-	return RollbackCommand(name, hold) + " --to " + release.Short()
+func RollbackToCommand(name string, release signing.Hash, options signing.RollbackOptions) string {
+	return RollbackCommand(name, options) + " --to " + release.Short()
 }
 
 // RollbackSigners returns the signers of the waiting tags that request the same rollback as q, sorted.
@@ -76,12 +81,15 @@ func (v *View) RollbackHolds(q *cluster.TagRequest, all []cluster.TagRequest, s 
 	if s.RollbackHold && v.Deployments[q.Deployment].HasRequestedRollback(s) {
 		return true
 	}
-	return slices.ContainsFunc(all, func(o cluster.TagRequest) bool { return o.RequestsHold() && v.joinsRollback(&o, q) && o.Waits(now) })
+	return slices.ContainsFunc(all, func(o cluster.TagRequest) bool {
+		return o.RollbackOptions().Hold && v.joinsRollback(&o, q) && o.Waits(now)
+	})
 }
 
 // joinsRollback reports whether the tag o requests the same rollback as q, and has not been overtaken.
 func (v *View) joinsRollback(o, q *cluster.TagRequest) bool {
-	return o.Requests(signing.ActionRollback) && o.Deployment == q.Deployment && o.Revision == q.Revision && !Overtaken(o, v)
+	isSame := o.Deployment == q.Deployment && o.Revision == q.Revision && o.RollbackOptions().Downgrade == q.RollbackOptions().Downgrade
+	return isSame && o.Requests(signing.ActionRollback) && !Overtaken(o, v)
 }
 
 // WaitingAt returns a selector for RollbackSigners that accepts the tags which can still take effect.

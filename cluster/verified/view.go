@@ -45,6 +45,9 @@ type View struct {
 	ImageTagRules []signing.ImageTagRule
 	// StaleBotRules lists the bot rules of trust.yaml whose list of people is out of date.
 	StaleBotRules []signing.StaleBotRule
+	// DowngradesNeedTeam lists the deployments that only several signers can downgrade, because trust.yaml does not say
+	// how many are enough. It is sorted.
+	DowngradesNeedTeam []string
 	// StaleRecoveryKeys holds the indexes in backup.recovery_keys of the keys that a signer has replaced, or that
 	// trust.yaml revokes.
 	StaleRecoveryKeys []int

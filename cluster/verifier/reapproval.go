@@ -119,6 +119,7 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 	}
 	view.ImageTagRules, view.TrustNearLimits = trust.ImageTagRules(), trust.NearLimits()
 	view.StaleBotRules = signing.StaleBotRules(trust, options.Now)
+	view.DowngradesNeedTeam = downgradesNeedingTeam(view, record, trust)
 	view.StaleRecoveryKeys = staleRecoveryKeys(view.Cluster.Backup, v.owners(record), trust)
 	trust = trust.For(record.Position, signing.ClusterUnit)
 	guarded := options.Guards(trust)
@@ -163,10 +164,32 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		if refused != nil {
 			r.Reason += "\nan approval does not lift this restriction: change the deployment to comply with trust.yaml, or ask a root signer to change trust.yaml"
 		}
+		if record.rollbackBlocker(name, pin) != "" && !accepted.Outdated.Suspect {
+			r.Reason += "\n" + noRollbackNote
+		}
 		accepted.Outdated.Reason = r.Reason
 		if r.Command != "" {
 			accepted.Outdated.Reason += "\n" + verified.ApproveCommand(view.DisplayName(name))
 		}
 		view.Outdated = append(view.Outdated, r)
 	}
+}
+
+const noRollbackNote = "until that is resolved, the next release cannot be rolled back, neither automatically nor with a tag"
+
+// downgradesNeedingTeam returns the value of View.DowngradesNeedTeam.
+func downgradesNeedingTeam(view *verified.View, record *Record, trust *signing.Trust) (names []string) {
+	if record.Rules < signing.RulesRelease8 {
+		return nil
+	}
+	for name, a := range view.Deployments {
+		if a.Desired == nil || a.Desired.IsPreview() || !verified.HasRoutedData(a.Desired) {
+			continue
+		}
+		if folder, environment := record.Position.Locate(name); trust.In(environment).LacksDowngradeApprovals(folder) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

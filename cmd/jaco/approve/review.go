@@ -97,7 +97,10 @@ request does not complete. It is 0 if there is nothing to approve.`,
 	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
 	cmd.Flags().BoolVar(&flags.yes, "yes", false, "with --sign, do not ask for confirmation")
 	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
-	cmd.Flags().BoolVar(&flags.hold, "hold", false, "with --rollback, let only a person's signature end the rollback")
+	cmd.Flags().BoolVar(&flags.rollbackOptions.Hold, "hold", false,
+		"with --rollback, let only a person's signature end the rollback")
+	cmd.Flags().BoolVar(&flags.rollbackOptions.Downgrade, "downgrade", false,
+		"with --rollback, also start the old image of a web service on the data that the new image has used")
 	cmd.Flags().StringVar(&flags.to, "to", "", "with --rollback, return to the release at this `commit` instead")
 	cmd.Flags().BoolVar(&flags.restart, "restart", false, "review a restart of the service")
 	cmd.Flags().BoolVar(&flags.retry, "retry", false, "review another attempt of the deployment's failed revision, or the end of a hold")

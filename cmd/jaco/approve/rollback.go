@@ -20,28 +20,35 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// rollback returns the group for a rollback of the selected deployment. The parameters are the values of --to and --hold.
-func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([]reviewGroup, error) {
+// rollback returns the group for a rollback of the selected deployment. The parameter "to" is the value of --to.
+func (r *clusterReviewer) rollback(ctx context.Context, to string, options signing.RollbackOptions) ([]reviewGroup, error) {
 	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit})
 	if err != nil {
 		return nil, err
 	}
+	if options.Downgrade {
+		d = new(*d)
+		d.Rollback = d.Rollback.WithDowngrade()
+	}
 	release, err := r.chooseRelease(ctx, d, to)
 	if err != nil {
-		return nil, r.withAlternatives(ctx, err, d, release)
+		return nil, r.withAlternatives(ctx, err, d, release, options)
 	}
-	if hold && !d.Rollback.CanHold {
+	options.Downgrade = len(release.Downgraded) > 0 // another tag may need fewer signers
+	if options.Hold && !d.Rollback.CanHold {
 		return nil, cli.WithHint(errors.New("--hold needs version 0.7.0 or later on every node; see `jaco status nodes`"),
-			"A bot's next image can end a rollback without --hold. To roll back anyway, run: "+verified.RollbackCommand(r.deploymentName(), false)+
-				" --to "+terminal.ShortID(release.Revision))
+			"A bot's next image can end a rollback without --hold. To roll back anyway, run: "+
+				verified.RollbackCommand(r.deploymentName(), signing.RollbackOptions{})+" --to "+terminal.ShortID(release.Revision))
 	}
 	until := "a commit changes what would run"
-	if hold || d.RollbackHold {
+	if options.Hold || d.RollbackHold {
 		until = "a person signs a change of what would run"
 	}
 	notes := []string{"The rollback undoes the commits below, and holds until " + until + ". It restores no data, and undoes no migration."}
 	from := d.Target
 	switch rolledBack := d.Outcome.IsRolledBack() || d.Outcome.State == status.OutcomeHeld; {
+	case rolledBack && release.Revision == d.Revision && options.Downgrade:
+		notes = append(notes, "The other services already run this release.")
 	case rolledBack && release.Revision == d.Revision:
 		notes = append(notes, "This release already runs after an automatic rollback. The tag keeps later commits from retrying the failed change.")
 	case rolledBack:
@@ -62,9 +69,13 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 		omitServices(back, release.Kept)
 		question = "Roll " + r.deploymentName() + " back, except for " + kept + "?"
 		notes = append(notes, "These services stay on the newer revision, to protect their data: "+kept)
-		if command := r.revertCommand(forward); command != "" {
-			notes = append(notes, "If the fault is in one of them, the rollback does not help. To revert the release instead, run: "+command, pushRevert)
-		}
+		notes = append(notes, "If the fault is in one of them, the rollback does not help.")
+		notes = append(notes, otherWaysBack(d, release.Revision, options)...)
+	}
+	if options.Downgrade {
+		risk := "The old image of " + cluster.ListNames(release.Downgraded) + " may not read what the new one wrote."
+		notes = append(notes, risk+" The data stays as it is. If the old image does not start, JACO returns to the new one.")
+		question = risk + " " + question
 	}
 	notes = append(notes, unmovedNotes(d.Name, review.Before(c), review.After(c), r.status.HostPaths)...)
 	isChosen := func(other status.Release) bool { return other.Revision == release.Revision }
@@ -72,20 +83,20 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, hold bool) ([
 	name := r.deploymentName()
 	return []reviewGroup{{
 		sections: []reviewSection{{back, "Rollback of", commitRange(c), notes}},
-		tags:     []reviewTag{{name: cluster.RollbackTag(name, fmt.Sprint(tagNumber()), hold), message: "Roll back " + name, commit: c.Head}},
-		question: question, next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, hold),
+		tags:     []reviewTag{{name: options.TagName(name, fmt.Sprint(tagNumber())), message: "Roll back " + name, commit: c.Head}},
+		question: question, next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, options),
 	}}, nil
 }
 
 // withAlternatives adds the other ways back to the error of a refused rollback. The release is zero if none was chosen.
-func (r *clusterReviewer) withAlternatives(ctx context.Context, refusal error, d *status.Deployment, release status.Release) error {
-	var lines []string
-	if release.Revision != "" {
-		_, change, err := r.compare(ctx, r.unit, release.Revision, d.Environment, d.Target)
-		if err == nil && r.revertCommand(change) != "" {
-			lines = append(lines, "To revert the release, run: "+r.revertCommand(change), pushRevert)
-		}
+func (r *clusterReviewer) withAlternatives(
+	ctx context.Context, refusal error, d *status.Deployment, release status.Release, options signing.RollbackOptions,
+) error {
+	revision := release.Revision
+	if widest := d.Rollback.WithDowngrade(); widest.HasRevision() && widest.Revision == d.Revision {
+		revision = d.Revision // the rollback in force has kept a service
 	}
+	lines := otherWaysBack(d, revision, options)
 	// An older release that keeps services on their new version would not undo the refused change either.
 	isPartial := func(other status.Release) bool { return len(other.Kept) > 0 }
 	lines = append(lines, r.otherReleases(ctx, d, isPartial)...)
@@ -95,23 +106,18 @@ func (r *clusterReviewer) withAlternatives(ctx context.Context, refusal error, d
 	return cli.WithHint(refusal, strings.Join(lines, "\n"))
 }
 
-// pushRevert follows the result of revertCommand.
-const pushRevert = "If the plan is right, run: git push"
-
-// revertCommand returns the command that reverts the commits of a change in the clone, and shows the plan.
-// It returns "" if some commits are unknown, or are merges, which git does not revert in the same way.
-func (r *clusterReviewer) revertCommand(change *review.Review) string {
-	if change.MoreCommits || len(change.Commits) == 0 {
-		return ""
+// otherWaysBack describes how to return the services that the selected tag leaves on their new version to a release.
+func otherWaysBack(d *status.Deployment, revision string, options signing.RollbackOptions) (lines []string) {
+	commit, err := signing.ParseHash(revision)
+	if err != nil {
+		return nil
 	}
-	command := "git pull -q --rebase --autostash -S && git revert --no-edit -S"
-	for _, c := range slices.Backward(change.Commits) {
-		if commit, err := signing.ReadCommit(r.repo, c.ID); err != nil || len(commit.Parents) != 1 {
-			return ""
-		}
-		command += " " + c.ID.Short()
+	if release, _ := d.Rollback.WithDowngrade().Release(revision); len(release.Downgraded) > 0 && !options.Downgrade {
+		options.Downgrade = true
+		lines = append(lines, "To start the old image of "+cluster.ListNames(release.Downgraded)+" on the present data, run: "+
+			verified.RollbackToCommand(d.DisplayName(), commit, options))
 	}
-	return command + " && jaco status plan"
+	return append(lines, "To revert the release, run: "+status.RevertCommand(d.DisplayName(), commit), status.PushRevert)
 }
 
 // chooseRelease returns the release that --to names, or else the newest release. If the deployment cannot return
@@ -127,7 +133,8 @@ func (r *clusterReviewer) chooseRelease(ctx context.Context, d *status.Deploymen
 	case d.Rollback.Revision == "" && len(d.Rollback.Releases) == 0:
 		return status.Release{}, fmt.Errorf("%s cannot be rolled back: %s", name, terminal.Sanitize(d.Rollback.Reason))
 	case d.Rollback.Revision != "" && strings.HasPrefix(d.Rollback.Revision, to):
-		return status.Release{Revision: d.Rollback.Revision, Kept: d.Rollback.Kept}, nil
+		release, _ := d.Rollback.Release(d.Rollback.Revision)
+		return status.Release{Revision: d.Rollback.Revision, Kept: d.Rollback.Kept, Downgraded: release.Downgraded}, nil
 	}
 	release, err := r.findRelease(ctx, d, to)
 	if err == nil && release.Reason != "" {
@@ -197,13 +204,13 @@ func (r *clusterReviewer) otherReleases(ctx context.Context, d *status.Deploymen
 
 // rollbackTask returns a deployment to the release at the commit "to", or else to its previous release.
 type rollbackTask struct {
-	to   string
-	hold bool
+	to      string
+	options signing.RollbackOptions
 }
 
 func (t rollbackTask) review(ctx context.Context, s *reviewSession) error {
 	return s.inCluster(ctx, true, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
-		groups, err := r.rollback(ctx, t.to, t.hold)
+		groups, err := r.rollback(ctx, t.to, t.options)
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -59,7 +60,7 @@ func TestRollbackChoosesARelease(t *testing.T) {
 		"HEAD":          {"already runs"},
 		"typo":          {"the clone has no commit typo"},
 	} {
-		if groups, err := r.rollback(t.Context(), to, false); err != nil {
+		if groups, err := r.rollback(t.Context(), to, signing.RollbackOptions{}); err != nil {
 			wantParts(t, err.Error(), want...)
 		} else {
 			wantParts(t, fmt.Sprint("tag ", groups[0].tags[0].commit, groups[0].sections[0].notes), want...)
@@ -75,15 +76,15 @@ func TestRollbackOffersARevertForServicesWithData(t *testing.T) {
 	older := status.Release{Revision: commits[0], Kept: []string{"web"}}
 
 	d.Rollback = &status.Rollback{Releases: []status.Release{{Revision: commits[1], Reason: "web has used its data"}, older}}
-	_, err := r.rollback(t.Context(), "", false)
+	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{})
 	wantParts(t, fmt.Sprint(err), "web has used its data", revert, "!--to")
 
 	d.Rollback = &status.Rollback{Revision: commits[1], Kept: []string{"web"}, Releases: []status.Release{older}}
-	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", false))[0]
+	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", signing.RollbackOptions{}))[0]
 	wantParts(t, fmt.Sprint(g.question, g.sections[0].notes), "Roll blog back, except for web?", revert, "(does not roll back web)")
 
 	d.Rollback.Releases = []status.Release{{Revision: commits[1], Kept: []string{"web"}}, {Revision: commits[0]}}
-	g = rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", false))[0]
+	g = rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", signing.RollbackOptions{}))[0]
 	wantParts(t, fmt.Sprint(g.sections[0].notes), "--to "+commits[0][:12], "(has no other image of web)")
 }
 
@@ -92,7 +93,7 @@ func TestRollbackToWithdrawnRevisionAdvisesNoRevert(t *testing.T) {
 	d := &r.status.Deployments[0]
 	d.Revision, d.Target, d.Withdrawn, d.Outcome.State = commits[1], commits[2], commits[2], status.OutcomeWithdrawn
 	d.Rollback = &status.Rollback{Revision: commits[0], Releases: []status.Release{{Revision: commits[0]}}}
-	_, err := r.rollback(t.Context(), commits[2][:12], false)
+	_, err := r.rollback(t.Context(), commits[2][:12], signing.RollbackOptions{})
 	wantParts(t, fmt.Sprint(err), "new environment variable", "!revert")
 }
 
@@ -110,11 +111,11 @@ func TestHoldNeedsUpgradedNodes(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'")
 	d := &r.status.Deployments[0]
 	d.Revision, d.Target, d.Rollback = commits[1], commits[1], &status.Rollback{Revision: commits[0]}
-	_, err := r.rollback(t.Context(), "", true)
+	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{Hold: true})
 	wantParts(t, fmt.Sprint(err), "on every node", "jaco audit review blog --rollback --sign --to "+commits[0][:12])
 
 	d.Rollback.CanHold = true
-	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", true))[0]
+	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", signing.RollbackOptions{Hold: true}))[0]
 	wantParts(t, fmt.Sprint(g.tags[0].name, g.sections[0].notes, g.next), "rollback/blog/hold/", "until a person signs", "--rollback --hold --sign")
 }
 

@@ -23,7 +23,8 @@ type reviewFlags struct {
 	sign, yes     bool
 
 	head, base                      string
-	rollback, hold                  bool
+	rollback                        bool
+	rollbackOptions                 signing.RollbackOptions
 	to                              string
 	restart, retry, backup, hasExec bool
 	exec                            string
@@ -88,8 +89,10 @@ func (f *reviewFlags) checkOptions() error {
 		return cli.Usagef("--timeout requires --exec")
 	case f.to != "" && !f.rollback:
 		return cli.Usagef("--to requires --rollback")
-	case f.hold && !f.rollback:
+	case f.rollbackOptions.Hold && !f.rollback:
 		return cli.Usagef("--hold requires --rollback")
+	case f.rollbackOptions.Downgrade && !f.rollback:
+		return cli.Usagef("--downgrade requires --rollback")
 	case f.base != "" && f.head == "":
 		return cli.Usagef("--base requires --head")
 	case f.revision != "" && f.promoteFrom == "":
@@ -109,7 +112,7 @@ func (f *reviewFlags) parseRollback() (task, error) {
 	if f.name == "" {
 		return nil, cli.Usagef("%s", rollbackConflict)
 	}
-	return rollbackTask{to: f.to, hold: f.hold}, nil
+	return rollbackTask{to: f.to, options: f.rollbackOptions}, nil
 }
 
 func (f *reviewFlags) requestParser(action signing.Action) func() (task, error) {

@@ -208,6 +208,9 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 		if job.node, err = client.Position(cmd.Context()); err != nil {
 			return err
 		}
+		job.addsDowngrades = slices.ContainsFunc(st.Cluster.WarningDetails, func(w status.Warning) bool {
+			return w.Code == status.CodeDowngradeNeedsTeam
+		})
 	}
 	job.otherWaits = slices.DeleteFunc(problemsInStatus(st, "").waits, func(w dryrun.DataWait) bool { return t.Deployment == "" || w.Deployment == t.Deployment })
 	return job.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
@@ -295,6 +298,8 @@ type patchJob struct {
 	scope *patchScope
 	// node is set if the patch replaces outdated bot rules.
 	node *rpc.Position
+	// addsDowngrades is set with node if the patch also adds downgrade_approvals.
+	addsDowngrades bool
 	// limitsReach is set if the patch may limit the reach of the previews in scope.folder.
 	limitsReach bool
 }
@@ -353,7 +358,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		return err
 	}
 	if j.node != nil {
-		more, err := patchBotRules(ctx, j.tree, j.clusters[0].policy, j.node.Rules)
+		more, err := j.patchPolicy(ctx)
 		if err != nil {
 			return err
 		}
@@ -393,6 +398,21 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	}
 	j.printNextCommands(notes, subject)
 	return nil
+}
+
+// patchPolicy makes the edits of trust.yaml that the cluster's warnings advise, and returns a description of each.
+func (j *patchJob) patchPolicy(ctx context.Context) ([]string, error) {
+	steps, err := patchBotRules(j.tree, j.node.Rules)
+	if err == nil && j.addsDowngrades {
+		var more []string
+		more, err = patchDowngradeApprovals(j.tree)
+		steps = append(steps, more...)
+	}
+	if err != nil || len(steps) == 0 {
+		return nil, err
+	}
+	raised, err := raiseTrustVersion(ctx, j.tree, j.clusters[0].policy)
+	return append(steps, raised...), err
 }
 
 // check returns an error if the patch changes more than the deployments of the chosen remedies, or the reach of previews.

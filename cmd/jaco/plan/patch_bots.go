@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,8 +12,8 @@ import (
 )
 
 // patchBotRules replaces the outdated bot rules of the clone's trust.yaml with grants, and returns a description of each edit.
-// The parameter inForce is the commit of the policy in force, and rules is the version of the cluster's approval rules.
-func patchBotRules(ctx context.Context, tree *patchTree, inForce string, rules signing.Rules) (steps []string, err error) {
+// The parameter rules is the version of the cluster's approval rules.
+func patchBotRules(tree *patchTree, rules signing.Rules) (steps []string, err error) {
 	files, err := tree.open()
 	if err != nil {
 		return nil, err
@@ -35,6 +34,5 @@ func patchBotRules(ctx context.Context, tree *patchTree, inForce string, rules s
 		steps = append(steps, fmt.Sprintf("Replaces the rule for %s with a grant to %s. People then approve that file under the deployment's own rule.",
 			signing.ImagesPath(r.Deployment), strings.Join(r.Bots, ", ")))
 	}
-	raised, err := raiseTrustVersion(ctx, tree, inForce)
-	return append(steps, raised...), err
+	return steps, nil
 }

@@ -64,7 +64,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 			terminal.TextCell(replicaCount(d)),
 			terminal.TextCell(terminal.RevisionText(d.Revision, wide)),
 			terminal.TextCell(terminal.RevisionText(d.Target, wide)),
-			terminal.TextCell(strings.Join(d.Signers, ",")),
+			terminal.TextCell(strings.Join(d.ShownSigners(), ",")),
 		)
 	}
 	if err := t.Flush(); err != nil {
@@ -286,9 +286,13 @@ func renderCommand(out io.Writer, command string) {
 // renderDeployment prints one deployment with its replicas.
 func renderDeployment(out io.Writer, d *status.Deployment, service string, wide bool) error {
 	colours := terminal.NewTable(out).Colours
+	runs := terminal.OrDash(terminal.ShortID(d.Revision))
+	if len(d.RevisionSigners) > 0 {
+		runs += " (signed by " + terminal.Sanitize(strings.Join(d.RevisionSigners, ", ")) + ")"
+	}
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
-		terminal.OrDash(terminal.ShortID(d.Revision)), terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
+		runs, terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
 	if p := d.Preview; p != nil && (p.PullRequest != "" || d.Sync != status.AxisInvalid) { // the invalid revision may have a pull request
 		fmt.Fprintf(out, "Preview  %s\n", d.Preview)
 	}

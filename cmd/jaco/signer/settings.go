@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/signing"
@@ -12,7 +13,8 @@ import (
 
 // addSettings adds the approval settings that first apply with a new signer of the given class, such as combine_approvals for the
 // second signer. It does not overwrite existing values. It returns the edited trust.yaml and the added settings.
-func addSettings(text []byte, before *signing.Trust, class signing.Class) (_ []byte, added []scaffold.Setting, err error) {
+// The node is nil if none has answered.
+func addSettings(text []byte, before *signing.Trust, class signing.Class, node *rpc.Position) (_ []byte, added []scaffold.Setting, err error) {
 	// If the policy uses no field of a recent release, the nodes may still run an older release that rejects combine_approvals.
 	if isOldPolicy := signing.RulesChanges.Accepts(before); isOldPolicy {
 		return text, nil, nil
@@ -21,9 +23,11 @@ func addSettings(text []byte, before *signing.Trust, class signing.Class) (_ []b
 	for _, s := range before.Signers {
 		classes = append(classes, s.Class)
 	}
+	// A team that has chosen a higher rollback_approvals decides about downgrades itself.
+	takesDowngrades := before.RollbackApprovals <= 1 && (node == nil || node.Rules >= signing.RulesRelease8)
 	earlier := scaffold.ApprovalSettings(classes)
 	for _, setting := range scaffold.ApprovalSettings(append(classes, class)) {
-		if slices.Contains(earlier, setting) {
+		if slices.Contains(earlier, setting) || setting.Name == scaffold.DowngradeApprovals && !takesDowngrades {
 			continue
 		}
 		var isAdded bool

@@ -18,12 +18,13 @@
 package jacov1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -7752,9 +7753,13 @@ type DeploymentStatus struct {
 	// From format 17 on: set if only a person's signature ends the requested rollback of taken_back.
 	RollbackHold bool `protobuf:"varint,18,opt,name=rollback_hold,json=rollbackHold,proto3" json:"rollback_hold,omitempty"`
 	// From format 17 on: replaces awaits if the fields of a rollback cannot describe the hold, as when both exist.
-	Hold          *Hold `protobuf:"bytes,19,opt,name=hold,proto3" json:"hold,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hold *Hold `protobuf:"bytes,19,opt,name=hold,proto3" json:"hold,omitempty"`
+	// From format 18 on: the services that a requested rollback has taken out of kept, until their old images have started.
+	Downgraded []*KeptService `protobuf:"bytes,20,rep,name=downgraded,proto3" json:"downgraded,omitempty"`
+	// From format 18 on: why an old image did not start.
+	DowngradeFailure string `protobuf:"bytes,21,opt,name=downgrade_failure,json=downgradeFailure,proto3" json:"downgrade_failure,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
@@ -7918,6 +7923,20 @@ func (x *DeploymentStatus) GetHold() *Hold {
 		return x.Hold
 	}
 	return nil
+}
+
+func (x *DeploymentStatus) GetDowngraded() []*KeptService {
+	if x != nil {
+		return x.Downgraded
+	}
+	return nil
+}
+
+func (x *DeploymentStatus) GetDowngradeFailure() string {
+	if x != nil {
+		return x.DowngradeFailure
+	}
+	return ""
 }
 
 type Hold struct {
@@ -10027,7 +10046,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xe0\x05\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xc3\x06\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -10050,7 +10069,11 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06awaits\x18\x10 \x03(\tR\x06awaits\x12H\n" +
 	"\x12rollback_signed_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x10rollbackSignedAt\x12#\n" +
 	"\rrollback_hold\x18\x12 \x01(\bR\frollbackHold\x12!\n" +
-	"\x04hold\x18\x13 \x01(\v2\r.jaco.v1.HoldR\x04hold\"u\n" +
+	"\x04hold\x18\x13 \x01(\v2\r.jaco.v1.HoldR\x04hold\x124\n" +
+	"\n" +
+	"downgraded\x18\x14 \x03(\v2\x14.jaco.v1.KeptServiceR\n" +
+	"downgraded\x12+\n" +
+	"\x11downgrade_failure\x18\x15 \x01(\tR\x10downgradeFailure\"u\n" +
 	"\x04Hold\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\fR\brevision\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12!\n" +
@@ -10499,29 +10522,30 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	85,  // 158: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
 	101, // 159: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
 	84,  // 160: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	2,   // 161: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 162: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	101, // 163: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	62,  // 164: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	89,  // 165: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	90,  // 166: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	101, // 167: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	93,  // 168: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	101, // 169: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	101, // 170: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	101, // 171: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	101, // 172: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	101, // 173: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	101, // 174: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	98,  // 175: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	54,  // 176: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	101, // 177: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	101, // 178: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	179, // [179:179] is the sub-list for method output_type
-	179, // [179:179] is the sub-list for method input_type
-	179, // [179:179] is the sub-list for extension type_name
-	179, // [179:179] is the sub-list for extension extendee
-	0,   // [0:179] is the sub-list for field type_name
+	85,  // 161: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
+	2,   // 162: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 163: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	101, // 164: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	62,  // 165: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	89,  // 166: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	90,  // 167: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	101, // 168: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	93,  // 169: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	101, // 170: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	101, // 171: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	101, // 172: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	101, // 173: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	101, // 174: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	101, // 175: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	98,  // 176: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	54,  // 177: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	101, // 178: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	101, // 179: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	180, // [180:180] is the sub-list for method output_type
+	180, // [180:180] is the sub-list for method input_type
+	180, // [180:180] is the sub-list for extension type_name
+	180, // [180:180] is the sub-list for extension extendee
+	0,   // [0:180] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }

@@ -44,6 +44,9 @@ func badNight(f *trial) {
 	})
 	f.Push()
 	hear("new.example.com/: the domain has no valid certificate")
+	f.Eventually(settleTime, "the site to be deployed", func(st *status.Status) (bool, string) {
+		return stage.Deployment(st, "site").Outcome.State == status.OutcomeDeployed, stage.Summary(st)
+	})
 	if chat.Heartbeats() == 0 {
 		f.t.Error("the heartbeat's URL was not requested")
 	}

@@ -125,9 +125,9 @@ func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
 	}
 }
 
-func TestRouteToAJobIsAFault(t *testing.T) {
+func TestRouteToAServiceWithoutAnAddressIsAFault(t *testing.T) {
 	w := newWorld(t)
-	w.push(`web:1", deploy: {replicas: 1}`, `web:1", deploy: {mode: replicated-job}`)
+	w.push(`web:1",`, `web:1", network_mode: host,`)
 	d := w.Status().Deployments[0]
 	if len(d.Faults) != 1 || d.Faults[0].Code != status.CodeNoEndpoint {
 		t.Errorf("the deployment is %s, with the faults %+v", d.Health, d.Faults)

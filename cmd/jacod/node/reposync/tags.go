@@ -99,9 +99,11 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3,
 		tag.Action == signing.ActionRollback && snapshot.Format() < cluster.FormatRelease4:
 		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
-	case q.RequestsHold() && snapshot.Format() < cluster.FormatRelease7:
+	case q.RollbackOptions().Hold && snapshot.Format() < cluster.FormatRelease7:
 		return q, fmt.Errorf("some nodes run a version that cannot hold a rollback against bots; to roll back without the hold, run: %s",
-			verified.RollbackToCommand(tag.Deployment, tag.Commit, false))
+			verified.RollbackToCommand(tag.Deployment, tag.Commit, signing.RollbackOptions{}))
+	case q.RollbackOptions().Downgrade && snapshot.Format() < cluster.FormatRelease8:
+		return q, errors.New("some nodes run a version without downgrades: upgrade every node (jaco status nodes), then push a new tag")
 	}
 	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {
 		return q, err

@@ -1,0 +1,84 @@
+package signing
+
+import (
+	"fmt"
+	"path"
+	"strings"
+	"time"
+)
+
+// RollbackOptions holds the choices of a rollback tag. They are part of the tag's name, which the signature covers.
+type RollbackOptions struct {
+	// Hold is set if only a person's signature ends the rollback.
+	Hold bool
+	// Downgrade is set if a service with an HTTP route returns to its old image, although it writes to a volume.
+	Downgrade bool
+}
+
+const (
+	holdPrefix      = "hold/"
+	downgradePrefix = "downgrade/"
+)
+
+// TagName returns the name of a rollback tag: rollback/DEPLOYMENT/[hold/][downgrade/]NAME.
+func (o RollbackOptions) TagName(deployment, name string) string {
+	if o.Downgrade {
+		name = downgradePrefix + name
+	}
+	if o.Hold {
+		name = holdPrefix + name
+	}
+	return string(ActionRollback) + "/" + deployment + "/" + name
+}
+
+// RollbackOptionsOf returns the choices in the name of a tag. They are all false for other kinds of tag.
+func RollbackOptionsOf(tag string) (o RollbackOptions) {
+	parts := strings.SplitN(tag, "/", 3)
+	if len(parts) < 3 || parts[0] != string(ActionRollback) {
+		return o
+	}
+	name, hold := strings.CutPrefix(parts[2], holdPrefix)
+	return RollbackOptions{Hold: hold, Downgrade: strings.HasPrefix(name, downgradePrefix)}
+}
+
+// SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".
+//
+// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. For a downgrade, the field is
+// downgrade_approvals. Without the field, a rollback needs the same signers as a commit that changes the compose files and
+// reverts every file that differs.
+func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, target Hash, now time.Time) (Requirement, error) {
+	r, err := t.SignedRequest(a, src, folder, tree, now)
+	if err != nil {
+		return r, err
+	}
+	field := "rollback_approvals"
+	enough := t.RollbackApprovals
+	if RollbackOptionsOf(a.Name).Downgrade {
+		field = "downgrade_approvals"
+		enough = t.DowngradeApprovals
+	}
+	paths := r.Paths
+	if enough == 0 && !tree.IsZero() && !target.IsZero() {
+		files, err := newHistory(src).changedFiles(path.Join(deployDir, folder), tree, target)
+		if err != nil {
+			return Requirement{}, err
+		}
+		for _, file := range files {
+			paths = append(paths, file.Path)
+		}
+	}
+	if r, err = t.requestRequirement(a.Action, r.Have[0], paths, now); err != nil {
+		return r, fmt.Errorf("%w; with %s in trust.yaml, the signers of the compose files may roll back every file", err, field)
+	}
+	if enough > 0 {
+		r.Need = min(r.Need, enough)
+	}
+	return r, nil
+}
+
+// LacksDowngradeApprovals reports whether a downgrade of a deployment needs several signers, and the policy has no
+// downgrade_approvals. The policy must be scoped to the deployment's environment.
+func (t *Trust) LacksDowngradeApprovals(folder string) bool {
+	own := path.Join(deployDir, folder, "compose.yaml")
+	return t.DowngradeApprovals == 0 && t.needed(own) > 1
+}
