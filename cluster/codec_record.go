@@ -101,7 +101,7 @@ func (w *encoder) pending(v *signing.Pending) *jacov1.Pending {
 	return &jacov1.Pending{
 		Unit: w.text(v.Unit), Revision: w.hash(v.Revision), Have: each(v.Have, w.text), Need: int64(v.Need),
 		Eligible: each(v.Eligible, w.text), Paths: each(v.Paths, w.text), Reason: w.text(v.Reason), Command: w.text(v.Command),
-		Unsigned: each(v.Unsigned, w.hash), Invalid: v.Invalid,
+		Unsigned: each(v.Unsigned, w.hash), Invalid: v.Invalid, ImageTags: each(v.ImageTags, w.text),
 	}
 }
 
@@ -120,7 +120,7 @@ func (r *decoder) pending(m *jacov1.Pending) *signing.Pending {
 	return &signing.Pending{
 		Unit: m.GetUnit(), Revision: r.hash(m.GetRevision()), Have: m.GetHave(), Need: int(m.GetNeed()),
 		Eligible: m.GetEligible(), Paths: m.GetPaths(), Reason: m.GetReason(), Command: m.GetCommand(),
-		Unsigned: each(m.GetUnsigned(), r.hash), Invalid: m.GetInvalid(),
+		Unsigned: each(m.GetUnsigned(), r.hash), Invalid: m.GetInvalid(), ImageTags: m.GetImageTags(),
 	}
 }
 

@@ -37,7 +37,9 @@ func (c *SetSync) apply(t *applier) error {
 // Repeats reports whether the command would leave the stored sync state as it is.
 func (c *SetSync) Repeats(stored Sync) bool {
 	sameChange := func(a, b signing.Pending) bool { return a.Reason == b.Reason && a.Command == b.Command }
-	sameRelease := func(a, b signing.Pending) bool { return a.Revision == b.Revision && slices.Equal(a.Have, b.Have) }
+	sameRelease := func(a, b signing.Pending) bool {
+		return a.Revision == b.Revision && slices.Equal(a.Have, b.Have) && slices.Equal(a.ImageTags, b.ImageTags)
+	}
 	sameState := stored.State == c.State && stored.Reason == c.Reason && stored.Head == c.Head
 	return sameState && slices.EqualFunc(stored.Unsigned, c.Unsigned, sameChange) && slices.EqualFunc(stored.Releases, c.Releases, sameRelease)
 }

@@ -23,14 +23,14 @@ func (rs *rollbacks) reportRollbacks(byName map[string]*DeploymentHealth) {
 			continue
 		}
 		back, parts := a.RollbackTarget(d), rs.describeRollback(a, d)
-		switch {
+		switch verdict := a.RollbackVerdict(d); {
 		case state == verified.Held && a.HasRequestedRollback(d):
 			parts = append(parts, fmt.Sprintf("The requested rollback of revision %s stays in force until a later revision starts. "+
 				"The withdrawn changes then return, unless you have undone them.", d.RolledBack.Short()))
-		case state != verified.Withdrawn, d.RolledBack == a.Revision:
-		case a.AwaitsPerson(d):
+		case state != verified.Withdrawn, verdict == verified.IsWithdrawn:
+		case verdict == verified.AwaitsPerson:
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because no person has signed its images or settings since the rollback.", a.Revision.Short()))
-		case a.IsOlderThanRollback(d):
+		case verdict == verified.PredatesRollback:
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because its change was signed before the rollback.", a.Revision.Short()))
 		default:
 			parts = append(parts, fmt.Sprintf("Revision %s is not deployed, because it would bring the withdrawn change back.", a.Revision.Short()))

@@ -43,8 +43,8 @@ func RollbackOptionsOf(tag string) (o RollbackOptions) {
 
 // SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".
 //
-// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. For a downgrade, the field is
-// downgrade_approvals. Without the field, a rollback needs the same signers as a commit that changes the compose files and
+// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. A downgrade includes a rollback, so
+// it must meet both that field and downgrade_approvals. Without the field, a rollback needs the same signers as a commit that changes the compose files and
 // reverts every file that differs.
 func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, target Hash, now time.Time) (Requirement, error) {
 	r, err := t.SignedRequest(a, src, folder, tree, now)
@@ -53,9 +53,11 @@ func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, t
 	}
 	field := "rollback_approvals"
 	enough := t.RollbackApprovals
-	if RollbackOptionsOf(a.Name).Downgrade {
+	if RollbackOptionsOf(a.Name).Downgrade && enough > 0 {
 		field = "downgrade_approvals"
-		enough = t.DowngradeApprovals
+		if enough = t.DowngradeApprovals; enough > 0 {
+			enough = max(enough, t.RollbackApprovals)
+		}
 	}
 	paths := r.Paths
 	if enough == 0 && !tree.IsZero() && !target.IsZero() {

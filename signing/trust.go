@@ -105,7 +105,7 @@ type Trust struct {
 	// RollbackApprovals is the highest number of signers that a rollback tag needs, or 0 if the field
 	// is not set; see SignedRollback.
 	RollbackApprovals int
-	// DowngradeApprovals is RollbackApprovals for a tag with RollbackOptions.Downgrade. If it is set, it is not lower.
+	// DowngradeApprovals is RollbackApprovals for a tag with RollbackOptions.Downgrade.
 	DowngradeApprovals int
 	// ImagesPinned is set if every image reference must have a digest.
 	ImagesPinned bool

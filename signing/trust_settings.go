@@ -57,8 +57,11 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		}
 		r.trust.newField = "rollback_approvals"
 	}
-	if err := r.downgradeApprovals(top["downgrade_approvals"]); err != nil {
-		return err
+	if n := top["downgrade_approvals"]; n != nil {
+		var err error
+		if r.trust.DowngradeApprovals, err = number(n, "downgrade_approvals"); err != nil {
+			return err
+		}
 	}
 	for _, c := range choices {
 		if n := top[c.name]; n != nil {
@@ -73,22 +76,6 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		return err
 	}
 	return r.freshness(top["freshness"])
-}
-
-// downgradeApprovals reads "downgrade_approvals". A downgrade includes a rollback, so it must not need fewer signers.
-func (r *trustReader) downgradeApprovals(n *yaml.Node) (err error) {
-	if n == nil {
-		return nil
-	}
-	t := r.trust
-	if t.DowngradeApprovals, err = number(n, "downgrade_approvals"); err != nil {
-		return err
-	}
-	if t.RollbackApprovals == 0 || t.RollbackApprovals > t.DowngradeApprovals {
-		return trustError(n.Line, "downgrade_approvals: a downgrade includes a rollback, so also set rollback_approvals to %d or less",
-			t.DowngradeApprovals)
-	}
-	return nil
 }
 
 // clusterKeys reads the "cluster_keys" section, whose counters request a rotation of the cluster's

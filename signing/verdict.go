@@ -328,6 +328,8 @@ type Pending struct {
 	// Invalid is set for TrustUnit if no approval would help, and a new commit is needed. Command
 	// then restores the policy in force, or is "".
 	Invalid bool `json:",omitempty"`
+	// ImageTags is set for a release that has not reached the branch. It lists the tags that the release would set.
+	ImageTags []string `json:",omitempty"`
 }
 
 // Reason is the machine-readable cause of a refusal. The values appear in JSON and in the audit

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
@@ -25,7 +26,8 @@ type outageFinder struct {
 	view      *verified.View // may be nil
 	routes    []status.Route
 	summaries map[string][]traffic.Summary // by deployment
-	hold      bool                         // an advised rollback has --hold
+	now       time.Time
+	hold      bool // an advised rollback has --hold
 }
 
 // find returns the outages of a deployment, which needs its services and rollbacks.
@@ -62,16 +64,22 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	}
 	steps := []status.Step{fault.Step}
 	release := f.releaseBefore(d.Name, o)
-	if release != nil && node == "" {
+	isStarting := o.Code == traffic.CodeNoEndpoint && f.isStarting(d, service)
+	if node != "" || isStarting && d.Revision == d.Target { // the release has served, and something else has stopped it
+		release = nil
+	}
+	if release != nil {
 		fault.Reason += "; this began after release " + release.Revision.Short()
 	}
 	switch failed := f.failedReturn(d); {
 	case failed != nil && failed.service == service:
 		fault.Reason += "; neither the new nor the old image runs"
 		steps = append(steps, failed.step(d))
+	case isStarting:
+		fault.Reason += "; a new replica is still starting"
 	case slices.Contains(d.KeptServices, service):
 		steps = append(steps, f.downgradeOfKept(d, service))
-	case release != nil && node == "" && !f.isRolledBack(d.Name):
+	case release != nil && !f.isRolledBack(d.Name):
 		steps = append(steps, rollbackFrom(d, service, release, f.hold))
 	}
 	if last := steps[len(steps)-1]; last.Command != "" {
@@ -94,6 +102,19 @@ func (f *outageFinder) failedNode(d *status.Deployment) string {
 		}
 	}
 	return ""
+}
+
+// startTime is how long after its creation a replica that has not failed counts as starting.
+const startTime = 5 * time.Minute
+
+// isStarting reports whether a service has a new replica that may yet become ready. A rollback would then only interrupt it.
+func (f *outageFinder) isStarting(d *status.Deployment, service string) bool {
+	record, _ := f.snapshot.Service(d.Name, service)
+	isNew := func(r cluster.Replica) bool {
+		mayServe := !r.Phase.Final() && !r.Stop && r.Phase != cluster.Unhealthy
+		return r.Service == service && mayServe && f.now.Sub(r.CreatedAt) < startTime
+	}
+	return record.Code() != cluster.ServiceCrashLoop && slices.ContainsFunc(f.snapshot.ReplicasOf(d.Name), isNew)
 }
 
 func (f *outageFinder) failedReturn(d *status.Deployment) *failedReturn {

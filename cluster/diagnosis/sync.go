@@ -8,7 +8,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -52,7 +51,6 @@ func syncStatus(in Input) status.Sync {
 		s.Verifying = last.Number > v.Claim && !isStuck
 	}
 	s.Pending, s.Outdated = reviewStatuses(in.View, stored)
-	s.Releases = ProposedReleases(in.View, stored.Releases)
 	refused := refusedHead(in.Snapshot)
 	for _, r := range in.Snapshot.Refusals() {
 		if r.Head != refused {
@@ -185,20 +183,4 @@ func clusterFileWarnings(view *verified.View) causes {
 		warnings.add(status.CodePolicyOutdated, text)
 	}
 	return warnings
-}
-
-// ProposedReleases describes the releases of cluster.Sync. The view may be nil.
-func ProposedReleases(view *verified.View, recorded []signing.Pending) (releases []status.ProposedRelease) {
-	if view == nil {
-		return nil
-	}
-	for _, r := range recorded {
-		if folder, _ := signing.SplitUnitName(view.Environments, r.Unit); desired.CheckName(folder) != nil {
-			continue // another node has written the name, which becomes part of a command
-		}
-		releases = append(releases, status.ProposedRelease{
-			Deployment: r.Unit, Revision: hashText(r.Revision), Have: emptyNotNil(r.Have), Review: "jaco audit review " + view.DisplayName(r.Unit),
-		})
-	}
-	return releases
 }

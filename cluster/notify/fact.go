@@ -133,6 +133,9 @@ func channelFacts(in input) []fact {
 		facts = append(facts, pendingFact(&in, p))
 	}
 	for _, r := range in.status.Sync.Releases {
+		if r.Unfit != "" {
+			continue
+		}
 		add("release/"+r.Deployment, "proposed "+r.Revision, notice{
 			Kind: desired.NoticeAwaiting, Deployment: r.Deployment, Revision: r.Revision, Command: r.Review,
 			Text: fmt.Sprintf("deployment %s: %s", in.status.Cluster.DisplayName(r.Deployment), r),

@@ -111,7 +111,7 @@ func alarmFact(d *status.Deployment, fault status.Fault) fact {
 	}
 	f.notice = notice{
 		Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target, Command: fault.Step.Command,
-		Text: fmt.Sprintf("deployment %s at %s %s: %s", d.DisplayName(), short(d.Target), state, fault.Reason),
+		Text: fmt.Sprintf("deployment %s at %s %s: %s", d.DisplayName(), revisionOfFault(d, fault.Kind), state, fault.Reason),
 	}
 	if fault.Step.Command != "" {
 		f.notice.Purpose = fault.Step.Text
@@ -136,9 +136,18 @@ func recoveryFact(d *status.Deployment, id status.FaultID) fact {
 	}
 	f.notice = notice{
 		Kind: noticeRecovered, Deployment: d.Name, Revision: d.Target,
-		Text: fmt.Sprintf("deployment %s at %s: %s", d.DisplayName(), short(d.Target), text),
+		Text: fmt.Sprintf("deployment %s at %s: %s", d.DisplayName(), revisionOfFault(d, id.Kind), text),
 	}
 	return f
+}
+
+// revisionOfFault returns the revision that a message about a fault names. After a rollback, only the release's own fault
+// is about the newest revision.
+func revisionOfFault(d *status.Deployment, kind status.FaultKind) string {
+	if d.Outcome.IsRolledBack() && kind != status.FaultRelease {
+		return short(d.Revision)
+	}
+	return short(d.Target)
 }
 
 // faultName describes a fault that has ended, and whose reason is therefore gone.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/traffic"
@@ -39,6 +40,12 @@ type Deployment struct {
 	Ignored []IgnoredField `json:"ignored"`
 	// IgnoredTags lists the approval tags that do not count for the waiting change.
 	IgnoredTags []IgnoredTag `json:"ignored_tags,omitempty"`
+	// UnfitImages lists the images that an environment last rolled back, or that it runs while it is Suspect.
+	UnfitImages []string `json:"unfit_images,omitempty"`
+	// RollbackSignedAt is the date of the rollback tag, and SettingsSignedAt is that of the last signature for the settings
+	// of Target. Both are set only with Withdrawn.
+	RollbackSignedAt time.Time `json:"rollback_signed_at,omitzero"`
+	SettingsSignedAt time.Time `json:"settings_signed_at,omitzero"`
 	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.
 	RolledBackOnRequest bool `json:"rolled_back_on_request,omitempty"`
 	// Withdrawn is the revision that the tag has rolled back. Target can be newer. It is "" during an

@@ -222,20 +222,6 @@ type Refusal struct {
 	Advice   string    `json:"advice"` // how to fix it, including commands
 }
 
-// ProposedRelease is a release that has an approval, but has not reached the branch.
-type ProposedRelease struct {
-	Deployment string   `json:"deployment"`
-	Revision   string   `json:"revision"` // the commit that the first approver has signed
-	Have       []string `json:"have"`
-	// Review is the command that tells a signer how to approve the release.
-	Review string `json:"review"`
-}
-
-// String names the approvers of the release.
-func (r ProposedRelease) String() string {
-	return fmt.Sprintf("a release is approved by %s, but has not reached the branch", cluster.ListNames(r.Have))
-}
-
 // TagState is the progress of the work that a tag requested.
 type TagState string
 

@@ -39,7 +39,10 @@ func (m *Monitor) FaultChanges(state State, recorded []cluster.ServingFault, now
 
 // isRecordedBy reports whether a record describes the outage well enough. Its reason may have older counts.
 func (o *Outage) isRecordedBy(f cluster.ServingFault) bool {
-	isSame := f.ServiceKey == o.ServiceKey && f.Revision == o.Revision && f.Code == o.Code
+	// With a bad replica, the share of failures can stay near a limit, and the code then alternates.
+	byRequests := func(code cluster.ReasonCode) bool { return code == CodeFailing || code == codeBadReplica }
+	hasSameCause := f.Code == o.Code || byRequests(f.Code) && byRequests(o.Code)
+	isSame := f.ServiceKey == o.ServiceKey && f.Revision == o.Revision && hasSameCause
 	return isSame && f.Unserved == o.Unserved && OutageOf(f).IsPartial() == o.IsPartial()
 }
 
@@ -60,6 +63,9 @@ func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, ac
 		case !summary.LastFailure.IsZero():
 			event.Type = cluster.EventRequestsRecovered
 			event.Message = summary.Service + ": " + QuietNote(summary.LastFailure)
+		case !s.servedAt.After(s.failedAt) && s.interrupted != nil:
+			event.Type = cluster.EventRequestsRecovered
+			event.Message = summary.Service + ": a new replica is ready, but has served no request yet"
 		default:
 			event.Type = cluster.EventRequestsRecovered
 			event.Message = summary.Service + ": requests no longer fail"

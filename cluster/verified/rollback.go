@@ -77,7 +77,7 @@ func (a *Accepted) RunsEarlierRevision(s cluster.DeploymentStatus) bool {
 	case a.isHeld(s), s.RolledBack == a.Revision:
 		return true
 	case s.OnRequest:
-		return a.staysRolledBack(s)
+		return a.RollbackVerdict(s) != RollbackEnds
 	}
 	return a.returnsToFailure(s)
 }

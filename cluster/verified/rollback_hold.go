@@ -18,35 +18,6 @@ import (
 // With DeploymentStatus.RollbackHold, a revision must also have a person's signature to end the rollback. If
 // that is all that the newest revision lacks, a person can deploy it with a retry tag.
 
-// SignatureTimes holds the dates of a revision's signatures, by the signers' clocks. A date is zero if it is unknown.
-type SignatureTimes struct {
-	Latest time.Time `json:"latest,omitzero"`
-	// Settings is the date of the last signature for anything but images. A revision that changes only images inherits it.
-	Settings time.Time `json:"settings,omitzero"`
-	// Person is the date of the last signature by a person. It is zero if no person has signed the revision, if
-	// the revision runs the same as its predecessor, and before signing.RulesRelease7.
-	Person time.Time `json:"person,omitzero"`
-	// KeepsImages is set with Person if the revision replaces no image of its predecessor.
-	KeepsImages bool `json:"keeps_images,omitempty"`
-}
-
-// KeepsImages reports whether a revision replaces no image of the revision before it, which may be nil.
-func KeepsImages(before, after *desired.Deployment) bool {
-	return before != nil && !slices.ContainsFunc(after.Services, func(s desired.Service) bool {
-		old := before.Service(s.Name)
-		return old != nil && old.Container.Image != s.Container.Image
-	})
-}
-
-// ChangesOnlyImages reports whether two revisions differ only in their images. The first may be nil.
-func ChangesOnlyImages(before, after *desired.Deployment) bool {
-	if before == nil {
-		return false
-	}
-	d := differenceOf(before, after)
-	return !d.settings && len(d.images) > 0
-}
-
 // Withdrawal is the change that a requested rollback has undone.
 type Withdrawal struct {
 	Target    *desired.Deployment // the revision that runs
@@ -117,13 +88,39 @@ func (a *Accepted) withdrawal(s cluster.DeploymentStatus) Withdrawal {
 	}
 }
 
-// staysRolledBack reports whether the requested rollback of an earlier revision also applies to revision a,
-// for which CanRollBack must hold. Under earlier rules, every revision ends a rollback.
-func (a *Accepted) staysRolledBack(s cluster.DeploymentStatus) bool {
-	if a.withdrawn(s) == nil || a.Desired == nil || a.Rules < signing.RulesRelease5 {
-		return false
+// RollbackVerdict says why a requested rollback stays in force for a revision, or that it ends.
+type RollbackVerdict int
+
+// The verdicts. All but RollbackEnds keep the revision from starting.
+const (
+	RollbackEnds     RollbackVerdict = iota // or there is no requested rollback
+	IsWithdrawn                             // the tag has rolled this revision back
+	WouldReturn                             // the revision would bring the withdrawn change back
+	PredatesRollback                        // its change would end the rollback, but was signed before it
+	AwaitsPerson                            // it lacks only a person's signature, and has never started
+)
+
+// RollbackVerdict decides whether the newest revision a ends the requested rollback that s records. The nodes, the floor, the
+// plan and the review all ask it. Before signing.RulesRelease5, every revision ends a rollback.
+func (a *Accepted) RollbackVerdict(s cluster.DeploymentStatus) RollbackVerdict {
+	switch {
+	case !s.OnRequest, !a.CanRollBack(s), a.withdrawn(s) == nil:
+		return RollbackEnds
+	case s.RolledBack == a.Revision:
+		return IsWithdrawn
+	case a.Desired == nil, a.Rules < signing.RulesRelease5:
+		return RollbackEnds
 	}
-	return !a.withdrawal(s).endsWithRevision(a, s) || s.RollbackHold && !a.personEndedRollback(s)
+	w := a.withdrawal(s)
+	switch ends := w.endsWithRevision(a, s); {
+	case !ends && w.EndsWith(a.Desired, a.Rules):
+		return PredatesRollback
+	case !ends:
+		return WouldReturn
+	case s.RollbackHold && !a.personEndedRollback(s):
+		return AwaitsPerson
+	}
+	return RollbackEnds
 }
 
 // personEndedRollback reports whether revision a or a predecessor ends the rollback, and a person has signed that revision
@@ -144,10 +141,9 @@ func (a *Accepted) personEndedRollback(s cluster.DeploymentStatus) bool {
 	return false
 }
 
-// AwaitsPerson reports whether a requested rollback holds the newest revision a back only because no person has
-// signed that revision. Such a revision has never started.
+// AwaitsPerson reports whether RollbackVerdict is AwaitsPerson, and the DataGate does not hold revision a.
 func (a *Accepted) AwaitsPerson(s cluster.DeploymentStatus) bool {
-	return s.RollbackHold && a.State(s) == Withdrawn && s.RolledBack != a.Revision && a.withdrawal(s).endsWithRevision(a, s)
+	return a.State(s) == Withdrawn && a.RollbackVerdict(s) == AwaitsPerson
 }
 
 // hasNoPersonSince reports whether no person has changed the deployment between an earlier revision, which may be nil, and revision a.
@@ -181,12 +177,6 @@ func (a *Accepted) keptServices(s cluster.DeploymentStatus) []string {
 	return slices.Collect(maps.Keys(a.RollbackTarget(s).Kept))
 }
 
-// IsOlderThanRollback reports whether a requested rollback holds revision a back because of the age of its signatures, and not its content.
-func (a *Accepted) IsOlderThanRollback(s cluster.DeploymentStatus) bool {
-	withdrawn := a.withdrawn(s)
-	return withdrawn != nil && withdrawn != a && !a.AwaitsPerson(s) && a.withdrawal(s).EndsWith(a.Desired, a.Rules)
-}
-
 // HoldAdvice explains which change ends the requested rollback of revision a.
 func (a *Accepted) HoldAdvice(s cluster.DeploymentStatus) string {
 	if s.RollbackHold {
@@ -197,7 +187,7 @@ func (a *Accepted) HoldAdvice(s cluster.DeploymentStatus) string {
 
 func (a *Accepted) changeAdvice(s cluster.DeploymentStatus) string {
 	undone := differenceOf(a.LastConverged(s).Desired, a.Find(s.RolledBack).Desired)
-	if a.IsOlderThanRollback(s) {
+	if a.RollbackVerdict(s) == PredatesRollback {
 		return "The next newly signed commit to the deployment ends the rollback, unless it changes only images. Revert or fix the faulty commit in it."
 	}
 	if undone.settings {

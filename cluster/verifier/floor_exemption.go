@@ -62,7 +62,7 @@ func (x *floorExemptions) staysRolledBack(s cluster.DeploymentStatus) bool {
 	}
 	pin := x.after[s.Name].Active
 	newest := verified.Accepted{Revision: pin.Revision, Rules: pin.Rules, Desired: x.compiled.deployment(s.Name, pin), Previous: x.view.Deployments[s.Name]}
-	newest.Signed = verified.SignatureTimes{Person: pin.Signed.Person, KeepsImages: pin.Signed.KeepsImages}
+	newest.Signed = pin.Signed
 	return newest.RunsEarlierRevision(s)
 }
 

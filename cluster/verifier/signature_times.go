@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,26 +13,20 @@ import (
 // signatureTimes returns the value of Pin.Signed for the new revision d. The revision before it is earlier, which was
 // compiled to was. Both may be nil.
 func (e *Evaluation) signatureTimes(src signing.Source, unit signing.Unit, d, was *desired.Deployment, earlier *Pin) verified.SignatureTimes {
-	if e.Rules < signing.RulesRelease6 {
+	if e.Rules < signing.RulesRelease6 { // NewSignatureTimes would discard the dates
 		return verified.SignatureTimes{}
 	}
-	times := verified.SignatureTimes{Latest: e.lastSignature(src, unit.Signers).UTC()}
-	// A person may have added only a comment to the change in which a bot has chosen the images.
-	isByBot := verified.ChangesOnlyImages(was, d) && e.hasImageBot(d.Name, unit)
-	if e.Rules >= signing.RulesRelease7 && !isByBot && (was == nil || !verified.RunsTheSame(was, d)) {
-		times.Person = e.lastSignatureByPerson(src, unit).UTC()
-		times.KeepsImages = !times.Person.IsZero() && verified.KeepsImages(was, d)
-	}
-	if earlier != nil && verified.ChangesOnlyImages(was, d) {
-		times.Settings = earlier.Signed.Settings
-		return times
+	signed := verified.Signatures{
+		Latest:     e.lastSignature(src, unit.Signers),
+		Person:     e.lastSignatureByPerson(src, unit),
+		ByImageBot: e.hasImageBot(d.Name, unit),
 	}
 	// One claim can hold an old change of the settings and a new commit of the image bot.
 	people := slices.DeleteFunc(slices.Clone(unit.Signers), func(a signing.Approval) bool { return a.ImageTags || e.hasClass(a.Signer, signing.Bot) })
-	if times.Settings = e.lastSignature(src, people).UTC(); len(people) == 0 {
-		times.Settings = times.Latest
+	if signed.Settings = e.lastSignature(src, people); len(people) == 0 {
+		signed.Settings = signed.Latest
 	}
-	return times
+	return verified.NewSignatureTimes(was, d, cmp.Or(earlier, &Pin{}).Signed, signed, e.Rules)
 }
 
 // lastSignatureByPerson returns the date of the unit's newest approval by a person, or zero if it has none. If

@@ -81,6 +81,9 @@ func fieldsOfType(kind reflect.Type, prefix string) []string {
 			continue
 		}
 		name, _, _ := strings.Cut(kind.Field(i).Tag.Get("json"), ",")
+		if name == "-" {
+			continue
+		}
 		path, inner := prefix+name, kind.Field(i).Type
 		if inner.Kind() == reflect.Slice {
 			path, inner = path+"[]", inner.Elem()

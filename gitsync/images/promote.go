@@ -114,6 +114,11 @@ func (u *Updater) promote(source, head *snapshot, p Promotion, edits editSet) (i
 	if err := checkNotWithdrawn(source, p.Source()); err != nil {
 		return false, err
 	}
+	if c := head.cluster; c.unit(p.Target()) != "" {
+		if unfit := c.Status.UnfitBuild(c.unit(p.Target()), newTags(tags)); unfit.Reason != "" {
+			return false, fmt.Errorf("%s; for the reason, run: jaco status %s", unfit.Reason, p.Source())
+		}
+	}
 	e, err := edits.of(head, p.Target())
 	if err != nil {
 		return false, err
@@ -197,10 +202,11 @@ func (e *edit) promote(tag promotedTag, allowDowngrade bool) {
 
 // Release is a promotion that a person signs.
 type Release struct {
-	Path    string // of the target's file in the repository
-	Text    string // the file's new content
-	Message string // for the commit
-	IsOlder bool   // a tag is replaced with that of an earlier build
+	Path    string   // of the target's file in the repository
+	Text    string   // the file's new content
+	Message string   // for the commit
+	Tags    []string // the tags that change
+	IsOlder bool     // a tag is replaced with that of an earlier build
 }
 
 // PlanRelease returns the edit of the commit "head" that gives a promotion's target the tags of the commit "source". Unlike
@@ -232,5 +238,16 @@ func PlanRelease(src signing.Source, trust *signing.Trust, branch string, p Prom
 	if len(e.changes) == 0 {
 		return nil, nil
 	}
-	return &Release{Path: e.target.file(), Text: e.text(), Message: commitMessage([]*edit{e}, "promote", branch), IsOlder: isOlder}, nil
+	message := commitMessage([]*edit{e}, "promote", branch)
+	return &Release{Path: e.target.file(), Text: e.text(), Message: message, Tags: newTags(tags), IsOlder: isOlder}, nil
+}
+
+// newTags returns the promoted tags that the target does not have yet.
+func newTags(promoted []promotedTag) (tags []string) {
+	for _, tag := range promoted {
+		if tag.value != tag.image.Value {
+			tags = append(tags, tag.value)
+		}
+	}
+	return tags
 }

@@ -97,13 +97,8 @@ func (p *planner) nextRevision(name string) *verified.Accepted {
 	}
 	if old := view.Deployments[name]; old != nil && old.Desired != nil && !verified.ChangesPreview(old.Desired, d) {
 		a.StaleRestores = old.StaleRestores
-		if verified.ChangesOnlyImages(old.Desired, d) {
-			a.Signed.Settings = old.Signed.Settings
-		}
-		if !verified.RunsTheSame(old.Desired, d) {
-			a.Signed.Person = p.Now // warnOfHold states this assumption
-			a.Signed.KeepsImages = verified.KeepsImages(old.Desired, d)
-		}
+		// warnOfHold states the assumption that a person signs.
+		a.Signed = verified.NewSignatureTimes(old.Desired, d, old.Signed, verified.SignedByPerson(p.Now), a.Rules)
 		a.Previous = new(*old)
 		a.Previous.Invalid, a.Previous.Leaving, a.Previous.Removed = nil, false, false
 	}

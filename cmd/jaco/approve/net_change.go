@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -23,7 +24,7 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 		return reviewSection{}, false, err
 	}
 	section := reviewSection{Review: net, kind: "Net change of", commits: commitRange(c)}
-	switch held, err = r.staysRolledBack(ctx, d, c, change); {
+	switch held, err = r.staysRolledBack(ctx, d, c); {
 	case err != nil:
 		return reviewSection{}, false, err
 	case held:
@@ -55,24 +56,36 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 
 // staysRolledBack reports whether a requested rollback will hold a waiting change back. The comparison leads from
 // the revision that runs to that change.
-func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison, change *review.Review) (bool, error) {
+func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool, error) {
 	if d.Withdrawn == "" {
 		return false, nil
 	}
-	if d.AwaitsPerson && len(change.Changes) == 0 { // notes do not release a bot's revision
-		return true, nil
-	}
-	undone, _, err := r.compare(ctx, d.Name, d.Revision, d.Environment, d.Withdrawn)
-	if err != nil {
-		return false, err
-	}
-	rules := signing.RulesChanges // only nodes before release 0.5 do not report their rules
+	rules := signing.RulesRelease5 // a node that reports Withdrawn has at least these
 	if r.branch.Node != nil {
 		rules = r.branch.Node.Rules
 	}
-	w := verified.Withdrawal{Target: review.Before(net), Withdrawn: review.After(undone), Kept: d.KeptServices}
-	next := review.After(net)
-	return w.Target != nil && w.Withdrawn != nil && next != nil && !w.EndsWith(next, rules), nil
+	newest := &verified.Accepted{Revision: net.Base, Desired: review.Before(net)}
+	recorded := cluster.DeploymentStatus{
+		Converged: net.Base, OnRequest: true, RollbackHold: d.RollbackHold, RollbackSignedAt: d.RollbackSignedAt,
+	}
+	for _, revision := range slices.Compact([]string{d.Withdrawn, cmp.Or(d.Target, d.Withdrawn)}) {
+		c, _, err := r.compare(ctx, d.Name, d.Revision, d.Environment, revision)
+		if err != nil || newest.Desired == nil {
+			return false, err
+		}
+		newest = &verified.Accepted{Revision: c.Head, Desired: review.After(c), Rules: rules, Previous: newest}
+		recorded.RolledBack = cmp.Or(recorded.RolledBack, c.Head)
+	}
+	for _, service := range d.KeptServices {
+		recorded.Kept = append(recorded.Kept, cluster.KeptService{Service: service, Healthy: recorded.RolledBack})
+	}
+	next := &verified.Accepted{Revision: net.Head, Desired: review.After(net), Rules: rules, Previous: newest}
+	if next.Desired == nil || newest.Desired == nil {
+		return false, nil
+	}
+	earlier := verified.SignatureTimes{Settings: d.SettingsSignedAt}
+	next.Signed = verified.NewSignatureTimes(newest.Desired, next.Desired, earlier, verified.SignedByPerson(r.branch.Now()), rules)
+	return next.RollbackVerdict(recorded) != verified.RollbackEnds, nil
 }
 
 // omitServices removes the effects and dangers of the services that a rollback leaves on the newer revision.

@@ -34,14 +34,20 @@ func predictTag(b *branchForecaster, tag reviewTag, key string) (t tagOutcome) {
 		return f.OutcomeWith(f.unit, tag.scope, planned)
 	})
 	for i := range t.outcomes {
-		if tag.staysRolledBack {
-			t.outcomes[i].Effect = "stays rolled back, but the change is approved"
-		}
+		t.outcomes[i] = tag.withEffect(t.outcomes[i])
 	}
 	if releases, err := b.releases(tag.scope, planned); err == nil || tag.scope == signing.TrustUnit {
 		t.releases, t.unlisted = releases, err
 	}
 	return t
+}
+
+// withEffect corrects an outcome, so that it says "starts" only if something starts.
+func (tag reviewTag) withEffect(o review.Outcome) review.Outcome {
+	if tag.staysRolledBack {
+		o.Effect = "stays rolled back, but the change is approved"
+	}
+	return o
 }
 
 // cannotCount reports whether the tag certainly counts on no cluster.

@@ -2,6 +2,7 @@ package approve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -35,7 +36,8 @@ type releaseDraft struct {
 	commit localgit.FileCommit
 	branch *branchForecaster
 	group  reviewGroup // has one tag
-	open   []openRelease
+	open   []review.ReleaseApproval
+	unfit  status.Unfit
 }
 
 // releaseTask releases the images that another environment runs, or those of a revision.
@@ -123,7 +125,11 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 		return nil, fmt.Errorf("the new tags do not change %s; check its folder with `jaco status plan`", r.name())
 	}
 	d.group = groups[0]
-	d.open = r.openReleases(d)
+	unit := signing.UnitName(node.Environments, r.promotion.Folder, r.promotion.To)
+	d.open = openApprovals(d.branch, base.Commit, unit)
+	if d.unfit = r.cluster.Status.UnfitBuild(unit, release.Tags); d.unfit.IsSuspect {
+		return nil, cli.WithHint(errors.New(d.unfit.Reason), "To see what to do, run: jaco status "+r.promotion.Source().String())
+	}
 	r.describe(d, trust, release)
 	return d, nil
 }
@@ -143,6 +149,8 @@ func (r *releaser) describe(d *releaseDraft, trust *signing.Trust, release *imag
 	}
 	current, _ := images.PlanRelease(r.repo, trust, d.branch.Name, r.promotion, r.running, d.commit.Parent) // an error counts as a difference
 	switch running := r.cluster.Deployment(source); {
+	case d.unfit.Reason != "":
+		first.Dangers = append(first.Dangers, d.unfit.Reason)
 	case current == nil || current.Text != release.Text:
 		first.Dangers = append(first.Dangers, fmt.Sprintf("%s runs other images now", source))
 	case running.Health != status.HealthHealthy || running.Outcome.State != status.OutcomeDeployed:
@@ -156,7 +164,7 @@ func (d *releaseDraft) predict(key string) review.Outcome {
 	d.branch.pullRequest.CommitKey = key
 	clear(d.branch.forecasts)
 	tag := d.group.tags[0]
-	return d.branch.outcomes(tag.scope, func(f unitForecast) review.Outcome { return f.Outcome(f.unit, tag.scope) })[0]
+	return tag.withEffect(d.branch.outcomes(tag.scope, func(f unitForecast) review.Outcome { return f.Outcome(f.unit, tag.scope) })[0])
 }
 
 // staysOffBranch reports whether the release lacks approvals, and would be the first change that waits.

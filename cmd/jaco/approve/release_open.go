@@ -1,73 +1,35 @@
 package approve
 
 import (
+	"context"
 	"fmt"
-	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/gitsync/images"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// openRelease is a signer's approval of a release that has not reached the branch.
-type openRelease struct {
-	signer string
-	text   string       // of the images file
-	source signing.Hash // a commit whose source environment has these images, or zero if none is known
+// openApprovals returns the approvals of a deployment's releases that have not reached the head of a branch.
+func openApprovals(b *branchForecaster, head signing.Hash, unit string) []review.ReleaseApproval {
+	if b.Node == nil {
+		return nil
+	}
+	open := review.OpenApprovals(b.repo, b.Node.Position, head, b.Tags)
+	return slices.DeleteFunc(open, func(a review.ReleaseApproval) bool { return a.Unit != unit })
 }
 
-// openReleases returns the approvals of changes that start from the same content as a draft.
-func (r *releaser) openReleases(d *releaseDraft) (open []openRelease) {
-	own := d.group.tags[0]
-	hasSameStart := func(a signing.TagApproval) bool { return a.Scope == own.scope && a.StartsFrom(own.change[0]) }
-	for _, id := range d.branch.Tags {
-		data, _ := signing.ReadObject(r.repo, id, signing.TagObject) // DecodeTag refuses an empty result
-		tag, err := signing.DecodeTag(data)
-		if err != nil || !slices.ContainsFunc(signing.ApprovalsOf(tag), hasSameStart) {
-			continue
-		}
-		if release, err := r.readOpenRelease(d, tag); err == nil { // the outcome lists the tags that do not count
-			open = append(open, release)
-		}
-	}
-	return open
-}
-
-func (r *releaser) readOpenRelease(d *releaseDraft, tag *signing.Tag) (openRelease, error) {
-	trust, now := d.branch.trust, time.Now()
-	key, err := review.SigningKey(tag, now, trust)
-	if err != nil {
-		return openRelease{}, err
-	}
-	by, err := trust.KeySigner(key, now)
-	if err != nil {
-		return openRelease{}, err
-	}
-	commit, err := signing.ReadCommit(r.repo, tag.Object)
-	if err != nil {
-		return openRelease{}, err
-	}
-	text, err := fs.ReadFile(signing.NewTreeFS(r.repo, commit.Tree), d.commit.Path)
-	if err != nil {
-		return openRelease{}, err
-	}
-	open := openRelease{signer: by.Signer, text: string(text)}
-	for _, parent := range commit.Parents {
-		release, _ := images.PlanRelease(r.repo, trust, d.branch.Name, r.promotion, parent, d.commit.Parent) // nil after an error
-		if release != nil && release.Text == open.text {
-			open.source = parent
-		}
-	}
-	return open, nil
-}
-
-// otherBuildNotes returns a note for each open release of another build than the draft's.
+// otherBuildNotes returns a note for each open release of another build than the draft's, unless that build is unfit.
 func (r *releaser) otherBuildNotes(d *releaseDraft) (notes []string) {
 	for _, open := range d.open {
-		if open.text != string(d.commit.Data) && !open.source.IsZero() {
-			notes = append(notes, fmt.Sprintf("%s has approved another build. To release that build instead, run: %s", open.signer, r.command(open.source)))
+		if open.Images == string(d.commit.Data) || r.cluster.Status.UnfitBuild(open.Unit, open.NewTags).Reason != "" {
+			continue
+		}
+		release, _ := images.PlanRelease(r.repo, d.branch.trust, d.branch.Name, r.promotion, open.Parent, d.commit.Parent) // nil after an error
+		if release != nil && release.Text == open.Images {
+			notes = append(notes, fmt.Sprintf("%s has approved another build. To release that build instead, run: %s",
+				open.Signer, r.command(open.Parent)))
 		}
 	}
 	return notes
@@ -76,4 +38,40 @@ func (r *releaser) otherBuildNotes(d *releaseDraft) (notes []string) {
 // command returns the command that approves the release of the images in a commit.
 func (r *releaser) command(source signing.Hash) string {
 	return fmt.Sprintf("jaco audit review %s --promote-from %s --revision %s --sign", r.name(), r.promotion.From, source.Short())
+}
+
+// ownReleaseTags returns the names of the reviewer's tags for the open releases of the selected deployment.
+func ownReleaseTags(ctx context.Context, r *clusterReviewer) (names []string) {
+	reviewer, err := r.branch.trust.KeySigner(r.repo.ConfiguredKey(ctx), r.branch.Now())
+	if err != nil {
+		return nil
+	}
+	for _, open := range openApprovals(r.branch, r.branch.Tip, r.unit) {
+		if open.Signer == reviewer.Signer {
+			names = append(names, open.Tag)
+		}
+	}
+	return names
+}
+
+// withdrawApprovals shows the reviewer's tags for the open releases of a deployment and, with --sign, deletes them.
+func (s *reviewSession) withdrawApprovals(ctx context.Context, deployment string, tags []string) error {
+	renderRequest(s.out, &preparedRequest{title: "Withdrawal of your approval of a release of " + deployment, notes: tags})
+	if !s.sign {
+		_, err := fmt.Fprint(s.out, "\nTo delete your tag, add --sign.\n")
+		return err
+	}
+	if fmt.Fprintln(s.out); !s.ask("Delete your tag?") {
+		return errNotSigned
+	}
+	for _, tag := range tags {
+		if err := s.repo.Git(ctx, "push", "--quiet", "origin", ":refs/tags/"+tag); err != nil {
+			return cli.WithHint(err, "Your approval still counts. If the git host protects tags, ask its administrator to delete the tag.")
+		}
+		if err := s.repo.Git(ctx, "update-ref", "-d", "refs/tags/"+tag); err != nil { // or `git push --tags` would bring it back
+			return err
+		}
+		fmt.Fprintf(s.out, "Deleted the tag %s\n", review.Printable(tag))
+	}
+	return nil
 }

@@ -42,7 +42,10 @@ func (r *releaser) push(ctx context.Context, d *releaseDraft, shownKey string) e
 		switch {
 		case err != nil:
 			return errors.Join(refusal, err)
-		case next == nil || next.group.tags[0].change != d.group.tags[0].change:
+		case next == nil: // the other of two simultaneous approvers was faster
+			r.printNothingToRelease()
+			return nil
+		case next.group.tags[0].change != d.group.tags[0].change:
 			return fmt.Errorf("nothing was pushed, because %s has changed during the review; run the command again", r.name())
 		case next.commit.Parent == d.commit.Parent:
 			return r.pushPullRequest(ctx, d, commit, refusal)
@@ -87,15 +90,32 @@ func (r *releaser) pushApproval(ctx context.Context, d *releaseDraft, commit sig
 	if err != nil {
 		return err
 	}
-	isRepeated := func(open openRelease) bool { return open.signer == by.Signer && open.text == string(d.commit.Data) }
+	isRepeated := func(a review.ReleaseApproval) bool { return a.Signer == by.Signer && a.Images == string(d.commit.Data) }
 	if slices.ContainsFunc(d.open, isRepeated) {
 		fmt.Fprintln(r.out, "You have already approved this release.")
 	} else if err := r.pushTag(ctx, d, commit); err != nil {
+		return err
+	} else if isFinished, err := r.finishAfterTag(ctx, d, key); isFinished || err != nil {
 		return err
 	}
 	fmt.Fprintf(r.out, "The release reaches %s with its last approval. To give the next one, %s runs: %s\n",
 		d.branch.Name, review.Printable(signing.AwaitedSigners(1, o.Eligible)), r.command(r.source))
 	return nil
+}
+
+// finishAfterTag pushes a release if another signer has approved it during this review, and it now has all its approvals.
+func (r *releaser) finishAfterTag(ctx context.Context, d *releaseDraft, key string) (isFinished bool, err error) {
+	next, err := r.draft(ctx)
+	switch {
+	case err != nil:
+		return false, err
+	case next == nil:
+		r.printNothingToRelease()
+		return true, nil
+	case next.group.tags[0].change != d.group.tags[0].change, next.staysOffBranch(next.predict(key)):
+		return false, nil
+	}
+	return true, r.push(ctx, next, key)
 }
 
 // pushPullRequest pushes a release to its own branch, after the git host has refused the deployed branch. The tag keeps the

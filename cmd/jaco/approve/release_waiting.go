@@ -66,11 +66,11 @@ func findPromotion(b *branchForecaster, p images.Promotion, revision string) (_ 
 	return p, source, false
 }
 
-// otherApprovers returns the signers whose approval of the release counts. It returns nil if the reviewer has approved
-// the release already, or cannot approve it.
+// otherApprovers returns the signers whose approval of the release counts. It returns nil if the build is unfit, or
+// the reviewer cannot bring the release closer to the branch.
 func (r *releaser) otherApprovers(ctx context.Context) (signers []string) {
 	d, err := r.draft(ctx)
-	if err != nil || d == nil {
+	if err != nil || d == nil || d.unfit.Reason != "" {
 		return nil
 	}
 	key := r.repo.ConfiguredKey(ctx)
@@ -79,13 +79,15 @@ func (r *releaser) otherApprovers(ctx context.Context) (signers []string) {
 		return nil
 	}
 	eligible := r.eligibleSigners(d)
-	counted := slices.DeleteFunc(d.predict(key).Have, func(signer string) bool { return !slices.Contains(eligible, signer) })
+	outcome := d.predict(key)
+	counted := slices.DeleteFunc(slices.Clone(outcome.Have), func(signer string) bool { return !slices.Contains(eligible, signer) })
 	for _, open := range d.open {
-		if open.text == string(d.commit.Data) && slices.Contains(counted, open.signer) {
-			signers = append(signers, open.signer)
+		if open.Images == string(d.commit.Data) && slices.Contains(counted, open.Signer) {
+			signers = append(signers, open.Signer)
 		}
 	}
-	if slices.Contains(signers, reviewer.Signer) || !slices.Contains(counted, reviewer.Signer) {
+	waitsForOthers := slices.Contains(signers, reviewer.Signer) && d.staysOffBranch(outcome)
+	if waitsForOthers || !slices.Contains(counted, reviewer.Signer) {
 		return nil
 	}
 	slices.Sort(signers)

@@ -58,7 +58,8 @@ includes the one-off commands that wait for another signer. To approve such a
 command with --yes or piped input, repeat it with --exec.
 
 With --withdraw, push a commit that removes the unapproved image tags which hold
-back the deployment's other changes.
+back the deployment's other changes. If there are none, take back your approval
+of a release that has not reached the branch.
 
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
 request does not complete. It is 0 if there is nothing to approve.`,

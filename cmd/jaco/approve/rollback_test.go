@@ -72,7 +72,7 @@ func TestRollbackOffersARevertForServicesWithData(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:0'", "image: 'web:1'", "image: 'web:2'", "image: 'web:2', init: true")
 	d := &r.status.Deployments[0]
 	d.Revision, d.Target = commits[3], commits[3]
-	revert := "git revert --no-edit -S " + commits[3][:12] + " " + commits[2][:12] + " && "
+	revert := "git restore -SW --source " + commits[1][:12] + " -- ':/deployments/blog' && "
 	older := status.Release{Revision: commits[0], Kept: []string{"web"}}
 
 	d.Rollback = &status.Rollback{Releases: []status.Release{{Revision: commits[1], Reason: "web has used its data"}, older}}

@@ -34,7 +34,11 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 	name := r.deploymentName()
 	pending := r.status.Sync.PendingOf(r.unit)
 	if pending == nil || pending.Withdrawal == nil {
-		return fmt.Errorf("the cluster reports no promotion that holds back another change of %s; see `jaco status %[1]s`", name)
+		if tags := ownReleaseTags(ctx, r); len(tags) > 0 {
+			return s.withdrawApprovals(ctx, name, tags)
+		}
+		return fmt.Errorf("you have approved no open release, and the cluster reports no promotion that holds back another change of %s; "+
+			"see `jaco status %[1]s`", name)
 	}
 	w, err := newWithdrawal(ctx, r, pending)
 	if err != nil {

@@ -77,9 +77,8 @@ func renderReleases(out io.Writer, st *status.Status, deployment string) {
 	for _, r := range st.Sync.Releases {
 		if deployment == "" || deployment == r.Deployment {
 			fmt.Fprintln(out)
-			newProblemWriter(out, false).problem(st.Cluster.DisplayName(r.Deployment), &status.Problem{
-				Summary: r.String(), Steps: []status.Step{{Text: "To review it", Command: r.Review}},
-			})
+			name := st.Cluster.DisplayName(r.Deployment)
+			newProblemWriter(out, false).problem(name, &status.Problem{Summary: r.String(), Steps: []status.Step{r.Step(name)}})
 		}
 	}
 }

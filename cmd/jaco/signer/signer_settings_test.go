@@ -55,8 +55,8 @@ func TestRemovedSettingsStayRemoved(t *testing.T) {
 	m.Edit("trust.yaml", "s/^version: 3/version: 4/; /^combine_approvals/d").Push()
 
 	m.RunGitStep(m.AddSigner("dave", ""), 0)
-	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "!combine_approvals")
-	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d").Push()
+	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1", "!combine_approvals")
+	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d; /^downgrade_approvals/d").Push()
 
 	m.RunGitStep(m.AddSigner("frank", ""), 0)
 	if policy := m.Sh("cat trust.yaml"); strings.Contains(policy, "_approvals") {

@@ -5075,17 +5075,19 @@ func (x *Claim) GetRules() uint32 {
 
 // Pending describes a change that is waiting for more approvals.
 type Pending struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Unit          string                 `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
-	Revision      []byte                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	Have          []string               `protobuf:"bytes,3,rep,name=have,proto3" json:"have,omitempty"`
-	Need          int64                  `protobuf:"varint,4,opt,name=need,proto3" json:"need,omitempty"`
-	Eligible      []string               `protobuf:"bytes,5,rep,name=eligible,proto3" json:"eligible,omitempty"`
-	Paths         []string               `protobuf:"bytes,6,rep,name=paths,proto3" json:"paths,omitempty"`
-	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
-	Command       string                 `protobuf:"bytes,8,opt,name=command,proto3" json:"command,omitempty"`
-	Unsigned      [][]byte               `protobuf:"bytes,9,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
-	Invalid       bool                   `protobuf:"varint,10,opt,name=invalid,proto3" json:"invalid,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Unit     string                 `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
+	Revision []byte                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Have     []string               `protobuf:"bytes,3,rep,name=have,proto3" json:"have,omitempty"`
+	Need     int64                  `protobuf:"varint,4,opt,name=need,proto3" json:"need,omitempty"`
+	Eligible []string               `protobuf:"bytes,5,rep,name=eligible,proto3" json:"eligible,omitempty"`
+	Paths    []string               `protobuf:"bytes,6,rep,name=paths,proto3" json:"paths,omitempty"`
+	Reason   string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Command  string                 `protobuf:"bytes,8,opt,name=command,proto3" json:"command,omitempty"`
+	Unsigned [][]byte               `protobuf:"bytes,9,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
+	Invalid  bool                   `protobuf:"varint,10,opt,name=invalid,proto3" json:"invalid,omitempty"`
+	// From format 18 on: the image tags that a proposed release would set.
+	ImageTags     []string `protobuf:"bytes,11,rep,name=image_tags,json=imageTags,proto3" json:"image_tags,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5188,6 +5190,13 @@ func (x *Pending) GetInvalid() bool {
 		return x.Invalid
 	}
 	return false
+}
+
+func (x *Pending) GetImageTags() []string {
+	if x != nil {
+		return x.ImageTags
+	}
+	return nil
 }
 
 type Refusal struct {
@@ -9770,7 +9779,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04tags\x18\a \x03(\fR\x04tags\x12\x14\n" +
-	"\x05rules\x18\b \x01(\rR\x05rules\"\xfb\x01\n" +
+	"\x05rules\x18\b \x01(\rR\x05rules\"\x9a\x02\n" +
 	"\aPending\x12\x12\n" +
 	"\x04unit\x18\x01 \x01(\tR\x04unit\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\fR\brevision\x12\x12\n" +
@@ -9782,7 +9791,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\acommand\x18\b \x01(\tR\acommand\x12\x1a\n" +
 	"\bunsigned\x18\t \x03(\fR\bunsigned\x12\x18\n" +
 	"\ainvalid\x18\n" +
-	" \x01(\bR\ainvalid\"\xd0\x01\n" +
+	" \x01(\bR\ainvalid\x12\x1d\n" +
+	"\n" +
+	"image_tags\x18\v \x03(\tR\timageTags\"\xd0\x01\n" +
 	"\aRefusal\x12\x12\n" +
 	"\x04head\x18\x01 \x01(\fR\x04head\x12\x16\n" +
 	"\x06commit\x18\x02 \x01(\fR\x06commit\x12\x16\n" +

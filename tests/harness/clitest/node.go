@@ -43,6 +43,7 @@ type VerifyingNode struct {
 	releases []signing.Pending
 	Outdated []signing.Reapproval
 	Actions  map[string][]status.Action // by deployment
+	Adjust   func(*status.Deployment)   // if set, it changes the status of each deployment
 	Rollback *status.Deployment         // if set, the status of shop
 
 	runsApproved bool              // each deployment reports that it runs its approved revision
@@ -121,9 +122,12 @@ func (n *VerifyingNode) Status() *status.Status {
 		if name == "shop" && n.Rollback != nil {
 			d = *n.Rollback
 		}
+		if n.Adjust != nil {
+			n.Adjust(&d)
+		}
 		st.Deployments = append(st.Deployments, d)
 	}
-	st.Sync.Releases = diagnosis.ProposedReleases(&verified.View{Environments: n.At.Environments}, n.releases)
+	st.Sync.Releases = diagnosis.ProposedReleases(st, n.releases)
 	for _, o := range n.Outdated {
 		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})
 	}

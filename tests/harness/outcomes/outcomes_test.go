@@ -125,9 +125,10 @@ func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
 	}
 }
 
-func TestRouteToAServiceWithoutAnAddressIsAFault(t *testing.T) {
+func TestRouteToAJobIsAFault(t *testing.T) {
 	w := newWorld(t)
-	w.push(`web:1",`, `web:1", network_mode: host,`)
+	const job = "jobs: {report: {image: 'report:1', triggers: {schedule: ['0 3 * * *']}}}\n"
+	w.push("volumes: {data", job+"volumes: {data", "service: web", "service: report")
 	d := w.Status().Deployments[0]
 	if len(d.Faults) != 1 || d.Faults[0].Code != status.CodeNoEndpoint {
 		t.Errorf("the deployment is %s, with the faults %+v", d.Health, d.Faults)

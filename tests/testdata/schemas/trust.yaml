@@ -30,6 +30,7 @@ allow:
   - {deployment: shop, environments: [prod], privileges: ["domain:shop.example.com"]}
 unsigned_commits: wait
 rollback_approvals: 1
+downgrade_approvals: 1
 history: every-commit
 combine_approvals: true
 cloud_metadata: restricted

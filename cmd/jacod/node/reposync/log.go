@@ -141,7 +141,10 @@ func (l *syncLog) Transition(ctx context.Context, t gitsync.Transition) error {
 	recorded := l.State.Read().Sync()
 	command := &cluster.SetSync{State: cluster.SyncState(t.State), Reason: t.Reason, Head: t.Head, WaitsFor: t.WaitsFor, Unsigned: t.Unsigned}
 	if l.State.Read().Format() >= cluster.FormatRelease7 {
-		command.Releases = t.Releases
+		command.Releases = slices.Clone(t.Releases)
+	}
+	for i := 0; i < len(command.Releases) && l.State.Read().Format() < cluster.FormatRelease8; i++ {
+		command.Releases[i].ImageTags = nil
 	}
 	if command.Repeats(recorded) {
 		return nil
