@@ -128,7 +128,8 @@ func TestFailedNewServiceIsNotBeingRemoved(t *testing.T) {
 func TestRouteToAJobIsAFault(t *testing.T) {
 	w := newWorld(t)
 	const job = "jobs: {report: {image: 'report:1', triggers: {schedule: ['0 3 * * *']}}}\n"
-	w.push("volumes: {data", job+"volumes: {data", "service: web", "service: report")
+	w.accept("volumes: {data", job+"volumes: {data", "service: web", "service: report")
+	w.runFor(time.Hour)
 	d := w.Status().Deployments[0]
 	if len(d.Faults) != 1 || d.Faults[0].Code != status.CodeNoEndpoint {
 		t.Errorf("the deployment is %s, with the faults %+v", d.Health, d.Faults)

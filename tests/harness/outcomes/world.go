@@ -42,6 +42,8 @@ type World struct {
 	// adjust changes the soft state, in which both nodes are otherwise up to date and without a fault.
 	adjust  func(*diagnosis.Soft)
 	traffic []traffic.Summary // of the leader
+	// unreadable is an image that fails from now on, because it cannot read its data.
+	unreadable string
 }
 
 func newWorld(t testing.TB) *World {
@@ -121,13 +123,20 @@ func (w *World) push(pairs ...string) {
 
 func (w *World) settle() {
 	w.t.Helper()
+	w.runFor(365 * 24 * time.Hour)
+}
+
+// runFor runs the scheduler until it has nothing left to do within a period.
+func (w *World) runFor(period time.Duration) {
+	w.t.Helper()
+	end := w.now.Add(period)
 	for range 300 {
 		result := scheduler.Compute(scheduler.InputOf(w.state.Read(), w.view, w.now))
 		switch {
 		case result.Plan != nil:
 			w.apply(result.Plan)
 		case w.reportReplica():
-		case result.Wake.IsZero():
+		case result.Wake.IsZero(), result.Wake.After(end):
 			return
 		default:
 			w.now = result.Wake
@@ -146,7 +155,7 @@ func (w *World) reportReplica() bool {
 			continue
 		case r.Stop:
 			report.Phase = cluster.Stopped
-		case strings.HasSuffix(spec.Container.Image, ":crash"):
+		case strings.HasSuffix(spec.Container.Image, ":crash"), spec.Container.Image == w.unreadable:
 			report.Phase, report.ExitCode = cluster.Failed, 1
 		default:
 			w.start(&r, &report)
@@ -165,7 +174,7 @@ func (w *World) start(r *cluster.Replica, report *cluster.ReplicaReport) {
 	}
 	slice := w.state.Read().Slices()[0]
 	address := slice.Prefix.Addr().Next().Next()
-	if r.Service == "db" {
+	for range slices.Index([]string{"db", "worker"}, r.Service) + 1 {
 		address = address.Next()
 	}
 	report.Addresses = cluster.NewNetworkAddresses(map[string]netip.Addr{slice.Network: address})
@@ -182,7 +191,14 @@ func (w *World) record() cluster.DeploymentStatus {
 func (w *World) withdraw() {
 	w.t.Helper()
 	w.push("web:1", "web:2")
+	w.rollBack(false)
+}
+
+// rollBack stores the record of a tag that returns to the newest release, and runs the scheduler.
+func (w *World) rollBack(downgrade bool) {
+	w.t.Helper()
 	rollbacks := verified.Rollbacks{View: w.view, Status: w.record(), Nodes: w.state.Read().Nodes(), Volumes: w.state.Read().Volumes()}
+	rollbacks.Downgrade = downgrade
 	back, err := rollbacks.To(rollbacks.Releases()[0])
 	if err != nil {
 		w.t.Fatal(err)
