@@ -22,6 +22,7 @@ const (
 	eventRename                   event = "rename"
 	eventRollback                 event = "rollback"
 	eventRollbackWithRestore      event = "rollback of a commit with a restore"
+	eventDowngrade                event = "downgrade by tag"
 	eventMove                     event = "move"
 	eventFailover                 event = "failover"
 	eventNodeReturn               event = "node return"
@@ -67,7 +68,7 @@ var (
 		eventDiskLost, eventAllNodesLost, eventNewerCommit, eventNewerRestore, eventNewerBackup, eventNewerDeployment, eventNewerPassword,
 		eventLostGivenUp, eventRecovered, eventLatestDuringVerification, eventKeyRotation, eventEnvironmentRenamed,
 		eventPrunedEnvironmentRenamed, eventPlannedBackup, eventPlannedVolume, eventRemedyRestore, eventRemedyFrom, eventRemedyPassword,
-		eventHostPathNodeLost, eventOutdatedCopySurvived,
+		eventHostPathNodeLost, eventOutdatedCopySurvived, eventDowngrade,
 	}
 	optionalEvents = []event{eventRemedyHome, eventRemedyOther, eventOtherSwitch, eventRefused}
 )

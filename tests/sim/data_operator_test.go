@@ -23,6 +23,7 @@ type composeFile struct {
 	folder string
 	web    string // the image
 	db     string // the database's image, if it is not db:1
+	routed bool   // the database has an HTTP route
 	keep   int    // how many backups retention keeps
 	// wikiNode, if set, stops the wiki and names its next node.
 	wikiNode string
@@ -84,8 +85,15 @@ func (d *dataRun) files(c composeFile) map[string]string {
 `, c.web)
 	volumes := fmt.Sprintf("volumes:\n  data: {x-jaco-backup: {schedule: \"* * * * *\", keep: {last: %d}}%s}\n", c.keep, c.fields())
 	folder := "deployments/" + c.folder + "/"
+	routes := ""
+	if c.routed {
+		routes = strings.Replace(webRoute, "service: web", "service: db", 1)
+	}
 	if c.environment == "" {
 		files[folder+"compose.yaml"] = "services:" + web + db + volumes
+		if c.routed {
+			files[folder+"jaco.yaml"] = routes
+		}
 		return files
 	}
 	shared := ""
@@ -94,7 +102,7 @@ func (d *dataRun) files(c composeFile) map[string]string {
 	}
 	files[folder+"compose.yaml"] = "services:" + db + "volumes:\n  data: {" + shared + "}\n"
 	files[folder+"env/prod/.gitkeep"] = ""
-	files[folder+"env/"+c.environment+"/jaco.yaml"] = "files: [compose.yaml, override.yaml]\n"
+	files[folder+"env/"+c.environment+"/jaco.yaml"] = "files: [compose.yaml, override.yaml]\n" + routes
 	files[folder+"env/"+c.environment+"/override.yaml"] = "services:" + web + volumes
 	return files
 }
@@ -115,6 +123,7 @@ func (d *dataRun) edit() composeFile {
 
 func (d *dataRun) withWorkingWeb(c composeFile) composeFile {
 	c.db = ""
+	c.routed = false
 	if strings.HasSuffix(c.web, "-sick") {
 		c.web = fmt.Sprintf("web:%d", len(d.commits))
 	}

@@ -340,7 +340,7 @@ func (d *dataRun) play() {
 	steps := []func(){
 		d.restore, d.restore, d.abandonRestore, d.revert, d.revert, d.rename, d.rename, d.breakWeb, d.breakWeb, d.moveVolume, d.moveVolume,
 		d.chooseHome, d.chooseHome, d.loseNode, d.loseNode, d.loseNode, d.spoilBackup, d.spoilBackup, d.failRestore, d.giveUp, d.giveUp,
-		d.interrupt, d.interrupt, d.loseDisk, d.loseDisk, d.restoreDuringVerification,
+		d.interrupt, d.interrupt, d.loseDisk, d.loseDisk, d.restoreDuringVerification, d.downgrade, d.downgrade,
 	}
 	if d.git.stateSchedule != "" {
 		steps = append(steps, d.loseAllNodes, d.loseAllNodes, d.loseAllNodes,

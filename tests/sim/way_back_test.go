@@ -15,7 +15,7 @@ import (
 // TestWayBack checks guarantee G12. A good release is followed by a long run of commits that fail or
 // wait, with builds, reboots, drains and other teams' rollback floors in between. The good release must
 // keep running with all its writes, and must still be backed up. Finally a tag rolls a release back,
-// which must last through further builds.
+// which must last through further builds. Another tag downgrades a web service with uploads.
 func TestWayBack(t *testing.T) {
 	size := func(dice *rand.Rand) int { return []int{1, 3, 3}[dice.IntN(3)] }
 	playSeeds(t, newAnchorFleet(t), 12, 9, size, func(p *player) {
@@ -25,6 +25,7 @@ func TestWayBack(t *testing.T) {
 		w.endure(w.obstacles()[p.dice.IntN(len(w.obstacles()))])
 		w.awaitBackup()
 		w.rollBackByTag()
+		w.downgradeByTag()
 		p.blameless()
 	})
 }
@@ -36,9 +37,15 @@ type shopRelease struct {
 	network, volume string
 	memory, failure string // the reservation and the failure_action of both services
 	beforeUpdate    bool
+	uploads         bool // web has a volume and a route
 }
 
 func (r shopRelease) compose() string {
+	var mounts, uploads string
+	if r.uploads {
+		mounts = "uploads:/uploads"
+		uploads = ", uploads: {}"
+	}
 	return fmt.Sprintf(`x-common: &common
   healthcheck: {test: [CMD, "true"], interval: 2s}
   stop_grace_period: 1s
@@ -46,10 +53,10 @@ func (r shopRelease) compose() string {
   deploy: {update_config: {failure_action: %[2]s, monitor: 3s}, resources: {reservations: {memory: %[3]s}}}
 services:
   db: {<<: *common, image: "db:1", environment: {MODE: %[4]s}, volumes: ["%[5]s:/data"]}
-  web: {<<: *common, image: "web:%[6]d", environment: {MODE: %[7]s}}
+  web: {<<: *common, image: "web:%[6]d", environment: {MODE: %[7]s}, volumes: [%[9]s]}
 networks: {%[1]s: {}}
-volumes: {%[5]s: {x-jaco-backup: {schedule: "*/5 * * * *", before_update: %[8]t}}}
-`, r.network, r.failure, r.memory, r.dbMode, r.volume, r.tag, r.webMode, r.beforeUpdate)
+volumes: {%[5]s: {x-jaco-backup: {schedule: "*/5 * * * *", before_update: %[8]t}}%[10]s}
+`, r.network, r.failure, r.memory, r.dbMode, r.volume, r.tag, r.webMode, r.beforeUpdate, mounts, uploads)
 }
 
 // wayBack is one run of TestWayBack.
@@ -173,6 +180,29 @@ func (w *wayBack) rollBackByTag() {
 	w.deploy()
 }
 
+// downgradeByTag gives web a volume, deploys new images, and returns to the image before them.
+func (w *wayBack) downgradeByTag() {
+	w.branch.uploads = true
+	w.deploy()
+	good := w.good
+	commit := w.git.head
+	for range 1 + w.dice.IntN(2) {
+		w.branch.tag++
+		w.deploy()
+	}
+	w.say("git: downgrade to the good release")
+	w.git.tag("rollback/shop/hold/downgrade/2", commit, "Roll back", time.Now())
+	w.good = good
+	if w.dice.IntN(2) == 0 { // a fault during the downgrade
+		w.elapse(time.Duration(w.dice.IntN(12)) * time.Second)
+		w.reboot(w.machines[w.dice.IntN(len(w.machines))])
+	}
+	w.wantGood()
+	w.disturbOnce(false)
+	w.branch.tag++
+	w.deploy()
+}
+
 func (w *wayBack) awaitBackup() {
 	before := w.backups()
 	w.reachArchive(true)
@@ -218,6 +248,9 @@ func (w *wayBack) commit(message string) {
 		files["cluster.yaml"] += "nodes: {" + w.drained + ": {availability: drain}}\n"
 	}
 	files["deployments/shop/compose.yaml"] = fmt.Sprintf("# revision %d\n%s", w.commits, w.branch.compose())
+	if w.branch.uploads {
+		files["deployments/shop/jaco.yaml"] = webRoute
+	}
 	w.say("git: %q", message)
 	w.git.commit(files, message, time.Now())
 	w.eventually(settleTime, func() string {
@@ -261,6 +294,9 @@ func (w *wayBack) differsFromGood() string {
 		}
 	}
 	want := []string{"db:1 " + w.good.dbMode + " jaco_shop_data", fmt.Sprintf("web:%d %s", w.good.tag, w.good.webMode)}
+	if w.good.uploads {
+		want[1] += " jaco_shop_uploads"
+	}
 	if slices.Sort(have); !slices.Equal(have, want) {
 		return fmt.Sprintf("the containers are %q, want %q", have, want)
 	}

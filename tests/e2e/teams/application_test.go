@@ -65,6 +65,9 @@ func (a *application) commit(version string) string {
 	files := map[string]string{}
 	for _, s := range a.services {
 		files[s.dockerfile] = fmt.Sprintf("FROM %s:1\nENV VERSION=%s-%s\n", stage.Image, s.name, version)
+		if strings.HasPrefix(version, "broken") {
+			files[s.dockerfile] += "ENV MESSAGE_FILE=/missing\n"
+		}
 	}
 	return rig.Must[string](t)(a.repo.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "Version " + version}))
 }
@@ -144,9 +147,14 @@ func (a *application) close(opening event) event {
 }
 
 // merge puts a new version on the default branch.
-func (a *application) merge() event {
+func (a *application) merge() event { return a.mergeVersion("merged") }
+
+// mergeBroken is like merge, but the version responds to every request with status 500.
+func (a *application) mergeBroken() event { return a.mergeVersion("broken") }
+
+func (a *application) mergeVersion(prefix string) event {
 	e := a.newEvent(pushed)
-	e.version = fmt.Sprint("merged", e.id)
+	e.version = fmt.Sprint(prefix, e.id)
 	e.commit = a.commit(e.version)
 	return e
 }

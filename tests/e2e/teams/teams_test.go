@@ -49,6 +49,7 @@ var steps = []step{
 	{"expiry", expirePreview, func(c choices) bool { return c.approvals == 2 && c.merges == mergeCommit }},
 	{"signatures", countSignatures, needsReviews},
 	{"ten-previews", countSignaturesWithTenPreviews, needsReviews},
+	{"bad-image", undoBadImage, func(c choices) bool { return c.approvals == 2 && c.merges != directPush }},
 	{"audit", verifyAudit, everyTeam},
 }
 
