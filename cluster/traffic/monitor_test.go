@@ -27,6 +27,7 @@ func (s *shop) wantEvents(t *testing.T, want ...string) {
 const (
 	begun     = "web: "
 	recovered = "web: requests no longer fail"
+	replaced  = "web: a new replica is ready, but has served no request yet"
 	quiet     = "web: requests failed until "
 )
 
@@ -146,7 +147,7 @@ func TestMissingReplicaNeedsNoVisitor(t *testing.T) {
 		s.wantEvents(t, "web: no replica")
 		s.SetMissing(nil, s.now)
 		s.serve(SampleInterval, steady(0, 0))
-		s.wantEvents(t, begun, recovered)
+		s.wantEvents(t, begun, replaced)
 	}
 }
 
@@ -174,7 +175,7 @@ func TestRolloutEndsAnOutage(t *testing.T) {
 	began := s.summary().Outage.Began
 	s.release(2)
 	s.serve(SampleInterval, steady(0, 0))
-	s.wantEvents(t, begun, recovered)
+	s.wantEvents(t, begun, replaced)
 	s.serve(30*time.Second, steady(8, 8))
 	if o := s.summary().Outage; o == nil || !o.Began.Equal(began) {
 		t.Errorf("the release is broken too, so the outage must continue the one of %s: %+v", began, o)

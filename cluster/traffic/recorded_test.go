@@ -46,12 +46,12 @@ func TestFaultOutlastsTheLeader(t *testing.T) {
 		{"an outage without requests", outage, serving(time.Hour, Counts{}), quiet},
 		{"an outage with a scanner", outage, serving(time.Hour, notFound), quiet},
 		{"an outage and one good request", outage, oneGoodRequest, recovered},
-		{"an outage and a release", outage, func(s *shop) { s.release(3) }, recovered},
+		{"an outage and a release", outage, func(s *shop) { s.release(3) }, replaced},
 		{"a rise continues", rise, serving(time.Hour, counts(9, 3)), ""},
 		{"a rise and one good request", rise, oneGoodRequest, ""},
 		{"a rise ends", rise, serving(2*time.Minute, counts(8, 0)), recovered},
 		{"a replica stays missing", noReplica, noReplica, ""},
-		{"a replica returns", noReplica, func(s *shop) { s.SetMissing(nil, s.now) }, recovered},
+		{"a replica returns", noReplica, func(s *shop) { s.SetMissing(nil, s.now) }, replaced},
 		{"status 404 continues", only404, serving(time.Hour, notFound), ""},
 		{"status 404 ends", only404, oneGoodRequest, recovered},
 	} {
@@ -91,5 +91,16 @@ func TestOneGoodRequestEndsUnserved(t *testing.T) {
 	s.serve(time.Minute, steady(100, 100))
 	if recorded = s.recordFaults(recorded); len(recorded) != 1 || recorded[0].Unserved {
 		t.Errorf("records after a good request = %+v", recorded)
+	}
+}
+
+func TestRecordStaysWhileTheCodeAlternates(t *testing.T) {
+	s := newShop()
+	s.serve(10*time.Minute, steady(9, 0))
+	s.serve(3*time.Minute, steady(9, 3))
+	recorded := s.recordFaults(nil)
+	recorded[0].Code = codeBadReplica
+	if changes := s.FaultChanges(s, recorded, s.now); !changes.IsEmpty() {
+		t.Errorf("the record changes: %+v", changes)
 	}
 }

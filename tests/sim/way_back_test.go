@@ -198,7 +198,7 @@ func (w *wayBack) downgradeByTag() {
 		w.reboot(w.machines[w.dice.IntN(len(w.machines))])
 	}
 	w.wantGood()
-	w.disturbOnce(false)
+	w.reboot(w.machines...)
 	w.branch.tag++
 	w.deploy()
 }

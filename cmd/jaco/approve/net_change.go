@@ -60,7 +60,7 @@ func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deploym
 	if d.Withdrawn == "" {
 		return false, nil
 	}
-	rules := signing.RulesRelease5 // a node that reports Withdrawn has at least these
+	rules := cluster.RulesOf(cluster.FormatNewest)
 	if r.branch.Node != nil {
 		rules = r.branch.Node.Rules
 	}

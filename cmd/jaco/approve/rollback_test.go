@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
@@ -105,6 +108,44 @@ func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 		g := rig.Must[reviewGroup](t)(r.change(t.Context(), &status.Pending{Deployment: "blog", Base: commits[1], Revision: commit}))
 		wantParts(t, strings.Join(append(g.sections[1].notes, g.sections[1].Dangers...), "\n"), want...)
 	}
+}
+
+func TestReviewKnowsThatAnOldChangeEndsNoRollback(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:1', user: bad", "image: 'web:1', user: bad, init: true",
+		"image: 'web:2', user: bad, init: true")
+	r.branch.Node = &rpc.Position{Rules: signing.RulesRelease8}
+	d := &r.status.Deployments[0]
+	d.Revision = commits[0]
+	d.Withdrawn = commits[1]
+	d.Target = commits[2]
+	d.Outcome.State = status.OutcomeWithdrawn
+	d.RollbackSignedAt = time.Now().Add(-time.Minute)
+	d.SettingsSignedAt = d.RollbackSignedAt.Add(-time.Hour)
+	_, held, err := r.netChange(t.Context(), d, commits[2], commits[3], &review.Review{})
+	if err != nil || !held {
+		t.Errorf("a new image after the old change is held: %t, error %v", held, err)
+	}
+}
+
+func TestDowngradeIsExplicit(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'")
+	d := &r.status.Deployments[0]
+	d.Revision = commits[1]
+	d.Target = commits[1]
+	d.Rollback = &status.Rollback{
+		Releases:   []status.Release{{Revision: commits[0], Reason: "web has used its data"}},
+		Downgrades: []status.Release{{Revision: commits[0], Downgraded: []string{"web"}}},
+	}
+	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{})
+	wantParts(t, fmt.Sprint(err), "jaco audit review blog --rollback --downgrade --sign --to "+commits[0][:12])
+
+	downgrade := signing.RollbackOptions{Downgrade: true}
+	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", downgrade))[0]
+	wantParts(t, g.tags[0].name+" "+g.question, "rollback/blog/downgrade/", "may not read what the new one wrote")
+
+	d.Rollback = &status.Rollback{Revision: commits[0]}
+	g = rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", downgrade))[0]
+	wantParts(t, g.tags[0].name, "!downgrade") // that tag may need more signers
 }
 
 func TestHoldNeedsUpgradedNodes(t *testing.T) {

@@ -37,8 +37,8 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 		if tags := ownReleaseTags(ctx, r); len(tags) > 0 {
 			return s.withdrawApprovals(ctx, name, tags)
 		}
-		return fmt.Errorf("you have approved no open release, and the cluster reports no promotion that holds back another change of %s; "+
-			"see `jaco status %[1]s`", name)
+		return fmt.Errorf("the cluster reports no promotion that holds back another change of %s, "+
+			"and you have approved no open release; see `jaco status %[1]s`", name)
 	}
 	w, err := newWithdrawal(ctx, r, pending)
 	if err != nil {

@@ -63,7 +63,8 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 	t.Parallel()
 	c := &adviceCluster{Cluster: stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: wikiImages(t)}), t: t}
 	shell := c.NewShell(t, c.Member(0), c.Alice, c.Repo)
-	shell.Run("git config gpg.format ssh && git config user.signingkey ~/.ssh/id_ed25519 && git branch -u origin/main")
+	c.Check(c.Repo.SignWith(t.Context(), c.Alice))
+	shell.Run("git branch -u origin/main")
 	c.Deploy(map[string]string{"cluster.yaml": c.target()})
 	c.Deploy(wikiFiles(1))
 	shell.Run(`docker exec $(docker ps -q) sqlite3 /data/wiki.db "INSERT INTO pages VALUES ('welcome')"`)

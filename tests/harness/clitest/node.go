@@ -48,7 +48,8 @@ type VerifyingNode struct {
 
 	runsApproved bool              // each deployment reports that it runs its approved revision
 	Held         map[string]string // the revisions to which deployments were rolled back
-	Services     []status.Service  // of every deployment
+	Warnings     []status.Warning
+	Services     []status.Service // of every deployment
 }
 
 // Position implements rpc.Member.
@@ -108,11 +109,11 @@ func (n *VerifyingNode) Status() *status.Status {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
 	st := &status.Status{
-		Cluster: status.Cluster{Environments: n.At.Environments},
+		Cluster: status.Cluster{Environments: n.At.Environments, WarningDetails: n.Warnings},
 		Sync:    status.Sync{Branch: "main", Head: n.Tip.String(), Accepted: n.At.Commit.String(), Signers: []string{"alice"}},
 	}
 	for name, u := range n.At.Units {
-		d := status.Deployment{Name: name, Environment: u.Environment, Actions: n.Actions[name], Services: n.Services}
+		d := status.Deployment{Name: name, Folder: u.Folder, Environment: u.Environment, Actions: n.Actions[name], Services: n.Services}
 		if n.runsApproved {
 			d.Revision, d.Sync, d.Health = u.Revision.String(), status.AxisSynced, status.HealthHealthy
 		}

@@ -1,0 +1,32 @@
+package verifier
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestViewListsDowngradesThatNeedTheTeam(t *testing.T) {
+	b := newBench(t)
+	files := map[string]string{}
+	for _, name := range []string{"shop", "blog"} { // only shop needs two approvals
+		files["deployments/"+name+"/compose.yaml"] = "services: {web: {image: web, volumes: ['uploads:/uploads']}}\nvolumes: {uploads: {}}\n"
+		files["deployments/"+name+"/jaco.yaml"] = "routes: [{domain: " + name + ".example.com, service: web, port: 80}]\n"
+	}
+	b.claim(b.commit(b.alice, files), nil)
+	b.claim(b.commit(b.alice, map[string]string{"trust.yaml": team, "keys/bob.pub": b.mallory.Public}), nil)
+	if got := b.View().DowngradesNeedTeam; !slices.Equal(got, []string{"shop"}) {
+		t.Errorf("without the field, the list is %v", got)
+	}
+	if reason := b.View().Deployments["shop"].Outdated.Reason; !strings.Contains(reason, "cannot be rolled back") {
+		t.Errorf("after a stricter rule, the reason is: %s", reason)
+	}
+
+	decided := strings.Replace(team, "version: 2", "version: 3", 1) + "downgrade_approvals: 2\n"
+	change := b.commit(b.alice, map[string]string{"trust.yaml": decided})
+	b.tag(b.mallory, "approve/trust/1", change)
+	b.claim(change, nil)
+	if got := b.View().DowngradesNeedTeam; len(got) > 0 {
+		t.Errorf("with the field, the list is %v", got)
+	}
+}

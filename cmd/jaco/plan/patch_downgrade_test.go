@@ -1,0 +1,22 @@
+package plan_test
+
+import (
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
+)
+
+func TestPatchAddsDowngradeApprovals(t *testing.T) {
+	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
+	m.Serve()
+	m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; /^downgrade_approvals/d").Push()
+	m.WantNoPatch("status trust --patch", "nothing to edit")
+
+	m.Node.Warnings = []status.Warning{{Code: status.CodeDowngradeNeedsTeam}}
+	m.WantNoPatch("status --patch", "nothing to edit") // only the explicit request widens the policy
+	_, notes := m.ApplyPatch("status trust --patch")
+	m.RunPrinted(notes, "git add trust.yaml")
+	m.WantWaiting()
+	wantParts(t, m.Sh("git show origin/main:trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1")
+}
