@@ -176,7 +176,8 @@ func (d *differ) planWithoutContainer(r cluster.Replica) {
 	}
 	isUnseen := d.memory[r.ID].events.container == ""
 	if r.Phase.Live() && isUnseen && r.CreatedAt.Before(d.recoveredAt) {
-		d.setOutcome(r, nil, outcome{phase: cluster.Failed, reason: "the container was lost before the cluster was recovered", blameless: true})
+		d.setOutcome(r, nil, outcome{phase: cluster.Failed, reason: "the container was lost before the cluster was recovered",
+			blameless: true})
 		return
 	}
 	if r.Phase.Live() || !d.memory[r.ID].events.diedAt.IsZero() {
@@ -250,7 +251,8 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 			d.wakeAt(known)
 			return
 		}
-		if known := d.memory[r.ID].events.diedAt.Add(engineShutdownTime); d.mayHaveStoppedWithEngine(r, c) && d.now.Before(known) {
+		if known := d.memory[r.ID].events.diedAt.Add(engineShutdownTime); d.mayHaveStoppedWithEngine(r, c) &&
+			d.now.Before(known) {
 			d.wakeAt(known)
 			return
 		}
@@ -302,7 +304,8 @@ const eventDelay = 2 * time.Second
 // engineShutdownTime is how long an engine without live-restore can take to stop all containers before it exits.
 const engineShutdownTime = 15 * time.Second
 
-// mayHaveStoppedWithEngine reports whether an exit looks like a manual stop, but can be a part of the engine's shutdown.
+// mayHaveStoppedWithEngine reports whether an exit looks like a manual stop, but can be a part of the engine's
+// shutdown.
 func (d *differ) mayHaveStoppedWithEngine(r cluster.Replica, c *engine.Container) bool {
 	seen := d.memory[r.ID].events
 	looksManual := seen.wasStopped(c.StopGrace) && !seen.fenced

@@ -65,7 +65,8 @@ func TestKillForTheMachinesMemory(t *testing.T) {
 			w.advance(5 * time.Second)
 			crash := strings.Join(w.eventsOf(cluster.EventReplicaCrashed), "\n")
 			isOOM := test.want == cluster.ReplicaOutOfMemory
-			if r := w.state.get("a"); (r.ReasonCode == cluster.ReplicaOutOfMemory) != isOOM || strings.Contains(crash, "machine's memory") != isOOM {
+			if r := w.state.get("a"); (r.ReasonCode == cluster.ReplicaOutOfMemory) != isOOM ||
+				strings.Contains(crash, "machine's memory") != isOOM {
 				t.Errorf("%+v: the code is %q, and the event %q", test, r.ReasonCode, crash)
 			}
 		})
@@ -80,8 +81,9 @@ func TestBootIsAnEvent(t *testing.T) {
 		turnedOff []string
 		want      []string
 	}{
-		"a power cut":     {cluster.FormatNewest, exitPowerLost, nil, []string{powerLoss}},
-		"a reboot":        {cluster.FormatNewest, 0, []string{"a-c"}, []string{"node node-1 has booted after a shutdown, which stopped 1 container"}},
+		"a power cut": {cluster.FormatNewest, exitPowerLost, nil, []string{powerLoss}},
+		"a reboot": {cluster.FormatNewest, 0, []string{"a-c"},
+			[]string{"node node-1 has booted after a shutdown, which stopped 1 container"}},
 		"a crash":         {cluster.FormatNewest, 1, nil, nil},
 		"an older leader": {cluster.FormatRelease7, exitPowerLost, nil, nil},
 	} {

@@ -88,7 +88,8 @@ func (k KeptService) Revision() signing.Hash {
 	return k.Starting
 }
 
-// Downgrade is the part of a requested rollback that returns services to an old image, although a new image has used their data.
+// Downgrade is the part of a requested rollback that returns services to an old image, although a new image has used
+// their data.
 type Downgrade struct {
 	// Services lists those services until the old images have started, as DeploymentStatus.Kept would list them.
 	Services []KeptService

@@ -110,7 +110,8 @@ cluster.yaml:8: notifications.channels.e.url_secret: ` + noSecret,
 		want: &Notifications{Channels: []Channel{{Name: "alive", Type: HeartbeatChannel, URLSecret: "ping-url"}}},
 	},
 	{
-		name: "a heartbeat with a payload", text: channelsOf + "alive: {type: heartbeat, url: 'https://x', secret: s, events: [degraded]}\n",
+		name: "a heartbeat with a payload",
+		text: channelsOf + "alive: {type: heartbeat, url: 'https://x', secret: s, events: [degraded]}\n",
 		problems: `cluster.yaml:3: notifications.channels.alive.events: not allowed for a heartbeat channel, which only requests its URL
 cluster.yaml:3: notifications.channels.alive.secret: not allowed for a heartbeat channel, which only requests its URL`,
 	},

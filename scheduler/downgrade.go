@@ -5,11 +5,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// followDowngrade returns the status of a deployment whose downgrade may have ended. The parameter a is the newest revision.
+// followDowngrade returns the status of a deployment whose downgrade may have ended. The parameter a is the newest
+// revision.
 //
-// The downgrade has succeeded once its services have been rolled out. If one of them fails, or a commit ends the rollback
-// first, they all return to the list of kept services, and so to the image that ran.
-func followDowngrade(a *verified.Accepted, s cluster.DeploymentStatus, rollouts map[cluster.ServiceKey]cluster.Rollout) cluster.DeploymentStatus {
+// The downgrade has succeeded once its services have been rolled out. If one of them fails, or a commit ends the
+// rollback first, they all return to the list of kept services, and so to the image that ran.
+func followDowngrade(a *verified.Accepted, s cluster.DeploymentStatus,
+	rollouts map[cluster.ServiceKey]cluster.Rollout) cluster.DeploymentStatus {
 	if len(s.Downgrade.Services) == 0 {
 		return s
 	}

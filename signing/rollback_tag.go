@@ -43,9 +43,10 @@ func RollbackOptionsOf(tag string) (o RollbackOptions) {
 
 // SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".
 //
-// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. A downgrade includes a rollback, so
-// it must meet both that field and downgrade_approvals. Without the field, a rollback needs the same signers as a commit that changes the compose files and
-// reverts every file that differs.
+// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. A downgrade includes a
+// rollback, so
+// it must meet both that field and downgrade_approvals. Without the field, a rollback needs the same signers as a
+// commit that changes the compose files and reverts every file that differs.
 func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, target Hash, now time.Time) (Requirement, error) {
 	r, err := t.SignedRequest(a, src, folder, tree, now)
 	if err != nil {
@@ -70,7 +71,8 @@ func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, t
 		}
 	}
 	if r, err = t.requestRequirement(a.Action, r.Have[0], paths, now); err != nil {
-		return r, fmt.Errorf("%w; with %s in trust.yaml, the signers of the compose files may roll back every file", err, field)
+		return r, fmt.Errorf("%w; with %s in trust.yaml, the signers of the compose files may roll back every file", err,
+			field)
 	}
 	if enough > 0 {
 		r.Need = min(r.Need, enough)

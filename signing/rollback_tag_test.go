@@ -44,7 +44,8 @@ func TestApprovalsOfADowngrade(t *testing.T) {
 		if RulesRelease7.Accepts(trust) != (trust.DowngradeApprovals == 0) {
 			t.Errorf("%q: the earlier rules must refuse only the new field", fields)
 		}
-		for name, need := range map[string]int{"rollback/shop/1": want.rollback, "rollback/shop/hold/downgrade/1": want.downgrade} {
+		for name, need := range map[string]int{"rollback/shop/1": want.rollback,
+			"rollback/shop/hold/downgrade/1": want.downgrade} {
 			tag, err := DecodeRequestTag(b.tagData("alice", name, b.tip, "Roll back"))
 			if err != nil {
 				t.Fatal(err)

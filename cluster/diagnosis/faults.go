@@ -53,7 +53,8 @@ func addReplicaFault(d *status.Deployment, service string, health DeploymentHeal
 		Code:    health.Code,
 		Reason:  service + ": " + health.Reason,
 	}
-	isStarting := d.Revision == "" || slices.Contains([]status.Code{status.CodeInProgress, status.CodeInvalid}, health.Code)
+	isStarting := d.Revision == "" || slices.Contains([]status.Code{status.CodeInProgress, status.CodeInvalid},
+		health.Code)
 	isFailing := health.Health == status.HealthDegraded || health.Health == status.HealthMissing && !isStarting
 	switch {
 	case isFailing && fault.Reason != release:

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// failedReturn describes an update that has failed, after which the old image fails on the service's data too. For example,
-// the new image may have migrated a database before it failed.
+// failedReturn describes an update that has failed, after which the old image fails on the service's data too. For
+// example, the new image may have migrated a database before it failed.
 type failedReturn struct {
 	service string
 	old     *verified.Accepted

@@ -53,7 +53,8 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 		Code:    status.CodeFailingRequests,
 		Reason:  o.Reason,
 		Partial: o.IsPartial(),
-		Step:    status.Step{Text: "To read the logs", Command: "jaco status logs " + d.DisplayName() + "/" + service + " --since 10m"},
+		Step: status.Step{Text: "To read the logs",
+			Command: "jaco status logs " + d.DisplayName() + "/" + service + " --since 10m"},
 	}
 	if o.Code == traffic.CodeNoEndpoint {
 		fault.Code = status.CodeNoEndpoint
@@ -87,7 +88,8 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	} else {
 		fault.Step.Text = last.Text + "\n" + fault.Step.Text
 	}
-	problem := status.Problem{Summary: "requests to " + service + " are failing", Details: []string{fault.Reason}, Steps: steps}
+	problem := status.Problem{Summary: "requests to " + service + " are failing", Details: []string{fault.Reason},
+		Steps: steps}
 	fault.Reason = service + ": " + fault.Reason
 	return outage{fault: fault, problem: problem, isUnserved: o.Unserved}
 }
@@ -107,7 +109,8 @@ func (f *outageFinder) failedNode(d *status.Deployment) string {
 // startTime is how long after its creation a replica that has not failed counts as starting.
 const startTime = 5 * time.Minute
 
-// isStarting reports whether a service has a new replica that may yet become ready. A rollback would then only interrupt it.
+// isStarting reports whether a service has a new replica that may yet become ready. A rollback would then only
+// interrupt it.
 func (f *outageFinder) isStarting(d *status.Deployment, service string) bool {
 	record, _ := f.snapshot.Service(d.Name, service)
 	isNew := func(r cluster.Replica) bool {
@@ -184,7 +187,8 @@ func rollbackFrom(d *status.Deployment, service string, bad *verified.Accepted, 
 	return status.Step{Text: "A rollback cannot return to " + previous.Short() + "; " + verified.RevertAdvice}
 }
 
-// rollbackStep returns the step that returns a service to a release, if a tag can do that. It prefers a tag without --downgrade.
+// rollbackStep returns the step that returns a service to a release, if a tag can do that. It prefers a tag without
+// --downgrade.
 func rollbackStep(d *status.Deployment, service string, to signing.Hash, hold bool) (_ status.Step, found bool) {
 	for _, rollback := range []*status.Rollback{d.Rollback, d.Rollback.WithDowngrade()} {
 		release, found := rollback.Release(to.String())

@@ -117,7 +117,8 @@ const maxSlackText = 3000
 // command follows in a code block.
 func slackText(m message) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
-	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.qualifiedName()), escape(truncate(m.notice.message(), maxSlackText/2)))
+	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.qualifiedName()),
+		escape(truncate(m.notice.message(), maxSlackText/2)))
 	if command := truncate(strings.ReplaceAll(m.notice.Command, "```", ""), maxSlackText/4); command != "" {
 		text += "\n```" + escape(command) + "```"
 	}

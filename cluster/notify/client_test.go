@@ -135,7 +135,8 @@ func TestClient(t *testing.T) {
 	})
 	c := newClient(transport, noSecrets{})
 	post := func(path string) error {
-		return c.post(t.Context(), request{address: s.URL + path, header: http.Header{"Authorization": {"x"}}, body: []byte(`{}`)})
+		return c.post(t.Context(), request{address: s.URL + path, header: http.Header{"Authorization": {"x"}},
+			body: []byte(`{}`)})
 	}
 	if err := post("/ok"); err != nil {
 		t.Errorf("ok: %v", err)
@@ -153,7 +154,8 @@ func TestClient(t *testing.T) {
 	if err := post("/later"); !errors.As(err, &later) || later.after != 7*time.Second || errors.Is(err, errPermanent) {
 		t.Errorf("later: %v", err)
 	}
-	if err := c.post(t.Context(), request{address: "http://example.com/"}); err == nil || !strings.Contains(err.Error(), "must be https") {
+	if err := c.post(t.Context(), request{address: "http://example.com/"}); err == nil ||
+		!strings.Contains(err.Error(), "must be https") {
 		t.Errorf("http: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -163,7 +165,8 @@ func TestClient(t *testing.T) {
 	}
 	strange := newClient(NewTransport(), noSecrets{})
 	var unknown *tls.CertificateVerificationError
-	if err := strange.post(t.Context(), request{address: s.URL + "/ok", header: http.Header{}}); !errors.As(err, &unknown) {
+	if err := strange.post(t.Context(), request{address: s.URL + "/ok", header: http.Header{}}); !errors.As(err,
+		&unknown) {
 		t.Errorf("an unknown authority: %v", err)
 	}
 }
@@ -176,7 +179,8 @@ func TestClientGivesUp(t *testing.T) {
 			return nil, r.Context().Err()
 		})
 		begun := time.Now()
-		err := newClient(silent, noSecrets{}).post(t.Context(), request{address: "https://example.com/", header: http.Header{}})
+		err := newClient(silent, noSecrets{}).post(t.Context(),
+			request{address: "https://example.com/", header: http.Header{}})
 		if took := time.Since(begun); err == nil || took != requestTimeout {
 			t.Errorf("%v after %v", err, took)
 		}

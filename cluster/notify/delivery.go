@@ -90,7 +90,8 @@ type delayedValue struct {
 }
 
 func newTracker(known deliveries) *tracker {
-	t := &tracker{sent: deliveries{}, delayed: map[string]delayedValue{}, commits: map[string][]string{}, open: openFaults{}}
+	t := &tracker{sent: deliveries{}, delayed: map[string]delayedValue{}, commits: map[string][]string{},
+		open: openFaults{}}
 	for subject, last := range known {
 		t.set(subject, last)
 	}

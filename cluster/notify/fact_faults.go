@@ -23,7 +23,8 @@ const (
 	recoveryDelay = 45 * time.Second
 )
 
-// noticeRecovered is the kind of the notification that a fault has ended. The subscribers of desired.NoticeDegraded get it.
+// noticeRecovered is the kind of the notification that a fault has ended. The subscribers of desired.NoticeDegraded
+// get it.
 const noticeRecovered desired.NoticeKind = "recovered"
 
 // These constants are parts of the subject and value under which a fault is stored in the audit log (see fact.subject).
@@ -141,8 +142,8 @@ func recoveryFact(d *status.Deployment, id status.FaultID) fact {
 	return f
 }
 
-// revisionOfFault returns the revision that a message about a fault names. After a rollback, only the release's own fault
-// is about the newest revision.
+// revisionOfFault returns the revision that a message about a fault names. After a rollback, only the release's own
+// fault is about the newest revision.
 func revisionOfFault(d *status.Deployment, kind status.FaultKind) string {
 	if d.Outcome.IsRolledBack() && kind != status.FaultRelease {
 		return short(d.Revision)

@@ -27,10 +27,13 @@ func TestStoredKeys(t *testing.T) {
 			},
 			Deployments: []status.Deployment{
 				{Name: "a", Revision: "t", Target: "t", Health: status.HealthHealthy, Sync: status.AxisSuspect, Reason: text},
-				{Name: "b", Revision: "t", Target: "t", Health: status.HealthDegraded, Sync: status.AxisPolicyOutdated, Reason: text,
+				{Name: "b", Revision: "t", Target: "t", Health: status.HealthDegraded, Sync: status.AxisPolicyOutdated,
+					Reason: text,
 					Faults: []status.Fault{
-						faultOf(status.FaultOutage, "web"), {FaultID: status.FaultID{Kind: status.FaultOutage, Object: "api"}, Partial: true},
-						faultOf(status.FaultRelease, ""), faultOf(status.FaultRoutes, "login-failed"), faultOf(status.FaultCertificate, "a"),
+						faultOf(status.FaultOutage, "web"),
+						{FaultID: status.FaultID{Kind: status.FaultOutage, Object: "api"}, Partial: true},
+						faultOf(status.FaultRelease, ""), faultOf(status.FaultRoutes, "login-failed"),
+						faultOf(status.FaultCertificate, "a"),
 					}},
 				{Name: "c", Target: "t", Health: status.HealthProgressing, Reason: text},
 			},

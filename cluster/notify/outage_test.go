@@ -16,7 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 )
 
-// pager is a channel that subscribes only to degraded, in a cluster with the real scheduler, status and traffic.Monitor.
+// pager is a channel that subscribes only to degraded, in a cluster with the real scheduler, status and
+// traffic.Monitor.
 type pager struct {
 	night    *outcomes.Night
 	tracker  *tracker
@@ -110,8 +111,10 @@ func TestNoFaultHidesAnother(t *testing.T) {
 		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.deployment(withFaults())
 		defer r.lead()()
-		const alarm, recovery = "*degraded* [prod] deployment shop at aa0000000000 is degraded", "*recovered* [prod] deployment shop"
-		worker, db, web := faultOf(status.FaultReplicas, "worker"), faultOf(status.FaultReplicas, "db"), faultOf(status.FaultOutage, "web")
+		const alarm, recovery = "*degraded* [prod] deployment shop at aa0000000000 is degraded",
+			"*recovered* [prod] deployment shop"
+		worker, db, web := faultOf(status.FaultReplicas, "worker"), faultOf(status.FaultReplicas, "db"),
+			faultOf(status.FaultOutage, "web")
 		r.deployment(withFaults(worker))
 		r.want("the first fault", alarm+": worker is broken")
 		r.deployment(withFaults(db, worker))
@@ -135,7 +138,8 @@ func TestNoFaultHidesAnother(t *testing.T) {
 		r.want("the outage returns at once")
 
 		r.set(func(st *status.Status, _ *verified.View) { st.Deployments = nil })
-		r.want("the deployment is removed", recovery+" was removed, so the outage of web", recovery+" was removed, so the fault of")
+		r.want("the deployment is removed", recovery+" was removed, so the outage of web",
+			recovery+" was removed, so the fault of")
 	})
 }
 
@@ -203,7 +207,8 @@ func TestGapIsReportedOnce(t *testing.T) {
 }
 
 func TestForgottenVersionOffersThePatch(t *testing.T) {
-	p := status.Pending{Deployment: signing.TrustUnit, Revision: revisionA, Invalid: true, Patchable: true, Command: "git checkout"}
+	p := status.Pending{Deployment: signing.TrustUnit, Revision: revisionA, Invalid: true, Patchable: true,
+		Command: "git checkout"}
 	facts := channelFacts(input{status: &status.Status{Sync: status.Sync{Pending: []status.Pending{p}}}})
 	if len(facts) != 1 || !strings.Contains(facts[0].notice.Command, "--patch") {
 		t.Errorf("facts = %+v", facts)

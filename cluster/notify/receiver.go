@@ -131,7 +131,8 @@ func (r *receiver) enqueueLocked(m message) {
 		r.queue = slices.DeleteFunc(r.queue, func(o message) bool { return o.subject == m.subject })
 	}
 	if m.fault.Kind != "" && m.value != faultEnded { // the news that the deployment is healthy is outdated too
-		r.queue = slices.DeleteFunc(r.queue, func(o message) bool { return o.subject == deploymentPrefix+m.notice.Deployment })
+		r.queue = slices.DeleteFunc(r.queue,
+			func(o message) bool { return o.subject == deploymentPrefix+m.notice.Deployment })
 	}
 	if len(r.queue) == maxQueue {
 		r.logger.Warn("notification queue is full; dropping the oldest notification", "receiver", r.name, "subject", r.queue[0].subject)

@@ -23,7 +23,8 @@ func ProposedReleases(src signing.Source, at signing.Position, head signing.Hash
 		i := slices.IndexFunc(releases, func(r signing.Pending) bool { return r.Unit == a.Unit })
 		switch {
 		case i < 0:
-			releases = append(releases, signing.Pending{Unit: a.Unit, Revision: a.Commit, Have: []string{a.Signer}, ImageTags: a.NewTags})
+			releases = append(releases, signing.Pending{Unit: a.Unit, Revision: a.Commit, Have: []string{a.Signer},
+				ImageTags: a.NewTags})
 			images[a.Unit] = a.Images
 		case images[a.Unit] == a.Images && !slices.Contains(releases[i].Have, a.Signer):
 			releases[i].Revision, releases[i].Have = a.Commit, slices.Insert(releases[i].Have, 0, a.Signer)
@@ -42,9 +43,10 @@ type ReleaseApproval struct {
 	NewTags      []string     // the tags that the release changes, sorted
 }
 
-// OpenApprovals returns the approvals of releases that have not reached the branch, and still count. Status and the review
-// both use it. The result only informs people, so unreadable tags are skipped.
-func OpenApprovals(src signing.Source, at signing.Position, head signing.Hash, tags []signing.Hash) (open []ReleaseApproval) {
+// OpenApprovals returns the approvals of releases that have not reached the branch, and still count. Status and the
+// review both use it. The result only informs people, so unreadable tags are skipped.
+func OpenApprovals(src signing.Source, at signing.Position, head signing.Hash,
+	tags []signing.Hash) (open []ReleaseApproval) {
 	if len(tags) == 0 || len(at.Environments) == 0 {
 		return nil
 	}
@@ -69,8 +71,8 @@ type releaseFinder struct {
 	head     signing.Hash
 }
 
-// approval returns the release that a tag approves, if the approval still counts. A change of the deployment ends it. With
-// combine_approvals, only a change of the images file does.
+// approval returns the release that a tag approves, if the approval still counts. A change of the deployment ends
+// it. With combine_approvals, only a change of the images file does.
 func (f releaseFinder) approval(id signing.Hash) (_ ReleaseApproval, found bool) {
 	data, _ := signing.ReadObject(f.source, id, signing.TagObject) // DecodeTag refuses an empty result
 	tag, err := signing.DecodeTag(data)
@@ -92,7 +94,8 @@ func (f releaseFinder) approval(id signing.Hash) (_ ReleaseApproval, found bool)
 	if err != nil || len(commit.Parents) != 1 {
 		return ReleaseApproval{}, false
 	}
-	a := ReleaseApproval{Tag: tag.Name, Unit: unit, Commit: tag.Object, Parent: commit.Parents[0], Images: textAt(f.source, tag.Object, file)}
+	a := ReleaseApproval{Tag: tag.Name, Unit: unit, Commit: tag.Object, Parent: commit.Parents[0],
+		Images: textAt(f.source, tag.Object, file)}
 	before := textAt(f.source, a.Parent, file)
 	changed := cmp.Or(state.Changed, state.Revision)
 	endsApproval := func(later signing.Hash) bool {

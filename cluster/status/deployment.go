@@ -42,8 +42,8 @@ type Deployment struct {
 	IgnoredTags []IgnoredTag `json:"ignored_tags,omitempty"`
 	// UnfitImages lists the images that an environment last rolled back, or that it runs while it is Suspect.
 	UnfitImages []string `json:"unfit_images,omitempty"`
-	// RollbackSignedAt is the date of the rollback tag, and SettingsSignedAt is that of the last signature for the settings
-	// of Target. Both are set only with Withdrawn.
+	// RollbackSignedAt is the date of the rollback tag, and SettingsSignedAt is that of the last signature for the
+	// settings of Target. Both are set only with Withdrawn.
 	RollbackSignedAt time.Time `json:"rollback_signed_at,omitzero"`
 	SettingsSignedAt time.Time `json:"settings_signed_at,omitzero"`
 	// RolledBackOnRequest is set while Revision runs instead of Target because of a rollback tag.

@@ -31,7 +31,8 @@ func (r ProposedRelease) String() string {
 // Step returns what to do about the release. The name is the deployment's display name.
 func (r ProposedRelease) Step(name string) Step {
 	if r.Unfit != "" {
-		return Step{Text: "To take your approval back", Command: "jaco audit review " + ShellName(name) + " --withdraw --sign"}
+		return Step{Text: "To take your approval back",
+			Command: "jaco audit review " + ShellName(name) + " --withdraw --sign"}
 	}
 	return Step{Text: "To review it", Command: r.Review}
 }
@@ -43,8 +44,8 @@ type Unfit struct {
 	IsSuspect bool
 }
 
-// UnfitBuild says whether another environment has found a build unfit for the release to the deployment "target". The tags
-// are those that the release would set. Status, the review and the image bot all ask this function.
+// UnfitBuild says whether another environment has found a build unfit for the release to the deployment "target".
+// The tags are those that the release would set. Status, the review and the image bot all ask this function.
 func (s *Status) UnfitBuild(target string, tags []string) (unfit Unfit) {
 	folder, _ := signing.SplitUnitName(s.Cluster.Environments, target)
 	hasTag := func(image string) bool {
@@ -54,7 +55,8 @@ func (s *Status) UnfitBuild(target string, tags []string) (unfit Unfit) {
 		switch d := &s.Deployments[i]; {
 		case d.Folder != folder, d.Name == target, d.Preview != nil, !slices.ContainsFunc(d.UnfitImages, hasTag):
 		case d.Sync == AxisSuspect:
-			return Unfit{Reason: d.DisplayName() + " is Suspect, so a compromised key may have chosen this build", IsSuspect: true}
+			return Unfit{Reason: d.DisplayName() + " is Suspect, so a compromised key may have chosen this build",
+				IsSuspect: true}
 		default:
 			unfit.Reason = d.DisplayName() + " has rolled this build back"
 		}

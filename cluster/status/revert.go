@@ -13,8 +13,8 @@ const PullCommand = "git pull -q --rebase --autostash -S"
 // PushRevert follows the result of RevertCommand.
 const PushRevert = "If the plan is right, push the commit, or open a pull request for it."
 
-// RevertCommand returns the command that commits a deployment's files as they were at a revision, and shows the plan. Unlike
-// git revert, it leaves other deployments and the files of other environments alone.
+// RevertCommand returns the command that commits a deployment's files as they were at a revision, and shows the
+// plan. Unlike git revert, it leaves other deployments and the files of other environments alone.
 func RevertCommand(name string, revision signing.Hash) string {
 	message := "Return " + name + " to " + revision.Short()
 	return PullCommand + " && " + RestoreFilesCommand(name, revision) +

@@ -56,7 +56,8 @@ func (s *shop) accept(revision byte, spec desired.Service) {
 // release lets a revision converge at once.
 func (s *shop) release(revision byte) {
 	s.accept(revision, desired.Service{Name: "web", Replicas: 1})
-	s.service.Rollout = cluster.Rollout{State: cluster.RolloutDone, SpecHash: signing.Hash{revision}.String(), StartedAt: s.now}
+	s.service.Rollout = cluster.Rollout{State: cluster.RolloutDone, SpecHash: signing.Hash{revision}.String(),
+		StartedAt: s.now}
 	s.status = cluster.DeploymentStatus{Converged: signing.Hash{revision}}
 }
 

@@ -191,7 +191,8 @@ func (h *history) haveRisen(now time.Time) *verdict {
 
 // exceeds returns a verdict if the share of failures in a span exceeds a limit, has done so for some time, and still
 // does. If there are too few requests, the missing ones count as served. The time excludes a single burst.
-func (h *history) exceeds(limit float64, s span, lasts time.Duration, failed func(Counts) int64, now time.Time) *verdict {
+func (h *history) exceeds(limit float64, s span, lasts time.Duration, failed func(Counts) int64,
+	now time.Time) *verdict {
 	isBad := func(b bucket) bool { return share{failed(b.Counts), b.total()}.rate() > limit }
 	if len(h.buckets) < 2 || now.Sub(h.newest().at) > verdictLifetime || !isBad(*h.newest()) {
 		return nil

@@ -189,7 +189,8 @@ func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, ro
 	return s.canary.Failed && !hadFailed
 }
 
-// Summaries returns the services that have recent requests, an outage or a note, sorted. It forgets the services that were removed.
+// Summaries returns the services that have recent requests, an outage or a note, sorted. It forgets the services
+// that were removed.
 func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 	for key, s := range m.services {
 		record, exists := state.Service(key.Deployment, key.Service)
@@ -210,7 +211,8 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 }
 
 // summarize applies the rules to the requests so far.
-func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Rollout, state State, now time.Time) Summary {
+func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Rollout, state State,
+	now time.Time) Summary {
 	s.followRollout(rollout)
 	bad := s.replicas.bad(state, now)
 	s.update(rollout, bad, now)

@@ -193,7 +193,8 @@ func TestFailingPathsAreBounded(t *testing.T) {
 	forged := Failures{Statuses: map[int]int64{200: 1, 503: -1}, Paths: map[string]int64{"/forged": 1 << 62}}
 	s := newShop()
 	for _, failures := range []Failures{f, forged} {
-		s.Record("n1", Sample{{Deployment: "shop", Service: "web", Counts: counts(9, 9), Failures: failures}}, s, s.view, s.now)
+		s.Record("n1", Sample{{Deployment: "shop", Service: "web", Counts: counts(9, 9), Failures: failures}}, s, s.view,
+			s.now)
 	}
 	paths := s.summary().Paths
 	isTooLong := func(p FailingPath) bool { return len(p.Path) > 2*maxPathBytes }

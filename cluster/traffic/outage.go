@@ -112,7 +112,8 @@ func (w *outageWatch) update(rollout *cluster.Rollout, bad []BadReplica, now tim
 	}
 }
 
-// cause returns the most specific cause of an outage that holds now, with its evidence. The verdict is nil if none holds.
+// cause returns the most specific cause of an outage that holds now, with its evidence. The verdict is nil if none
+// holds.
 func (w *outageWatch) cause(bad []BadReplica, now time.Time) (cluster.ReasonCode, *verdict) {
 	allFail := func(since time.Time) *verdict {
 		return &verdict{since: since, servedAt: since, counts: Counts{Unavailable: 1}}

@@ -46,8 +46,8 @@ func (o *Outage) isRecordedBy(f cluster.ServingFault) bool {
 	return isSame && f.Unserved == o.Unserved && OutageOf(f).IsPartial() == o.IsPartial()
 }
 
-// Events returns an event for each outage that has begun or ended since the last call. If active is set, the caller must
-// call Events again after SampleInterval, even without a new sample.
+// Events returns an event for each outage that has begun or ended since the last call. If active is set, the caller
+// must call Events again after SampleInterval, even without a new sample.
 func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, active bool) {
 	for _, summary := range m.Summaries(state, now) {
 		s := m.services[summary.key()]

@@ -30,7 +30,8 @@ func newSite(seed uint64) *site {
 }
 
 // run lets requests arrive for a period. It stops at the first alarm, and returns the time until then.
-func (s *site) run(period time.Duration, perSecond float64, next func(*rand.Rand) visit) (_ time.Duration, isAlarm bool) {
+func (s *site) run(period time.Duration, perSecond float64, next func(*rand.Rand) visit) (_ time.Duration,
+	isAlarm bool) {
 	for start := s.now; s.now.Sub(start) < period; {
 		s.now = s.now.Add(time.Second)
 		eachRequest(s.random, perSecond, time.Second, func() { s.arrive(next(s.random)) })
@@ -78,7 +79,8 @@ func mixed(share float64, kind visit) func(*rand.Rand) visit {
 	}
 }
 
-// simulatedRuns returns the number of runs of a simulation. The figures in docs/reference/outages.md come from the full number.
+// simulatedRuns returns the number of runs of a simulation. The figures in docs/reference/outages.md come from the
+// full number.
 func simulatedRuns(short, full int) uint64 {
 	if testing.Short() {
 		return uint64(short)
@@ -115,7 +117,8 @@ func TestTimeToAlarm(t *testing.T) {
 		}
 		slices.Sort(times)
 		most := times[len(times)*99/100-1]
-		t.Logf("%s at %g/s: median %s, 99%% %s, longest %s", test.name, test.perSecond, times[len(times)/2], most, times[len(times)-1])
+		t.Logf("%s at %g/s: median %s, 99%% %s, longest %s", test.name, test.perSecond, times[len(times)/2], most,
+			times[len(times)-1])
 		if most > test.limit {
 			t.Errorf("%s at %g/s: 99%% are reported within %s, want %s", test.name, test.perSecond, most, test.limit)
 		}

@@ -8,8 +8,8 @@ import (
 )
 
 // A rollback leaves a service on its new image once that image has used the service's data. A downgrade is a requested
-// rollback that returns such a service anyway, if it has an HTTP route. The other services of the same image return with
-// it. The data stays as it is, so the scheduler undoes the downgrade if the old image does not start.
+// rollback that returns such a service anyway, if it has an HTTP route. The other services of the same image return
+// with it. The data stays as it is, so the scheduler undoes the downgrade if the old image does not start.
 
 // HasRoutedData reports whether a deployment has a service that only a downgrade can return to an old image.
 func HasRoutedData(d *desired.Deployment) bool {
@@ -68,8 +68,8 @@ func (a *Accepted) withDowngradeOf(routed cluster.KeptService, s cluster.Deploym
 // imagePair holds the images of a service in two revisions.
 type imagePair struct{ old, new string }
 
-// imagePairOf returns the images of a service in two revisions. It reports false unless both revisions have the service,
-// and give it the same storage at the same paths. The newer revision may be nil.
+// imagePairOf returns the images of a service in two revisions. It reports false unless both revisions have the
+// service, and give it the same storage at the same paths. The newer revision may be nil.
 func imagePairOf(older, newer *Accepted, service string) (_ imagePair, ok bool) {
 	if newer == nil {
 		return imagePair{}, false

@@ -100,8 +100,8 @@ const (
 	AwaitsPerson                            // it lacks only a person's signature, and has never started
 )
 
-// RollbackVerdict decides whether the newest revision a ends the requested rollback that s records. The nodes, the floor, the
-// plan and the review all ask it. Before signing.RulesRelease5, every revision ends a rollback.
+// RollbackVerdict decides whether the newest revision a ends the requested rollback that s records. The nodes, the
+// floor, the plan and the review all ask it. Before signing.RulesRelease5, every revision ends a rollback.
 func (a *Accepted) RollbackVerdict(s cluster.DeploymentStatus) RollbackVerdict {
 	switch {
 	case !s.OnRequest, !a.CanRollBack(s), a.withdrawn(s) == nil:

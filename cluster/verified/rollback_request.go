@@ -88,7 +88,8 @@ func (v *View) RollbackHolds(q *cluster.TagRequest, all []cluster.TagRequest, s 
 
 // joinsRollback reports whether the tag o requests the same rollback as q, and has not been overtaken.
 func (v *View) joinsRollback(o, q *cluster.TagRequest) bool {
-	isSame := o.Deployment == q.Deployment && o.Revision == q.Revision && o.RollbackOptions().Downgrade == q.RollbackOptions().Downgrade
+	isSame := o.Deployment == q.Deployment && o.Revision == q.Revision &&
+		o.RollbackOptions().Downgrade == q.RollbackOptions().Downgrade
 	return isSame && o.Requests(signing.ActionRollback) && !Overtaken(o, v)
 }
 

@@ -30,12 +30,14 @@ type Signatures struct {
 	ByImageBot bool
 }
 
-// SignedByPerson returns the signatures of a revision that a person signs at the given time. Plans and reviews assume that.
+// SignedByPerson returns the signatures of a revision that a person signs at the given time. Plans and reviews
+// assume that.
 func SignedByPerson(at time.Time) Signatures { return Signatures{Latest: at, Settings: at, Person: at} }
 
-// NewSignatureTimes returns the value of Accepted.Signed for the revision "after". The revision before it may be nil, and
-// has the times "earlier".
-func NewSignatureTimes(before, after *desired.Deployment, earlier SignatureTimes, signed Signatures, rules signing.Rules) SignatureTimes {
+// NewSignatureTimes returns the value of Accepted.Signed for the revision "after". The revision before it may be
+// nil, and has the times "earlier".
+func NewSignatureTimes(before, after *desired.Deployment, earlier SignatureTimes, signed Signatures,
+	rules signing.Rules) SignatureTimes {
 	if rules < signing.RulesRelease6 {
 		return SignatureTimes{}
 	}

@@ -9,11 +9,12 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// downgrade gives the database a new image, and pushes a tag that downgrades it. That must take effect only if the service
-// has an HTTP route, as an application with SQLite has. The invariants check that it loses no write.
+// downgrade gives the database a new image, and pushes a tag that downgrades it. That must take effect only if the
+// service has an HTTP route, as an application with SQLite has. The invariants check that it loses no write.
 func (d *dataRun) downgrade() {
 	converges := func(c composeFile, message string) bool {
-		return d.submit(c, message) && d.await(effectTimeout, func() bool { return d.settled() && d.deployment(d.status()).Revision == d.git.head })
+		return d.submit(c, message) && d.await(effectTimeout,
+			func() bool { return d.settled() && d.deployment(d.status()).Revision == d.git.head })
 	}
 	c := d.edit()
 	c.routed = d.dice.IntN(4) > 0
@@ -27,7 +28,8 @@ func (d *dataRun) downgrade() {
 	}
 	d.say("git: downgrade to the previous release")
 	name := signing.QualifiedName(c.folder, c.environment)
-	d.git.tag(signing.RollbackOptions{Downgrade: true}.TagName(name, fmt.Sprint(len(d.commits))), good, "Roll back", time.Now())
+	d.git.tag(signing.RollbackOptions{Downgrade: true}.TagName(name, fmt.Sprint(len(d.commits))), good, "Roll back",
+		time.Now())
 	hasReturned := d.await(2*effectTimeout, func() bool {
 		state := d.deployment(d.status())
 		runsOldImage := func(s status.Service) bool { return s.Name == "db" && s.Revision == good }

@@ -56,7 +56,8 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 
 // staysRolledBack reports whether a requested rollback will hold a waiting change back. The comparison leads from
 // the revision that runs to that change.
-func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool, error) {
+func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deployment, net *signing.Comparison) (bool,
+	error) {
 	if d.Withdrawn == "" {
 		return false, nil
 	}
@@ -84,7 +85,8 @@ func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deploym
 		return false, nil
 	}
 	earlier := verified.SignatureTimes{Settings: d.SettingsSignedAt}
-	next.Signed = verified.NewSignatureTimes(newest.Desired, next.Desired, earlier, verified.SignedByPerson(r.branch.Now()), rules)
+	next.Signed = verified.NewSignatureTimes(newest.Desired, next.Desired, earlier,
+		verified.SignedByPerson(r.branch.Now()), rules)
 	return next.RollbackVerdict(recorded) != verified.RollbackEnds, nil
 }
 

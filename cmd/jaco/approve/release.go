@@ -128,7 +128,8 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 	unit := signing.UnitName(node.Environments, r.promotion.Folder, r.promotion.To)
 	d.open = openApprovals(d.branch, base.Commit, unit)
 	if d.unfit = r.cluster.Status.UnfitBuild(unit, release.Tags); d.unfit.IsSuspect {
-		return nil, cli.WithHint(errors.New(d.unfit.Reason), "To see what to do, run: jaco status "+r.promotion.Source().String())
+		return nil, cli.WithHint(errors.New(d.unfit.Reason),
+			"To see what to do, run: jaco status "+r.promotion.Source().String())
 	}
 	r.describe(d, trust, release)
 	return d, nil
@@ -164,7 +165,8 @@ func (d *releaseDraft) predict(key string) review.Outcome {
 	d.branch.pullRequest.CommitKey = key
 	clear(d.branch.forecasts)
 	tag := d.group.tags[0]
-	return tag.withEffect(d.branch.outcomes(tag.scope, func(f unitForecast) review.Outcome { return f.Outcome(f.unit, tag.scope) })[0])
+	return tag.withEffect(d.branch.outcomes(tag.scope,
+		func(f unitForecast) review.Outcome { return f.Outcome(f.unit, tag.scope) })[0])
 }
 
 // staysOffBranch reports whether the release lacks approvals, and would be the first change that waits.

@@ -103,7 +103,8 @@ func (r *releaser) pushApproval(ctx context.Context, d *releaseDraft, commit sig
 	return nil
 }
 
-// finishAfterTag pushes a release if another signer has approved it during this review, and it now has all its approvals.
+// finishAfterTag pushes a release if another signer has approved it during this review, and it now has all its
+// approvals.
 func (r *releaser) finishAfterTag(ctx context.Context, d *releaseDraft, key string) (isFinished bool, err error) {
 	next, err := r.draft(ctx)
 	switch {

@@ -80,7 +80,8 @@ func (r *releaser) otherApprovers(ctx context.Context) (signers []string) {
 	}
 	eligible := r.eligibleSigners(d)
 	outcome := d.predict(key)
-	counted := slices.DeleteFunc(slices.Clone(outcome.Have), func(signer string) bool { return !slices.Contains(eligible, signer) })
+	counted := slices.DeleteFunc(slices.Clone(outcome.Have),
+		func(signer string) bool { return !slices.Contains(eligible, signer) })
 	for _, open := range d.open {
 		if open.Images == string(d.commit.Data) && slices.Contains(counted, open.Signer) {
 			signers = append(signers, open.Signer)

@@ -92,7 +92,8 @@ func TestSimultaneousApproversCompleteTheRelease(t *testing.T) {
 		wantParts(t, m.As("bob").Run("y\n", releaseToProd+" --sign"), "Pushed the tag", "!to main")
 		m.As("alice")
 	}
-	wantParts(t, m.As("alice").JacoReading(t, lateAnswer(other), strings.Fields(releaseToProd+" --sign")), "to main", "!error")
+	wantParts(t, m.As("alice").JacoReading(t, lateAnswer(other), strings.Fields(releaseToProd+" --sign")), "to main",
+		"!error")
 	m.WantWaiting()
 	wantParts(t, m.ApprovedImages("prod"), "TAG=a@")
 }

@@ -21,7 +21,8 @@ import (
 )
 
 // rollback returns the group for a rollback of the selected deployment. The parameter "to" is the value of --to.
-func (r *clusterReviewer) rollback(ctx context.Context, to string, options signing.RollbackOptions) ([]reviewGroup, error) {
+func (r *clusterReviewer) rollback(ctx context.Context, to string, options signing.RollbackOptions) ([]reviewGroup,
+	error) {
 	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit})
 	if err != nil {
 		return nil, err
@@ -83,7 +84,8 @@ func (r *clusterReviewer) rollback(ctx context.Context, to string, options signi
 	name := r.deploymentName()
 	return []reviewGroup{{
 		sections: []reviewSection{{back, "Rollback of", commitRange(c), notes}},
-		tags:     []reviewTag{{name: options.TagName(name, fmt.Sprint(tagNumber())), message: "Roll back " + name, commit: c.Head}},
+		tags: []reviewTag{{name: options.TagName(name, fmt.Sprint(tagNumber())), message: "Roll back " + name,
+			commit: c.Head}},
 		question: question, next: "To roll back, run: " + verified.RollbackToCommand(name, c.Head, options),
 	}}, nil
 }

@@ -83,7 +83,8 @@ func renderReleases(out io.Writer, st *status.Status, deployment string) {
 	}
 }
 
-// renderFailingPaths prints the paths whose requests have failed most. For the service "", it prints those of all services.
+// renderFailingPaths prints the paths whose requests have failed most. For the service "", it prints those of all
+// services.
 func renderFailingPaths(out io.Writer, d *status.Deployment, service string) {
 	label := "Failing  "
 	for i := range d.Services {

@@ -14,7 +14,8 @@ import (
 // addSettings adds the approval settings that first apply with a new signer of the given class, such as combine_approvals for the
 // second signer. It does not overwrite existing values. It returns the edited trust.yaml and the added settings.
 // The node is nil if none has answered.
-func addSettings(text []byte, before *signing.Trust, class signing.Class, node *rpc.Position) (_ []byte, added []scaffold.Setting, err error) {
+func addSettings(text []byte, before *signing.Trust, class signing.Class, node *rpc.Position) (_ []byte,
+	added []scaffold.Setting, err error) {
 	// If the policy uses no field of a recent release, the nodes may still run an older release that rejects combine_approvals.
 	if isOldPolicy := signing.RulesChanges.Accepts(before); isOldPolicy {
 		return text, nil, nil

@@ -204,7 +204,8 @@ var auditTypes = []string{
 	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded),
 	string(cluster.EventRolledBack), string(cluster.EventAwaitingApproval),
 	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected),
-	string(cluster.EventJobFailed), string(cluster.EventDrained), string(cluster.EventRequestsFailing), string(cluster.EventFault),
+	string(cluster.EventJobFailed), string(cluster.EventDrained), string(cluster.EventRequestsFailing),
+	string(cluster.EventFault),
 	string(cluster.EventReplicaCrashed), string(cluster.EventManualExec), string(cluster.EventPromoted), string(cluster.EventPromotionOverridden),
 }
 

@@ -57,7 +57,8 @@ func (c *witnessedCluster) lead(name string, period time.Duration) {
 // boot starts a witness, which runs until its power is cut.
 func (c *witnessedCluster) boot(t *testing.T) (w *leaderWitness, cutPower func()) {
 	c.lead("", 0)
-	w = &leaderWitness{node: "n1", path: c.path, leaders: c, views: c, clock: time.Now, logger: slog.New(slog.DiscardHandler)}
+	w = &leaderWitness{node: "n1", path: c.path, leaders: c, views: c, clock: time.Now,
+		logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { check(t, w.run(ctx)) })
@@ -69,7 +70,8 @@ func (c *witnessedCluster) boot(t *testing.T) (w *leaderWitness, cutPower func()
 }
 
 func TestGapAfterPowerCut(t *testing.T) {
-	for off, isReported := range map[time.Duration]bool{5 * time.Second: false, 45 * time.Second: true, 3 * time.Hour: true} {
+	for off, isReported := range map[time.Duration]bool{5 * time.Second: false, 45 * time.Second: true,
+		3 * time.Hour: true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newWitnessedCluster(t, desired.Channel{Name: "ops"})
 			w, cutPower := c.boot(t)

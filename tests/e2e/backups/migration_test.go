@@ -24,7 +24,8 @@ echo "schema $SCHEMA: $(sql 'SELECT group_concat(text) FROM pages')" >/tmp/index
 exec httpd -f -p 8080 -h /tmp
 `
 
-// wikiImages returns the images wiki:1, wiki:2 and wiki:3. Each has its own schema, and the last crashes after its migration.
+// wikiImages returns the images wiki:1, wiki:2 and wiki:3. Each has its own schema, and the last crashes after its
+// migration.
 func wikiImages(t *testing.T) (images []rig.Image) {
 	sqlite := rig.Tool(t, "sqlite3")
 	base := stage.BusyBoxImage(t)
@@ -94,7 +95,8 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 		return step.Command != "", stage.Summary(st)
 	})
 	t.Log(shell.Run("jaco status wiki"))
-	for _, next := range regexp.MustCompile(`(?m)^  ((?:git|jaco) .*)`).FindAllStringSubmatch(shell.Run(step.Command), -1) {
+	for _, next := range regexp.MustCompile(`(?m)^  ((?:git|jaco) .*)`).FindAllStringSubmatch(shell.Run(step.Command),
+		-1) {
 		t.Log(shell.Run(next[1]))
 	}
 	c.awaitPage("schema 2: welcome\n")

@@ -48,7 +48,8 @@ func (c *cluster) expectAlarms(desc, want string) {
 	c.t.Helper()
 	c.expect(desc, func() error {
 		if got := strings.TrimPrefix(c.storeOutages(), c.earlierOutages); got != want {
-			return fmt.Errorf("the webhook got %q, want %q:\n%s", got, want, strings.Join(c.pager.Messages("deployment store "), "\n"))
+			return fmt.Errorf("the webhook got %q, want %q:\n%s", got, want,
+				strings.Join(c.pager.Messages("deployment store "), "\n"))
 		}
 		return nil
 	})

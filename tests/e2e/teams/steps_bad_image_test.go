@@ -57,7 +57,8 @@ func addUploads(tm *team, chat *stage.Chat) {
 	tm.alice.pull()
 	tm.alice.edit(stage.Path("shop"), `(?m)^  web:\n`, "  web:\n    volumes: [uploads:/uploads]\n")
 	tm.alice.Run("echo 'volumes: {uploads: {}}' >> " + stage.Path("shop"))
-	channel := fmt.Sprintf("notifications: {channels: {ops: {type: slack, events: [degraded], url: %q, insecure: true}}}", chat.URL)
+	channel := fmt.Sprintf("notifications: {channels: {ops: {type: slack, events: [degraded], url: %q, insecure: true}}}",
+		chat.URL)
 	tm.alice.Run(fmt.Sprintf("echo '%s' >> cluster.yaml && git commit -qam 'Add uploads and alarms'", channel))
 	tm.fleet.ship(tm.alice, tm.bob)
 	tm.alice.Run("jaco status --wait")

@@ -113,7 +113,8 @@ func (n *VerifyingNode) Status() *status.Status {
 		Sync:    status.Sync{Branch: "main", Head: n.Tip.String(), Accepted: n.At.Commit.String(), Signers: []string{"alice"}},
 	}
 	for name, u := range n.At.Units {
-		d := status.Deployment{Name: name, Folder: u.Folder, Environment: u.Environment, Actions: n.Actions[name], Services: n.Services}
+		d := status.Deployment{Name: name, Folder: u.Folder, Environment: u.Environment, Actions: n.Actions[name],
+			Services: n.Services}
 		if n.runsApproved {
 			d.Revision, d.Sync, d.Health = u.Revision.String(), status.AxisSynced, status.HealthHealthy
 		}

@@ -162,11 +162,13 @@ func TestAlarmAdvisesNoRollbackWhileAReplicaStarts(t *testing.T) {
 		return r.Service == "web" && r.Phase.Live()
 	})]
 	w.now = w.now.Add(5 * time.Minute)
-	w.apply(&cluster.ReportReplicas{Node: web.Node, Reports: []cluster.ReplicaReport{{ID: web.ID, Phase: cluster.Failed, ExitCode: 255}}})
+	w.apply(&cluster.ReportReplicas{Node: web.Node,
+		Reports: []cluster.ReplicaReport{{ID: web.ID, Phase: cluster.Failed, ExitCode: 255}}})
 	w.now = w.now.Add(time.Minute)
 	w.apply(scheduler.Compute(scheduler.InputOf(w.state.Read(), w.view, w.now)).Plan)
 	fault := w.alarm(traffic.CodeNoEndpoint)
-	if !strings.HasSuffix(fault.Reason, "a new replica is still starting") || strings.Contains(fault.Reason+fault.Step.Command, "after release") {
+	if !strings.HasSuffix(fault.Reason, "a new replica is still starting") ||
+		strings.Contains(fault.Reason+fault.Step.Command, "after release") {
 		t.Errorf("the alarm is %+v", fault)
 	}
 	if strings.Contains(fault.Step.Command, "--rollback") {

@@ -53,9 +53,11 @@ var outages = []Outage{
 		name: "a third fail", requests: traffic.Counts{Requests: 6, Errors: 2, Successes: 4},
 		Evidence: "status 500", Within: 3 * time.Minute,
 	},
-	{name: "only 404", requests: traffic.Counts{Requests: 6, NotFound: 6}, Evidence: "status 404", Within: 3 * time.Minute},
+	{name: "only 404", requests: traffic.Counts{Requests: 6, NotFound: 6}, Evidence: "status 404",
+		Within: 3 * time.Minute},
 	{
-		name: "unhealthy without visitors", begin: reportPhase("web", cluster.Unhealthy), end: reportPhase("web", cluster.Healthy),
+		name: "unhealthy without visitors", begin: reportPhase("web", cluster.Unhealthy),
+		end:      reportPhase("web", cluster.Healthy),
 		Evidence: "status 503", Within: 45 * time.Second,
 	},
 	{

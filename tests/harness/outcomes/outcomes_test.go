@@ -177,7 +177,8 @@ func TestStoppedDaemonIsNotAFirewall(t *testing.T) {
 	}
 	st := w.Status()
 	n := &st.Nodes[1]
-	if p := st.NodeProblem(n); !n.Stopped || strings.Contains(n.Reason, "firewall") || p.Steps[0].Command != "systemctl start jacod" {
+	if p := st.NodeProblem(n); !n.Stopped || strings.Contains(n.Reason, "firewall") ||
+		p.Steps[0].Command != "systemctl start jacod" {
 		t.Errorf("the reason is %q, and the problem %+v", n.Reason, p)
 	}
 }
