@@ -105,7 +105,8 @@ func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.Deploym
 func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) []string {
 	parts := []string{a.StateReason(d)}
 	if d.Downgrade.Failure != "" {
-		parts = append(parts, "the old image did not start on the present data, so the downgrade was undone: "+d.Downgrade.Failure)
+		parts = append(parts, "the old image did not start on the present data, so the downgrade was undone: "+
+			d.Downgrade.Failure)
 	}
 	kept := a.RollbackTarget(d).Kept
 	for _, name := range slices.Sorted(maps.Keys(kept)) {

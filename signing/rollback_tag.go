@@ -79,10 +79,3 @@ func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, t
 	}
 	return r, nil
 }
-
-// LacksDowngradeApprovals reports whether a downgrade of a deployment needs several signers, and the policy has no
-// downgrade_approvals. The policy must be scoped to the deployment's environment.
-func (t *Trust) LacksDowngradeApprovals(folder string) bool {
-	own := path.Join(deployDir, folder, "compose.yaml")
-	return t.DowngradeApprovals == 0 && t.needed(own) > 1
-}

@@ -70,7 +70,8 @@ func (f *failedReturn) step(d *status.Deployment) status.Step {
 	commands := []string{status.PullCommand, status.RestoreFilesCommand(d.DisplayName(), f.old.Revision)}
 	for _, b := range f.backups {
 		data := d.DisplayName() + "/" + b.Volume
-		commands = append(commands, "jaco bootstrap restore volume "+status.ShellQuote(data)+" --backup "+b.Saved.UTC().Format(backupTime))
+		saved := b.Saved.UTC().Format(backupTime)
+		commands = append(commands, "jaco bootstrap restore volume "+status.ShellQuote(data)+" --backup "+saved)
 	}
 	return status.Step{
 		Text:    "To return to the old image and to the data from before the update, run in a clone",

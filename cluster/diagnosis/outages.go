@@ -162,7 +162,8 @@ func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *veri
 func (f *outageFinder) downgradeOfKept(d *status.Deployment, service string) status.Step {
 	recorded, _ := f.snapshot.DeploymentStatus(d.Name)
 	if recorded.Downgrade.Failure != "" {
-		return status.Step{Text: "The old image of " + service + " cannot use the present data. Deploy a fixed image, or restore a backup."}
+		return status.Step{Text: "The old image of " + service + " cannot use the present data. " +
+			"Deploy a fixed image, or restore a backup."}
 	}
 	if step, found := rollbackStep(d, service, recorded.Converged, f.hold); found {
 		return step
@@ -231,7 +232,7 @@ func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 			effect = "clients cannot connect"
 		}
 		missing[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}] = traffic.MissingReplica{
-			Reason:    effect + " from " + r.Route.Key() + ", because " + missingEndpointReason(in, &r),
+			Reason:    effect + " from " + r.Route.Key() + ", because " + missingEndpointReason(in.Snapshot, in.View, &r),
 			IsPlanned: r.Replacing,
 		}
 	}

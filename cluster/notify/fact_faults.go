@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/desired"
@@ -129,7 +130,7 @@ func recoveryFact(d *status.Deployment, id status.FaultID) fact {
 	isQuiet := func(s status.Service) bool { return s.Name == id.Object && s.LastFailure != nil }
 	switch quiet := slices.IndexFunc(d.Services, isQuiet); {
 	case id.Kind == status.FaultOutage && quiet >= 0:
-		text = id.Object + ": " + traffic.QuietNote(*d.Services[quiet].LastFailure)
+		text = id.Object + ": " + cluster.QuietNote(*d.Services[quiet].LastFailure)
 	case len(d.Faults) > 0:
 		text += ", but another fault remains"
 	default:

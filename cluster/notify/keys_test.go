@@ -74,7 +74,12 @@ func TestStoredKeys(t *testing.T) {
 			got = append(got, f.subject+" "+f.value)
 		}
 	}
-	want := `backup/a/bad failed
+	if diff := cmp.Diff(strings.Split(storedKeys, "\n"), got); diff != "" {
+		t.Errorf("stored keys (-want +got):\n%s", diff)
+	}
+}
+
+const storedKeys = `backup/a/bad failed
 backup/a/good ok
 backup/a/odd warning files-changed
 certificate/a failing
@@ -116,7 +121,3 @@ status/c/t pending
 status/waits/p pending approval p
 status/waits/p replaced
 status/waits/p success for q`
-	if diff := cmp.Diff(strings.Split(want, "\n"), got); diff != "" {
-		t.Errorf("stored keys (-want +got):\n%s", diff)
-	}
-}

@@ -62,7 +62,7 @@ func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, ac
 			event.Message = summary.Service + ": " + summary.Outage.Reason
 		case !summary.LastFailure.IsZero():
 			event.Type = cluster.EventRequestsRecovered
-			event.Message = summary.Service + ": " + QuietNote(summary.LastFailure)
+			event.Message = summary.Service + ": " + cluster.QuietNote(summary.LastFailure)
 		case !s.servedAt.After(s.failedAt) && s.interrupted != nil:
 			event.Type = cluster.EventRequestsRecovered
 			event.Message = summary.Service + ": a new replica is ready, but has served no request yet"
@@ -74,10 +74,4 @@ func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, ac
 		events = append(events, event)
 	}
 	return events, active
-}
-
-// QuietNote describes an outage that has ended only because no more requests have arrived.
-func QuietNote(lastFailure time.Time) string {
-	return "requests failed until " + TimeText(lastFailure) + ", and none has been served since; " +
-		"send a request to see whether the service works"
 }

@@ -10,7 +10,8 @@ func TestViewListsDowngradesThatNeedTheTeam(t *testing.T) {
 	b := newBench(t)
 	files := map[string]string{}
 	for _, name := range []string{"shop", "blog"} { // only shop needs two approvals
-		files["deployments/"+name+"/compose.yaml"] = "services: {web: {image: web, volumes: ['uploads:/uploads']}}\nvolumes: {uploads: {}}\n"
+		files["deployments/"+name+"/compose.yaml"] = "services: {web: {image: web, volumes: ['uploads:/uploads']}}\n" +
+			"volumes: {uploads: {}}\n"
 		files["deployments/"+name+"/jaco.yaml"] = "routes: [{domain: " + name + ".example.com, service: web, port: 80}]\n"
 	}
 	b.claim(b.commit(b.alice, files), nil)

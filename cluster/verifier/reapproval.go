@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -175,18 +176,21 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 	}
 }
 
-const noRollbackNote = "until that is resolved, the next release cannot be rolled back, neither automatically nor with a tag"
+const noRollbackNote = "until that is resolved, the next release cannot be rolled back, " +
+	"neither automatically nor with a tag"
 
 // downgradesNeedingTeam returns the value of View.DowngradesNeedTeam.
 func downgradesNeedingTeam(view *verified.View, record *Record, trust *signing.Trust) (names []string) {
-	if record.Rules < signing.RulesRelease8 {
+	if record.Rules < signing.RulesRelease8 || trust.DowngradeApprovals > 0 {
 		return nil
 	}
 	for name, a := range view.Deployments {
 		if a.Desired == nil || a.Desired.IsPreview() || !verified.HasRoutedData(a.Desired) {
 			continue
 		}
-		if folder, environment := record.Position.Locate(name); trust.In(environment).LacksDowngradeApprovals(folder) {
+		folder, environment := record.Position.Locate(name)
+		file := "deployments/" + folder + "/compose.yaml"
+		if trust.In(environment).AlsoApproves(file, file, signing.Unit{}, time.Time{}).Need > 1 {
 			names = append(names, name)
 		}
 	}

@@ -66,7 +66,8 @@ func (s *reviewSession) withdrawApprovals(ctx context.Context, deployment string
 	}
 	for _, tag := range tags {
 		if err := s.repo.Git(ctx, "push", "--quiet", "origin", ":refs/tags/"+tag); err != nil {
-			return cli.WithHint(err, "Your approval still counts. If the git host protects tags, ask its administrator to delete the tag.")
+			return cli.WithHint(err, "Your approval still counts. "+
+				"If the git host protects tags, ask its administrator to delete the tag.")
 		}
 		if err := s.repo.Git(ctx, "update-ref", "-d",
 			"refs/tags/"+tag); err != nil { // or `git push --tags` would bring it back

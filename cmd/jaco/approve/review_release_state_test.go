@@ -69,7 +69,8 @@ func TestWithdrawnApprovalNoLongerCounts(t *testing.T) {
 func TestApprovalIsShownWhileItCounts(t *testing.T) {
 	for setting, counts := range map[string]bool{"combine_approvals: true": true, "combine_approvals: false": false} {
 		m := clitest.NewPipelineTeam(t, 2)
-		m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; /^combine_approvals/d; s/^rules:/"+setting+"\\nrules:/").Push()
+		edit := "s/^version: 1/version: 2/; /^combine_approvals/d; s/^rules:/" + setting + "\\nrules:/"
+		m.As("root").Edit("trust.yaml", edit).Push()
 		m.Stage("a")
 		m.As("alice").Run("y\n", releaseToProd+" --sign")
 		m.Edit(clitest.TeamCompose, "s/a0/a1/").Push()
@@ -119,7 +120,8 @@ func TestRevertChangesOnlyOneDeployment(t *testing.T) {
 	m.Push()
 	command, _ := strings.CutSuffix(status.RevertCommand("shop@prod", good), " && jaco status plan")
 	m.Sh(command)
-	if changed := m.Sh("git diff --name-only " + good.String() + " HEAD"); strings.TrimSpace(changed) != clitest.StagingFolder+"images.env" {
+	changed := m.Sh("git diff --name-only " + good.String() + " HEAD")
+	if strings.TrimSpace(changed) != clitest.StagingFolder+"images.env" {
 		t.Errorf("after the revert, these files differ from the good release:\n%s", changed)
 	}
 }

@@ -116,8 +116,8 @@ func otherWaysBack(d *status.Deployment, revision string, options signing.Rollba
 	}
 	if release, _ := d.Rollback.WithDowngrade().Release(revision); len(release.Downgraded) > 0 && !options.Downgrade {
 		options.Downgrade = true
-		lines = append(lines, "To start the old image of "+cluster.ListNames(release.Downgraded)+" on the present data, run: "+
-			verified.RollbackToCommand(d.DisplayName(), commit, options))
+		lines = append(lines, "To start the old image of "+cluster.ListNames(release.Downgraded)+
+			" on the present data, run: "+verified.RollbackToCommand(d.DisplayName(), commit, options))
 	}
 	return append(lines, "To revert the release, run: "+status.RevertCommand(d.DisplayName(), commit), status.PushRevert)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
@@ -123,7 +122,7 @@ func renderNotes(out io.Writer, deployments []status.Deployment, service string)
 				note = s.Note + " (docs/data/volumes.md)"
 			}
 			if s.LastFailure != nil {
-				note = cluster.JoinLines(traffic.QuietNote(*s.LastFailure), note)
+				note = cluster.JoinLines(cluster.QuietNote(*s.LastFailure), note)
 			}
 			if note == "" || service != "" && s.Name != service {
 				continue

@@ -80,7 +80,8 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 	c.find(`(the old image did not start, so the new image runs again)`, out)
 	c.awaitPage("schema 2: welcome\n")
 
-	c.Commit(map[string]string{"deployments/wiki/compose.override.yaml": "services: {web: {labels: {ends: the-rollback}}}\n"})
+	const label = "services: {web: {labels: {ends: the-rollback}}}\n"
+	c.Commit(map[string]string{"deployments/wiki/compose.override.yaml": label})
 	c.push()
 	shell.Run("jaco status wiki --wait")
 	c.Commit(wikiFiles(3))

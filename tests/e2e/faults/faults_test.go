@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
+//rig:program peer ./tests/harness/rig/cmd/peer
 //rig:program jacod-fast ./cmd/jacod -X main.clockOffset=1h
 
 func TestMain(m *testing.M) { rig.Main(m, "faults") }
@@ -50,7 +51,8 @@ func TestFaults(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	f := &trial{random: rand.New(rand.NewPCG(seed, 0))}
-	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
+	images := []rig.Image{stage.NewPeerImage(t)}
+	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: images, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 		config.DataSize = diskSize
 		config.Jacod = programOf(node)
 		if err := useProgram(node, "jacod"); err != nil {

@@ -15,7 +15,7 @@ import (
 const (
 	siteCompose = `services:
   web:
-    image: ` + stage.Image + `:1
+    image: ` + stage.PeerImage + `
     pull_policy: never
     x-jaco-healthcheck: {path: /healthz, port: 8080, interval: 1s}
     x-jaco-replace-unhealthy: false

@@ -16,7 +16,8 @@ import (
 // wiki returns the replacements that give web an uploads volume and a worker with the same image.
 func wiki(image, database string) []string {
 	return []string{
-		`  web: {image: "web:1",`, `  worker: {image: "` + image + `"}` + "\n" + `  web: {image: "` + image + `", volumes: ["uploads:/uploads"],`,
+		`  web: {image: "web:1",`,
+		`  worker: {image: "` + image + `"}` + "\n" + `  web: {image: "` + image + `", volumes: ["uploads:/uploads"],`,
 		"db:1", database,
 		"volumes: {data: {}}", "volumes: {data: {}, uploads: {}}",
 	}

@@ -103,7 +103,8 @@ func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapsho
 		return q, fmt.Errorf("some nodes run a version that cannot hold a rollback against bots; to roll back without the hold, run: %s",
 			verified.RollbackToCommand(tag.Deployment, tag.Commit, signing.RollbackOptions{}))
 	case q.RollbackOptions().Downgrade && snapshot.Format() < cluster.FormatRelease8:
-		return q, errors.New("some nodes run a version without downgrades: upgrade every node (jaco status nodes), then push a new tag")
+		return q, errors.New("some nodes run a version without downgrades: " +
+			"upgrade every node (jaco status nodes), then push a new tag")
 	}
 	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {
 		return q, err
