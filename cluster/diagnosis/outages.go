@@ -72,10 +72,10 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	if release != nil {
 		fault.Reason += "; this began after release " + release.Revision.Short()
 	}
-	switch failed := f.failedReturn(d); {
-	case failed != nil && failed.service == service:
+	switch failed := findFailedReturn(f.snapshot, f.view, d); {
+	case failed != nil && slices.Contains(failed.services, service):
 		fault.Reason += "; neither the new nor the old image runs"
-		steps = append(steps, failed.step(d))
+		steps = append(steps, failed.step)
 	case isStarting:
 		fault.Reason += "; a new replica is still starting"
 	case slices.Contains(d.KeptServices, service):
@@ -118,13 +118,6 @@ func (f *outageFinder) isStarting(d *status.Deployment, service string) bool {
 		return r.Service == service && mayServe && f.now.Sub(r.CreatedAt) < startTime
 	}
 	return record.Code() != cluster.ServiceCrashLoop && slices.ContainsFunc(f.snapshot.ReplicasOf(d.Name), isNew)
-}
-
-func (f *outageFinder) failedReturn(d *status.Deployment) *failedReturn {
-	if f.view == nil {
-		return nil
-	}
-	return findFailedReturn(f.snapshot, f.view.Deployments[d.Name], d)
 }
 
 func (f *outageFinder) isRolledBack(deployment string) bool {

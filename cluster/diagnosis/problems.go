@@ -102,8 +102,8 @@ func healthProblem(in Input, d *status.Deployment) *status.Problem {
 		p.Steps = diagnosisSteps(in, d)
 		p.Blocked = awaitsUnverifiedBackup(in, d)
 	}
-	if failed := findFailedReturn(in.Snapshot, a, d); failed != nil {
-		failed.explain(&p, d)
+	if failed := findFailedReturn(in.Snapshot, in.View, d); failed != nil {
+		failed.explain(&p)
 	} else if d.FallbackFault != "" {
 		p.Summary = strings.TrimPrefix(p.Summary, status.ServingPrefix) + ", and clients get errors"
 		p.Details = append(p.Details, d.FallbackFault)

@@ -3,34 +3,41 @@ package status
 import (
 	"path"
 
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // PullCommand updates a clone, and keeps its edits.
 const PullCommand = "git pull -q --rebase --autostash -S"
 
-// PushRevert follows the result of RevertCommand.
-const PushRevert = "If the plan is right, push the commit, or open a pull request for it."
-
-// RevertCommand returns the command that commits a deployment's files as they were at a revision, and shows the
-// plan. Unlike git revert, it leaves other deployments and the files of other environments alone.
-func RevertCommand(name string, revision signing.Hash) string {
-	message := "Return " + name + " to " + revision.Short()
-	return PullCommand + " && " + RestoreFilesCommand(name, revision) +
-		" && git commit -q -S -m " + ShellQuote(message) + " && jaco status plan"
+// Revert returns the files of one deployment to a revision. Unlike git revert, it leaves other deployments alone, and
+// the folders of other environments.
+type Revert struct {
+	Folder string
+	// Environment is the deployment's folder in env/, or "" if it has none.
+	Environment string
+	// Shared is set if the files that the environments share return too.
+	Shared bool
+	To     signing.Hash
 }
 
-// RestoreFilesCommand returns the command that stages a deployment's files as they were at a revision. The name is
-// FOLDER or FOLDER@ENVIRONMENT.
-func RestoreFilesCommand(name string, revision signing.Hash) string {
-	folder, environment := signing.SplitQualifiedName(name)
-	dir := path.Join("deployments", folder)
-	restore := "git restore -SW --source " + revision.Short() + " -- "
-	command := restore + ShellQuote(":/"+dir)
-	if environment == "" {
-		return command
+// Command returns the command that commits the revert, and shows the plan.
+func (r Revert) Command() string {
+	message := "Return " + signing.QualifiedName(r.Folder, r.Environment) + " to " + r.To.Short()
+	commit := "git commit -q -S -m " + ShellQuote(message)
+	return PullCommand + " && " + r.StageCommand() + " && " + commit + " && jaco status plan"
+}
+
+// StageCommand returns the command that only changes and stages the files.
+func (r Revert) StageCommand() string {
+	dir := path.Join("deployments", r.Folder)
+	restore := "git restore -SW --source " + r.To.Short() + " -- "
+	if r.Environment == "" {
+		return restore + ShellQuote(":/"+dir)
 	}
-	command += " " + ShellQuote(":/!"+path.Join(dir, signing.EnvironmentsDir))
-	return command + " && " + restore + ShellQuote(":/"+path.Join(dir, desired.EnvironmentPath(environment, "")))
+	environments := path.Join(dir, signing.EnvironmentsDir)
+	own := restore + ShellQuote(":/"+path.Join(environments, r.Environment))
+	if !r.Shared {
+		return own
+	}
+	return restore + ShellQuote(":/"+dir) + " " + ShellQuote(":/!"+environments) + " && " + own
 }

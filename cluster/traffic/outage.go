@@ -100,7 +100,7 @@ func (w *outageWatch) update(rollout *cluster.Rollout, bad []BadReplica, now tim
 	code, v := w.cause(bad, now)
 	switch {
 	case v != nil:
-		w.prolong(code, v, now)
+		w.prolong(code, v)
 	case w.outage == nil:
 	case w.history.hasRecovered(w.recoverySpan(), float64(w.outage.FailedPercent)/100, now):
 		w.end()
@@ -159,7 +159,7 @@ func (w *outageWatch) isRepaired(rollout *cluster.Rollout, bad []BadReplica) boo
 	}
 }
 
-func (w *outageWatch) prolong(code cluster.ReasonCode, v *verdict, now time.Time) {
+func (w *outageWatch) prolong(code cluster.ReasonCode, v *verdict) {
 	if w.outage == nil {
 		w.outage = &Outage{ServingFault: cluster.ServingFault{Since: v.since}, Began: v.since, ServedAt: v.servedAt}
 		if w.interrupted != nil && v.since.Sub(w.interruptedAt) < relapsePeriod {

@@ -213,6 +213,8 @@ type Accepted struct {
 	// Folder is the deployment's folder in deployments/, and Environment is the folder of env/ that
 	// applies. Both are empty if the revision has no environment.
 	Folder, Environment string
+	// SharedFiles identifies the content of the files outside of env/. It is zero without Environment.
+	SharedFiles signing.Hash
 	// Desired is nil if no accepted revision of the deployment has ever compiled.
 	Desired *desired.Deployment
 	// Outdated is set if the current trust policy would no longer approve Revision, or if it was

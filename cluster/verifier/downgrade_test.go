@@ -4,7 +4,26 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
+
+func TestSharedFilesIgnoreTheEnvironments(t *testing.T) {
+	b := newBench(t)
+	digest := func(files map[string]string) signing.Hash {
+		commit := b.commit(b.alice, files)
+		b.claim(commit, nil)
+		objects := b.config.Objects
+		return sharedFiles(objects, rig.Must[signing.Hash](t)(signing.ContentAt(objects, commit, "shop", "")))
+	}
+	first := digest(map[string]string{"deployments/shop/compose.yaml": "services: {web: {image: a}}\n"})
+	own := digest(map[string]string{"deployments/shop/env/prod/notes": "a"})
+	shared := digest(map[string]string{"deployments/shop/notes": "a"})
+	if own != first || shared == first {
+		t.Errorf("the digests are %s, then %s after a change in env/, and %s after another change", first, own, shared)
+	}
+}
 
 func TestViewListsDowngradesThatNeedTheTeam(t *testing.T) {
 	b := newBench(t)

@@ -111,6 +111,7 @@ type compiled struct {
 	deployment *desired.Deployment
 	cluster    *desired.Cluster
 	invalid    error
+	shared     signing.Hash // see Accepted.SharedFiles
 	// policy is the result of Evaluation.policyDigest at the time when the content was compiled. It is ""
 	// for a refusal that another claim may lift; see InvalidPin.Policy.
 	policy string
@@ -316,6 +317,9 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 		}
 		return result, nil
 	}
+	if key.environment != "" {
+		result.shared = sharedFiles(watched, tree)
+	}
 	unit := signing.Unit{Folder: key.folder, Environment: key.environment}
 	result.deployment, result.invalid = claimcheck.Compile(signing.NewTreeFS(watched, tree), name, unit, gate)
 	if watched.err != nil {
@@ -353,4 +357,17 @@ func (e *Evaluation) WaitsFor() *signing.Pending {
 		}
 	}
 	return nil
+}
+
+// sharedFiles returns a digest of a deployment's tree without env/.
+func sharedFiles(src signing.Source, tree signing.Hash) signing.Hash {
+	entries, _ := signing.ReadTree(src, tree) // the compiler reads the same tree, and reports the error
+	var list []byte
+	for _, e := range entries {
+		if e.Name != signing.EnvironmentsDir {
+			list = fmt.Appendf(list, "%v %s %q\n", e.Mode, e.ID, e.Name)
+		}
+	}
+	id, _ := signing.HashObject(signing.Object{Type: signing.BlobObject, Data: list}) // it fails only for a collision
+	return id
 }

@@ -166,6 +166,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	accepted.PathDates, accepted.Rules = pin.PathDates, pin.Rules
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, pin.runs(result.deployment), pin.outdated()
 	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway
+	accepted.SharedFiles = result.shared
 	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)
 	return accepted, nil
 }

@@ -2,6 +2,7 @@ package approve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,17 +42,18 @@ func (r *releaser) command(source signing.Hash) string {
 }
 
 // ownReleaseTags returns the names of the reviewer's tags for the open releases of the selected deployment.
-func ownReleaseTags(ctx context.Context, r *clusterReviewer) (names []string) {
-	reviewer, err := r.branch.trust.KeySigner(r.repo.ConfiguredKey(ctx), r.branch.Now())
-	if err != nil {
-		return nil
-	}
+func ownReleaseTags(ctx context.Context, r *clusterReviewer) (names []string, err error) {
 	for _, open := range openApprovals(r.branch, r.branch.Tip, r.unit) {
+		reviewer, err := r.branch.trust.KeySigner(r.repo.ConfiguredKey(ctx), r.branch.Now())
+		if err != nil {
+			return nil, cli.WithHint(errors.New("git's configuration does not show which signer you are"),
+				"Set user.signingkey to the public key that trust.yaml lists for you.")
+		}
 		if open.Signer == reviewer.Signer {
 			names = append(names, open.Tag)
 		}
 	}
-	return names
+	return names, nil
 }
 
 // withdrawApprovals shows the reviewer's tags for the open releases of a deployment and, with --sign, deletes them.
@@ -75,5 +77,6 @@ func (s *reviewSession) withdrawApprovals(ctx context.Context, deployment string
 		}
 		fmt.Fprintf(s.out, "Deleted the tag %s\n", review.Printable(tag))
 	}
+	fmt.Fprintln(s.out, "Tell your colleagues: if one of them pushes a copy of the tag, it counts again.")
 	return nil
 }

@@ -116,9 +116,11 @@ func TestRevertChangesOnlyOneDeployment(t *testing.T) {
 	m := clitest.NewPipelineTeam(t, 1)
 	good := rig.Must[signing.Hash](t)(signing.ParseHash(m.Tip()))
 	m.As("alice").Sh("git branch -qu origin/main && sed -i s/=.*/=bad/ deployments/shop/env/*/images.env && " +
-		"echo new >" + clitest.ProdFolder + "notes && git add -A && git commit -qm Release")
+		"echo new >" + clitest.ProdFolder + "notes && sed -i s/a0/a1/ " + clitest.TeamCompose + " && " +
+		"git add -A && git commit -qm Release")
 	m.Push()
-	command, _ := strings.CutSuffix(status.RevertCommand("shop@prod", good), " && jaco status plan")
+	revert := status.Revert{Folder: "shop", Environment: "prod", Shared: true, To: good}
+	command, _ := strings.CutSuffix(revert.Command(), " && jaco status plan")
 	m.Sh(command)
 	changed := m.Sh("git diff --name-only " + good.String() + " HEAD")
 	if strings.TrimSpace(changed) != clitest.StagingFolder+"images.env" {

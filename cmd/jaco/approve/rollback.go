@@ -119,7 +119,13 @@ func otherWaysBack(d *status.Deployment, revision string, options signing.Rollba
 		lines = append(lines, "To start the old image of "+cluster.ListNames(release.Downgraded)+
 			" on the present data, run: "+verified.RollbackToCommand(d.DisplayName(), commit, options))
 	}
-	return append(lines, "To revert the release, run: "+status.RevertCommand(d.DisplayName(), commit), status.PushRevert)
+	for _, release := range cmp.Or(d.Rollback, &status.Rollback{}).Releases {
+		if release.Revision == revision && release.Revert != "" {
+			lines = append(lines, "To revert the release, run: "+terminal.Sanitize(release.Revert),
+				"If the plan is right, push the commit, or open a pull request for it.")
+		}
+	}
+	return lines
 }
 
 // chooseRelease returns the release that --to names, or else the newest release. If the deployment cannot return

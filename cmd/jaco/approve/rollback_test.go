@@ -75,14 +75,15 @@ func TestRollbackOffersARevertForServicesWithData(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:0'", "image: 'web:1'", "image: 'web:2'", "image: 'web:2', init: true")
 	d := &r.status.Deployments[0]
 	d.Revision, d.Target = commits[3], commits[3]
-	revert := "git restore -SW --source " + commits[1][:12] + " -- ':/deployments/blog' && "
+	revert := "git restore --source " + commits[1][:12]
 	older := status.Release{Revision: commits[0], Kept: []string{"web"}}
 
-	d.Rollback = &status.Rollback{Releases: []status.Release{{Revision: commits[1], Reason: "web has used its data"}, older}}
+	d.Rollback = &status.Rollback{Releases: []status.Release{{Revision: commits[1], Reason: "web has used its data", Revert: revert}, older}}
 	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{})
 	wantParts(t, fmt.Sprint(err), "web has used its data", revert, "!--to")
 
-	d.Rollback = &status.Rollback{Revision: commits[1], Kept: []string{"web"}, Releases: []status.Release{older}}
+	partial := status.Release{Revision: commits[1], Kept: []string{"web"}, Revert: revert}
+	d.Rollback = &status.Rollback{Revision: commits[1], Kept: []string{"web"}, Releases: []status.Release{partial, older}}
 	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", signing.RollbackOptions{}))[0]
 	wantParts(t, fmt.Sprint(g.question, g.sections[0].notes), "Roll blog back, except for web?", revert, "(does not roll back web)")
 

@@ -34,7 +34,11 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 	name := r.deploymentName()
 	pending := r.status.Sync.PendingOf(r.unit)
 	if pending == nil || pending.Withdrawal == nil {
-		if tags := ownReleaseTags(ctx, r); len(tags) > 0 {
+		tags, err := ownReleaseTags(ctx, r)
+		if err != nil {
+			return err
+		}
+		if len(tags) > 0 {
 			return s.withdrawApprovals(ctx, name, tags)
 		}
 		return fmt.Errorf("the cluster reports no promotion that holds back another change of %s, "+

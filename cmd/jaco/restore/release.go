@@ -13,7 +13,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // releaseComparison compares a deployment in a clone with the release that serves.
@@ -62,13 +61,16 @@ func hasFailed(d *status.Deployment) bool {
 }
 
 // check returns an error if the commit of a restore would bring a release back.
-func (c releaseComparison) check(d *status.Deployment) error {
+func (c releaseComparison) check(d *status.Deployment, draft fleet.Draft) error {
 	if len(c.returning) == 0 {
 		return nil
 	}
-	serving, _ := signing.ParseHash(d.Revision) // compareRelease has compiled it
-	hint := "Return to the release that serves now, and then run this command again:\n  " +
-		terminal.Sanitize(status.RestoreFilesCommand(d.DisplayName(), serving))
+	paths := status.ShellQuote(terminal.Sanitize(":/" + draft.Path()))
+	hint := "Return to the release that serves now, and then run this command again:\n  git restore --source " + terminal.ShortID(d.Revision) + " -- " + paths
+	if draft.Environment != "" { // the first pattern matches only shared files
+		own := status.ShellQuote(terminal.Sanitize(":/" + draft.Path() + "/env/" + draft.Environment))
+		hint += " " + status.ShellQuote(terminal.Sanitize(":/!"+draft.Path()+"/env")) + " && git restore --source " + terminal.ShortID(d.Revision) + " -- " + own
+	}
 	return cli.WithHint(fmt.Errorf("the clone still has the release of %s that has failed or was rolled back (commit %s), and a restore would deploy it again",
 		cluster.ListNames(c.returning), terminal.ShortID(d.Target)), hint)
 }

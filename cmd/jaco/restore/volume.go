@@ -131,7 +131,7 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 		return fmt.Errorf("cannot restore %s: %w", r.label(), err)
 	}
 	release := compareRelease(ctx, dir, r.status, r.deployment, drafts[r.deployment.Name])
-	if err := release.check(r.deployment); err != nil {
+	if err := release.check(r.deployment, drafts[r.deployment.Name]); err != nil {
 		return err
 	}
 	folder, notes, err := r.edit(edit, tree.Folder(edit.Prefix))

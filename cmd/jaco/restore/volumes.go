@@ -156,7 +156,7 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 		v := &volumes[i]
 		restored = append(restored, drafts[v.deployment.Name])
 		if draft, found := drafts[v.deployment.Name]; found && v.problem == "" && hasFailed(v.deployment) {
-			if err := compareRelease(ctx, dir, st, v.deployment, draft).check(v.deployment); err != nil {
+			if err := compareRelease(ctx, dir, st, v.deployment, draft).check(v.deployment, draft); err != nil {
 				v.problem = err.Error()
 			}
 		}

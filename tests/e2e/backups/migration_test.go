@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -66,7 +67,7 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 	shell := c.NewShell(t, c.Member(0), c.Alice, c.Repo)
 	c.Check(c.Repo.SignWith(t.Context(), c.Alice))
 	shell.Run("git branch -u origin/main")
-	c.Deploy(map[string]string{"cluster.yaml": c.target()})
+	c.Deploy(map[string]string{"cluster.yaml": c.target() + "sync: {interval: 5s}\n"})
 	c.Deploy(wikiFiles(1))
 	shell.Run(`docker exec $(docker ps -q) sqlite3 /data/wiki.db "INSERT INTO pages VALUES ('welcome')"`)
 	c.Deploy(wikiFiles(2))
@@ -82,25 +83,33 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 
 	const label = "services: {web: {labels: {ends: the-rollback}}}\n"
 	c.Commit(map[string]string{"deployments/wiki/compose.override.yaml": label})
-	c.push()
+	c.Push()
 	shell.Run("jaco status wiki --wait")
-	c.Commit(wikiFiles(3))
-	c.push()
-	var step status.Step
-	c.Eventually(settleTime, "neither image to run", func(st *status.Status) (bool, string) {
-		for _, p := range stage.Deployment(st, "wiki").Problems {
-			if p.Summary == "neither image of web runs: the update has failed, and so has the old image" {
-				step = p.Steps[0]
-			}
-		}
-		return step.Command != "", stage.Summary(st)
-	})
+	c.failUpdate(wikiFiles(3))
+	step := c.failUpdate(map[string]string{"deployments/wiki/compose.override.yaml": "services: {web: {labels: {second: attempt}}}\n"})
 	t.Log(shell.Run("jaco status wiki"))
 	for _, next := range regexp.MustCompile(`(?m)^  ((?:git|jaco) .*)`).FindAllStringSubmatch(shell.Run(step.Command),
 		-1) {
 		t.Log(shell.Run(next[1]))
 	}
 	c.awaitPage("schema 2: welcome\n")
+}
+
+// failUpdate pushes a change after which neither image runs, and returns the first step that status advises.
+func (c *adviceCluster) failUpdate(files map[string]string) (step status.Step) {
+	c.t.Helper()
+	commit := c.Commit(files)
+	c.Push()
+	c.Eventually(settleTime, "neither image to run", func(st *status.Status) (bool, string) {
+		d := stage.Deployment(st, "wiki")
+		for _, p := range d.Problems {
+			if d.Target == commit && strings.HasPrefix(p.Summary, "neither image of web runs") {
+				step = p.Steps[0]
+			}
+		}
+		return step.Command != "" && d.Outcome.State == status.OutcomeFailed, stage.Summary(st)
+	})
+	return step
 }
 
 // awaitPage waits until the wiki serves a page.

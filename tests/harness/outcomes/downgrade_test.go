@@ -112,6 +112,7 @@ func TestNoDowngradeWithoutARouteOrWithOtherStorage(t *testing.T) {
 func TestStatusSaysThatNeitherImageRuns(t *testing.T) {
 	w := newWorld(t)
 	w.push(wiki("wiki:1", "db:1")...)
+	saved := w.now.Add(time.Second)
 	w.unreadable = "wiki:1"
 	w.accept(wiki("wiki:crash", "db:1")...)
 	w.runFor(5 * time.Minute)
@@ -123,9 +124,9 @@ func TestStatusSaysThatNeitherImageRuns(t *testing.T) {
 	cause := cluster.BackupCause{Revision: w.view.Commit}
 	w.apply(&cluster.ReportBackupResult{DockerName: "jaco_shop_uploads", Result: cluster.BackupResult{
 		DataName: cluster.DataName{Deployment: Deployment, Volume: "uploads"}, BackupCause: cause, Node: "n1",
-		Saved: time.Date(2026, 12, 20, 12, 0, 5, 0, time.UTC),
+		Saved: saved,
 	}})
-	const restore = " && jaco bootstrap restore volume shop/uploads --backup 2026-12-20T12:00:05"
+	restore := " && jaco bootstrap restore volume shop/uploads --backup " + saved.Format("2006-01-02T15:04:05")
 	if command := w.alarm(traffic.CodeNoEndpoint).Step.Command; !strings.HasSuffix(command, restore) {
 		t.Errorf("the alarm has the command %q", command)
 	}
