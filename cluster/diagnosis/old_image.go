@@ -67,9 +67,10 @@ func hasFailedSince(s *cluster.Snapshot, a *verified.Accepted, specHash string) 
 	})
 }
 
-// backupsBeforeUpdate returns, by volume, the time of the before_update backup whose data the converged revision can read.
-// A later attempt backs up data that the first attempt may have migrated. So that backup is the last one before the outage
-// began, or else the first one since the revision converged.
+// backupsBeforeUpdate returns, by volume, the time of the before_update backup whose data the converged revision can
+// read.
+// A later attempt backs up data that the first attempt may have migrated. So that backup is the last one before the
+// outage began, or else the first one since the revision converged.
 func backupsBeforeUpdate(s *cluster.Snapshot, recorded cluster.DeploymentStatus) map[string]time.Time {
 	var outage time.Time
 	for _, f := range cluster.ServingFaults(s) {

@@ -29,11 +29,14 @@ func RevertSteps(v *verified.View, a *verified.Accepted, recorded cluster.Deploy
 		return []status.Step{{Text: "The release has changed files that other environments share, " +
 			"so read `jaco status plan` before you push a revert."}}
 	}
-	return []status.Step{{Text: "To commit a revert in a clone, and see its plan before you push", Command: revert.Command()}}
+	return []status.Step{{Text: "To commit a revert in a clone, and see its plan before you push",
+		Command: revert.Command()}}
 }
 
-// revertTo returns the revert from the newest revision a to an earlier revision. It is not safe if it would give another
-// environment shared files that this environment has never accepted, such as a change that only a staging signer approved.
+// revertTo returns the revert from the newest revision a to an earlier revision. It is not safe if it would give
+// another
+// environment shared files that this environment has never accepted, such as a change that only a staging signer
+// approved.
 func revertTo(v *verified.View, a, target *verified.Accepted) (_ status.Revert, isSafe bool) {
 	revert := status.Revert{Folder: cmp.Or(a.Folder, a.Name), Environment: a.Environment, To: target.Revision}
 	if hasMoved := a.Environment != target.Environment; hasMoved {

@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// revisions returns the newest revision of an environment of shop. Each revision has the given version of the shared files.
+// revisions returns the newest revision of an environment of shop. Each revision has the given version of the shared
+// files.
 func revisions(environment string, shared ...byte) (newest *verified.Accepted) {
 	for _, version := range shared {
 		newest = &verified.Accepted{

@@ -78,7 +78,8 @@ func TestRollbackOffersARevertForServicesWithData(t *testing.T) {
 	revert := "git restore --source " + commits[1][:12]
 	older := status.Release{Revision: commits[0], Kept: []string{"web"}}
 
-	d.Rollback = &status.Rollback{Releases: []status.Release{{Revision: commits[1], Reason: "web has used its data", Revert: revert}, older}}
+	d.Rollback = &status.Rollback{Releases: []status.Release{{Revision: commits[1], Reason: "web has used its data",
+		Revert: revert}, older}}
 	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{})
 	wantParts(t, fmt.Sprint(err), "web has used its data", revert, "!--to")
 

@@ -42,12 +42,13 @@ func wikiImages(t *testing.T) (images []rig.Image) {
 	return images
 }
 
-func wikiFiles(version int) map[string]string {
+func wikiFiles(version int, note string) map[string]string {
 	return map[string]string{
 		"deployments/wiki/jaco.yaml": `routes: [{domain: wiki.example.com, service: web, port: 8080, tls: "off"}]` + "\n",
 		stage.Path("wiki"): fmt.Sprintf(`services:
   web:
     image: wiki:%d
+    labels: {note: %q}
     pull_policy: never
     command: [sh, /wiki.sh]
     stop_grace_period: 1s
@@ -55,7 +56,7 @@ func wikiFiles(version int) map[string]string {
     deploy: {update_config: {monitor: 2s}}
 volumes:
   data: {x-jaco-backup: {schedule: "0 0 29 2 *", before_update: true}}
-`, version),
+`, version, note),
 	}
 }
 
@@ -68,9 +69,9 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 	c.Check(c.Repo.SignWith(t.Context(), c.Alice))
 	shell.Run("git branch -u origin/main")
 	c.Deploy(map[string]string{"cluster.yaml": c.target() + "sync: {interval: 5s}\n"})
-	c.Deploy(wikiFiles(1))
+	c.Deploy(wikiFiles(1, ""))
 	shell.Run(`docker exec $(docker ps -q) sqlite3 /data/wiki.db "INSERT INTO pages VALUES ('welcome')"`)
-	c.Deploy(wikiFiles(2))
+	c.Deploy(wikiFiles(2, ""))
 	c.awaitPage("schema 2: welcome\n")
 
 	refusal, _ := shell.Try("jaco audit review wiki --rollback --sign --yes")
@@ -81,16 +82,14 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 	c.find(`(the old image did not start, so the new image runs again)`, out)
 	c.awaitPage("schema 2: welcome\n")
 
-	const label = "services: {web: {labels: {ends: the-rollback}}}\n"
-	c.Commit(map[string]string{"deployments/wiki/compose.override.yaml": label})
+	c.Commit(wikiFiles(2, "a new setting ends the rollback"))
 	c.Push()
 	shell.Run("jaco status wiki --wait")
-	c.failUpdate(wikiFiles(3))
-	step := c.failUpdate(map[string]string{"deployments/wiki/compose.override.yaml": "services: {web: {labels: {second: attempt}}}\n"})
-	t.Log(shell.Run("jaco status wiki"))
+	c.failUpdate(wikiFiles(3, "first attempt"))
+	step := c.failUpdate(wikiFiles(3, "second attempt"))
 	for _, next := range regexp.MustCompile(`(?m)^  ((?:git|jaco) .*)`).FindAllStringSubmatch(shell.Run(step.Command),
 		-1) {
-		t.Log(shell.Run(next[1]))
+		shell.Run(next[1])
 	}
 	c.awaitPage("schema 2: welcome\n")
 }

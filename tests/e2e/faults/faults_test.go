@@ -52,13 +52,14 @@ func TestFaults(t *testing.T) {
 	t.Logf("seed %d", seed)
 	f := &trial{random: rand.New(rand.NewPCG(seed, 0))}
 	images := []rig.Image{stage.NewPeerImage(t)}
-	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: images, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
-		config.DataSize = diskSize
-		config.Jacod = programOf(node)
-		if err := useProgram(node, "jacod"); err != nil {
-			t.Fatal(err)
-		}
-	}})
+	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: images,
+		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
+			config.DataSize = diskSize
+			config.Jacod = programOf(node)
+			if err := useProgram(node, "jacod"); err != nil {
+				t.Fatal(err)
+			}
+		}})
 	f.Deploy(map[string]string{
 		stage.Path("calm"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: replicas}),
 		stage.Path("busy"): busy(0),
