@@ -26,15 +26,16 @@ type loop struct {
 	inspect *inspector
 	ports   *portWatcher
 
-	observed         bool   // the containers have been listed, and the engine is reachable
-	wasLost          bool   // the engine was reported as unreachable
-	staleReason      string // set if the state is older than the containers; see newerContainer
-	pressure         diskPressure
-	info             engine.Info
-	containers       map[string]*observation // change it only with setContainer, except in a listing
-	gone             map[string]time.Time    // removal times of containers since the last listing, by ID
-	endedByShutdown  map[string]bool         // IDs of containers that ended in an engine or machine shutdown
-	endedBeforeStart int                     // the size of endedByShutdown at the first listing, until auditBoot has reported it
+	observed        bool   // the containers have been listed, and the engine is reachable
+	wasLost         bool   // the engine was reported as unreachable
+	staleReason     string // set if the state is older than the containers; see newerContainer
+	pressure        diskPressure
+	info            engine.Info
+	containers      map[string]*observation // change it only with setContainer, except in a listing
+	gone            map[string]time.Time    // removal times of containers since the last listing, by ID
+	endedByShutdown map[string]bool         // IDs of containers that ended in an engine or machine shutdown
+	// endedBeforeStart is the size of endedByShutdown at the first listing, until auditBoot has reported it.
+	endedBeforeStart int
 	volumes          map[string]engine.Volume
 	checked          map[string]checkResult // the port watcher's results, by container ID
 	disk             volumeMemory

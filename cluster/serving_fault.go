@@ -125,6 +125,7 @@ func (r *decoder) servingFault(m *jacov1.ServingFault) ServingFault {
 
 // QuietNote describes an outage that has ended only because no more requests have arrived.
 func QuietNote(lastFailure time.Time) string {
-	return "requests failed until " + lastFailure.UTC().Format("2006-01-02 15:04:05 UTC") + ", and none has been served since; " +
+	at := lastFailure.UTC().Format("2006-01-02 15:04:05 UTC")
+	return "requests failed until " + at + ", and none has been served since; " +
 		"send a request to see whether the service works"
 }

@@ -112,7 +112,8 @@ cluster.yaml:8: notifications.channels.e.url_secret: ` + noSecret,
 	{
 		name: "a heartbeat with a payload",
 		text: channelsOf + "alive: {type: heartbeat, url: 'https://x', secret: s, events: [degraded]}\n",
-		problems: `cluster.yaml:3: notifications.channels.alive.events: not allowed for a heartbeat channel, which only requests its URL
+		problems: `cluster.yaml:3: notifications.channels.alive.events: not allowed for a heartbeat channel, ` +
+			`which only requests its URL
 cluster.yaml:3: notifications.channels.alive.secret: not allowed for a heartbeat channel, which only requests its URL`,
 	},
 	{name: "no mapping of channels", text: "notifications: {channels: [a]}", problems: "cluster.yaml:1: notifications.channels: must be a mapping of channel names"},

@@ -74,7 +74,8 @@ func hasFailedSince(s *cluster.Snapshot, a *verified.Accepted, specHash string) 
 func backupsBeforeUpdate(s *cluster.Snapshot, recorded cluster.DeploymentStatus) map[string]time.Time {
 	var outage time.Time
 	for _, f := range cluster.ServingFaults(s) {
-		if f.Deployment == recorded.Name && f.Service != "" && (outage.IsZero() || f.Since.Before(outage)) {
+		isEarlier := outage.IsZero() || f.Since.Before(outage)
+		if f.Deployment == recorded.Name && f.Service != "" && isEarlier {
 			outage = f.Since
 		}
 	}
@@ -126,10 +127,12 @@ func restoreStep(v *verified.View, a, old *verified.Accepted, backups map[string
 
 // explain replaces the summary and the steps of the deployment's problem.
 func (f *failedReturn) explain(p *status.Problem) {
-	p.Summary = "neither image of " + cluster.ListNames(f.services) + " runs: the update has failed, and so has the old image"
+	p.Summary = "neither image of " + cluster.ListNames(f.services) +
+		" runs: the update has failed, and so has the old image"
 	p.Details = append(p.Details, "The new image may have changed the data, so that the old image cannot read it.")
 	if len(f.unsaved) > 0 {
-		p.Details = append(p.Details, "These volumes have no backup from just before the update: "+cluster.ListNames(f.unsaved))
+		p.Details = append(p.Details, "These volumes have no backup from just before the update: "+
+			cluster.ListNames(f.unsaved))
 	}
 	p.Steps = []status.Step{f.step, {Text: "To keep the present data, push a release whose image can read it."}}
 }

@@ -201,7 +201,8 @@ func rollbackStep(d *status.Deployment, service string, to signing.Hash, hold bo
 
 // revertStep returns the advice for a failing service that a rollback leaves on its new version.
 func revertStep(service string) status.Step {
-	return status.Step{Text: "A rollback leaves " + service + " on its new version, because the old version may be unable to read its data. " +
+	return status.Step{Text: "A rollback leaves " + service + " on its new version, " +
+		"because the old version may be unable to read its data. " +
 		"To undo that change, revert its commit, and read `jaco status plan` before you push."}
 }
 

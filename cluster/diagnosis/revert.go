@@ -45,7 +45,8 @@ func revertTo(v *verified.View, a, target *verified.Accepted) (_ status.Revert, 
 	revert.Shared = a.SharedFiles != target.SharedFiles
 	for _, other := range v.Deployments {
 		isSibling := other.Environment != "" && other.Folder == a.Folder && other.Desired != nil
-		if revert.Shared && isSibling && !other.Desired.IsPreview() && !hasAccepted(other, target) {
+		isReviewed := isSibling && !other.Desired.IsPreview()
+		if revert.Shared && isReviewed && !hasAccepted(other, target) {
 			return revert, false
 		}
 	}

@@ -92,8 +92,10 @@ func New(config Config) *Notifier {
 		client:     newClient(config.Transport, config.Secrets),
 		receivers:  map[string]*activeReceiver{},
 		heartbeats: map[string]*heartbeat{},
-		previews:   previewFilter{declaresPreview: config.DeclaresPreview, logger: config.Logger, declarations: map[string]declaration{}},
-		recheck:    wait.Backoff{Min: evaluateInterval, Max: fullInterval},
+		previews: previewFilter{
+			declaresPreview: config.DeclaresPreview, logger: config.Logger, declarations: map[string]declaration{},
+		},
+		recheck: wait.Backoff{Min: evaluateInterval, Max: fullInterval},
 	}
 }
 

@@ -132,7 +132,8 @@ func TestNoFaultHidesAnother(t *testing.T) {
 		r.deployment(starting)
 		r.want("a replacement starts")
 		r.deployment(withFaults(worker))
-		r.want("it is healthy", recovery+" at aa0000000000: the fault of the replicas of db has ended, but another fault remains")
+		r.want("it is healthy", recovery+" at aa0000000000: the fault of the replicas of db has ended, "+
+			"but another fault remains")
 		r.deployment(withFaults(web, worker))
 		after(recoveryDelay)
 		r.want("the outage returns at once")
@@ -198,7 +199,8 @@ func TestGapIsReportedOnce(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
 		r.gap = Gap{From: time.Now().Add(-95 * time.Second), Until: time.Now()}
 		defer r.lead()()
-		r.want("the first evaluation", "*degraded* [prod] the cluster was down or had no leader for about 1m35s, from 1999-12-31 23:58:25 UTC")
+		r.want("the first evaluation", "*degraded* [prod] the cluster was down or had no leader for about 1m35s, "+
+			"from 1999-12-31 23:58:25 UTC")
 		r.set(func(_ *status.Status, view *verified.View) {
 			view.Cluster.Notifications = channels(slack("new"), slack("ops", desired.NoticeDegraded))
 		})

@@ -27,7 +27,8 @@ func ProposedReleases(src signing.Source, at signing.Position, head signing.Hash
 				ImageTags: a.NewTags})
 			images[a.Unit] = a.Images
 		case images[a.Unit] == a.Images && !slices.Contains(releases[i].Have, a.Signer):
-			releases[i].Revision, releases[i].Have = a.Commit, slices.Insert(releases[i].Have, 0, a.Signer)
+			releases[i].Revision = a.Commit
+			releases[i].Have = slices.Insert(releases[i].Have, 0, a.Signer)
 		}
 	}
 	return releases
@@ -87,7 +88,8 @@ func (f releaseFinder) approval(id signing.Hash) (_ ReleaseApproval, found bool)
 	// These checks spare a partial mirror from fetching the old commits of used tags.
 	isExact := stated.StartsFrom(signing.Content{Tree: state.Tree, Environment: state.Environment})
 	mayCombine := f.trust.CombineApprovals && !tag.Tagger.Time.Before(approvedAt(state, file).Truncate(time.Second))
-	if environment == "" || unit == "" || !isExact && !mayCombine {
+	mayCount := isExact || mayCombine
+	if environment == "" || unit == "" || !mayCount {
 		return ReleaseApproval{}, false
 	}
 	commit, err := signing.ReadCommit(f.source, tag.Object)

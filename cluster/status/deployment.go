@@ -102,7 +102,8 @@ func (d *Deployment) IsHealthy() bool {
 func (d *Deployment) IsFailing() bool {
 	hasRun := d.Target != "" && d.Revision == d.Target
 	lacksService := d.Health == HealthMissing || d.Outage() != nil
-	return d.Outcome.IsStuck() || d.Health == HealthDegraded || lacksService && hasRun
+	hasLostService := lacksService && hasRun
+	return d.Outcome.IsStuck() || d.Health == HealthDegraded || hasLostService
 }
 
 // IsRolledOut reports whether the deployment's replicas and every live ingress node are in their desired state. Failing

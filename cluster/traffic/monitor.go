@@ -94,7 +94,10 @@ func ExpectsReplica(a *verified.Accepted, status *cluster.DeploymentStatus, serv
 			return false
 		}
 		s := revision.Desired.Service(service)
-		return s != nil && !s.Job && (s.Mode == desired.Global || s.Replicas > 0)
+		if s == nil || s.Job {
+			return false
+		}
+		return s.Mode == desired.Global || s.Replicas > 0
 	}
 	if a == nil || status.Converged.IsZero() {
 		return false

@@ -27,7 +27,9 @@ func (r *releaser) otherBuildNotes(d *releaseDraft) (notes []string) {
 		if open.Images == string(d.commit.Data) || r.cluster.Status.UnfitBuild(open.Unit, open.NewTags).Reason != "" {
 			continue
 		}
-		release, _ := images.PlanRelease(r.repo, d.branch.trust, d.branch.Name, r.promotion, open.Parent, d.commit.Parent) // nil after an error
+		b := d.branch
+		// The result is nil after an error.
+		release, _ := images.PlanRelease(r.repo, b.trust, b.Name, r.promotion, open.Parent, d.commit.Parent)
 		if release != nil && release.Text == open.Images {
 			notes = append(notes, fmt.Sprintf("%s has approved another build. To release that build instead, run: %s",
 				open.Signer, r.command(open.Parent)))
@@ -38,7 +40,8 @@ func (r *releaser) otherBuildNotes(d *releaseDraft) (notes []string) {
 
 // command returns the command that approves the release of the images in a commit.
 func (r *releaser) command(source signing.Hash) string {
-	return fmt.Sprintf("jaco audit review %s --promote-from %s --revision %s --sign", r.name(), r.promotion.From, source.Short())
+	return fmt.Sprintf("jaco audit review %s --promote-from %s --revision %s --sign",
+		r.name(), r.promotion.From, source.Short())
 }
 
 // ownReleaseTags returns the names of the reviewer's tags for the open releases of the selected deployment.

@@ -87,7 +87,8 @@ func TestGapAfterPowerCut(t *testing.T) {
 			c.lead("n1", 0)
 			gap := w.takeGap()
 			excess := gap.Until.Sub(gap.From) - off
-			if gap.From.IsZero() == isReported || isReported && (excess < 0 || excess > leaderSeenInterval) {
+			isWrong := excess < 0 || excess > leaderSeenInterval
+			if gap.From.IsZero() == isReported || isReported && isWrong {
 				t.Errorf("after %s without power, the gap is %+v", off, gap)
 			}
 			if again := w.takeGap(); !again.From.IsZero() {
