@@ -54,12 +54,13 @@ func undoBadImage(tm *team) {
 
 // addUploads gives web a volume, and sends the cluster's alarms to a chat.
 func addUploads(tm *team, chat *stage.Chat) {
+	const channels = "notifications: {channels: {ops: {type: slack, events: [degraded], url: %q, insecure: true}}}"
 	tm.alice.pull()
+	tm.alice.Run("echo '" + fmt.Sprintf(channels, chat.URL) + "' >> cluster.yaml && git commit -qam 'Send alarms'")
+	tm.fleet.pushTrust(tm.alice) // only a root signer may approve cluster.yaml
+
 	tm.alice.edit(stage.Path("shop"), `(?m)^  web:\n`, "  web:\n    volumes: [uploads:/uploads]\n")
-	tm.alice.Run("echo 'volumes: {uploads: {}}' >> " + stage.Path("shop"))
-	channel := fmt.Sprintf("notifications: {channels: {ops: {type: slack, events: [degraded], url: %q, insecure: true}}}",
-		chat.URL)
-	tm.alice.Run(fmt.Sprintf("echo '%s' >> cluster.yaml && git commit -qam 'Add uploads and alarms'", channel))
+	tm.alice.Run("echo 'volumes: {uploads: {}}' >> " + stage.Path("shop") + " && git commit -qam 'Add uploads'")
 	tm.fleet.ship(tm.alice, tm.bob)
 	tm.alice.Run("jaco status --wait")
 }
