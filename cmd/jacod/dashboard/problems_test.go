@@ -26,3 +26,13 @@ func TestProblemCardsOfferPatchesAndShowCode(t *testing.T) {
 	}
 	wantInPage(t, pageAt(handler, "/"), "jaco status trust --patch | git apply", "!git restore")
 }
+
+func TestFleetPageShowsProposedReleases(t *testing.T) {
+	s := busyShop(t)
+	s.status.Sync.Releases = []status.ProposedRelease{
+		{Deployment: "shop", Have: []string{"alice"}, Review: "jaco audit review shop@prod"},
+		{Deployment: "blog", Have: []string{"bob"}, Unfit: "blog@staging has rolled this build back"},
+	}
+	wantInPage(t, pageAt(serve(t, s), "/"), "a release is approved by alice", "<code>jaco audit review shop@prod</code>",
+		"approved by bob, but blog@staging has rolled this build back")
+}
