@@ -10,8 +10,9 @@ import (
 //
 // The downgrade has succeeded once its services have been rolled out. If one of them fails, or a commit ends the
 // rollback first, they all return to the list of kept services, and so to the image that ran.
-func followDowngrade(a *verified.Accepted, s cluster.DeploymentStatus,
-	rollouts map[cluster.ServiceKey]cluster.Rollout) cluster.DeploymentStatus {
+func followDowngrade(
+	a *verified.Accepted, s cluster.DeploymentStatus, rollouts map[cluster.ServiceKey]cluster.Rollout,
+) cluster.DeploymentStatus {
 	if len(s.Downgrade.Services) == 0 {
 		return s
 	}

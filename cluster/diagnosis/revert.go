@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -43,14 +44,8 @@ func revertTo(v *verified.View, a, target *verified.Accepted) (_ status.Revert, 
 		return revert, false
 	}
 	revert.Shared = a.SharedFiles != target.SharedFiles
-	for _, other := range v.Deployments {
-		isSibling := other.Environment != "" && other.Folder == a.Folder && other.Desired != nil
-		isReviewed := isSibling && !other.Desired.IsPreview()
-		if revert.Shared && isReviewed && !hasAccepted(other, target) {
-			return revert, false
-		}
-	}
-	return revert, true
+	isNew := func(other *verified.Accepted) bool { return !hasAccepted(other, target) }
+	return revert, !revert.Shared || !slices.ContainsFunc(v.SharingEnvironments(a), isNew)
 }
 
 // hasAccepted reports whether revision a or a predecessor has the shared files of another revision.

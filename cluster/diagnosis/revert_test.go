@@ -32,7 +32,11 @@ func TestRevertGivesNoEnvironmentUnacceptedFiles(t *testing.T) {
 		"production has rejected them": {revisions("staging", 2, 1), revisions("prod", 1), ""},
 		"a folder without env/":        {revisions("", 0, 0), revisions("", 0), "':/deployments/shop'"},
 	} {
-		view := &verified.View{Deployments: map[string]*verified.Accepted{"shop--staging": test.staging, "shop": test.prod}}
+		whole := &verified.View{
+			Environments: []string{"prod", "staging"},
+			Deployments:  map[string]*verified.Accepted{"shop--staging": test.staging, "shop": test.prod},
+		}
+		_, view := verified.Subset(tokenRig(t).State.Read(), whole, []string{"shop--staging"}) // as for its own status
 		revert, isSafe := revertTo(view, test.staging, test.staging.Previous)
 		first, _, _ := strings.Cut(revert.StageCommand(), " && ")
 		if isSafe != (test.want != "") || isSafe && !strings.HasSuffix(first, " -- "+test.want) {

@@ -83,3 +83,23 @@ func giveUpLine(v *cluster.Volume, view *View) string {
 	_, environment := view.Locate(v.Deployment)
 	return "Give-Up: " + signing.QualifiedName(signing.GiveUp{Node: v.Node, Volume: v.DockerName}.String(), environment)
 }
+
+// SharingEnvironments returns the deployments that a revert of revision a can change, because they share its files. It
+// omits previews. The result is empty if a is nil, or if its earlier revisions have the same shared files.
+func (v *View) SharingEnvironments(a *Accepted) (others []*Accepted) {
+	earlier := a
+	for earlier != nil && earlier.SharedFiles == a.SharedFiles {
+		earlier = earlier.Previous
+	}
+	if earlier == nil {
+		return nil
+	}
+	for _, environment := range v.Environments {
+		other := v.Deployments[signing.UnitName(v.Environments, a.Folder, environment)]
+		isValid := other != nil && other.Desired != nil
+		if isValid && environment != a.Environment && !other.Desired.IsPreview() {
+			others = append(others, other)
+		}
+	}
+	return others
+}

@@ -18,7 +18,7 @@ const maxSubset = 32
 // many relatives, or if the DataGate may hold one of them, Subset returns the originals.
 //
 // The relatives of a deployment are those that use one of its volumes or host paths, declare a network
-// that it uses, or check its logins. Their relatives count too.
+// that it uses, or check its logins, and its SharingEnvironments. Their relatives count too.
 func Subset(s *cluster.Snapshot, v *View, names []string) (*cluster.Snapshot, *View) {
 	if v == nil {
 		return s, v
@@ -41,6 +41,9 @@ func Subset(s *cluster.Snapshot, v *View, names []string) (*cluster.Snapshot, *V
 		relatives, known := r.relatives(s, v)
 		if !known {
 			return s, v
+		}
+		for _, other := range v.SharingEnvironments(v.Deployments[members[i]]) {
+			relatives = append(relatives, other.Name)
 		}
 		for _, name := range relatives {
 			if !slices.Contains(members, name) {

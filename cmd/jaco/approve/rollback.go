@@ -21,8 +21,9 @@ import (
 )
 
 // rollback returns the group for a rollback of the selected deployment. The parameter "to" is the value of --to.
-func (r *clusterReviewer) rollback(ctx context.Context, to string, options signing.RollbackOptions) ([]reviewGroup,
-	error) {
+func (r *clusterReviewer) rollback(
+	ctx context.Context, to string, options signing.RollbackOptions,
+) ([]reviewGroup, error) {
 	d, err := cli.SelectTarget(r.status, cli.Target{Deployment: r.unit})
 	if err != nil {
 		return nil, err
