@@ -45,7 +45,8 @@ func revertTo(v *verified.View, a, target *verified.Accepted) (_ status.Revert, 
 	}
 	revert.Shared = a.SharedFiles != target.SharedFiles
 	isNew := func(other *verified.Accepted) bool { return !hasAccepted(other, target) }
-	return revert, !revert.Shared || !slices.ContainsFunc(v.SharingEnvironments(a), isNew)
+	seesAll := len(v.DeclaredEnvironments) <= len(v.Environments) // otherwise another cluster runs some
+	return revert, !revert.Shared || seesAll && !slices.ContainsFunc(v.SharingEnvironments(a), isNew)
 }
 
 // hasAccepted reports whether revision a or a predecessor has the shared files of another revision.

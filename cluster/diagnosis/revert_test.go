@@ -44,3 +44,11 @@ func TestRevertGivesNoEnvironmentUnacceptedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRevertOfFilesThatAnotherClusterShares(t *testing.T) {
+	view := &verified.View{Environments: []string{"staging"}, DeclaredEnvironments: []string{"prod", "staging"}}
+	staging := revisions("staging", 1, 2)
+	if _, isSafe := revertTo(view, staging, staging.Previous); isSafe {
+		t.Error("the revert counts as safe, although production may never have accepted the files")
+	}
+}
