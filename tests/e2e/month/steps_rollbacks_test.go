@@ -52,7 +52,7 @@ func revertImageWithData(m *month) {
 
 	refusal, _ := m.alice.Try("jaco audit review shop@prod --rollback --hold --sign --yes")
 	m.alice.Run(printedCommand(m, refusal, "To revert the release"))
-	m.alice.Run(printedCommand(m, refusal, "If the plan is right"))
+	m.alice.Run("git push -q")
 	m.bob.Run("jaco audit review shop@prod --sign --yes")
 	m.shop.committed = good
 	m.shop.waitForRollout()
