@@ -106,6 +106,16 @@ func (in *input) match() (own map[string]*engine.Container, strays []*engine.Con
 	return own, strays
 }
 
+// runningRevision returns a deployment's newest revision, or the revision that a rollback runs in its place. The view must not be nil.
+func (in *input) runningRevision(deployment string) *verified.Accepted {
+	a := in.view.Deployments[deployment]
+	isOwn := func(s cluster.DeploymentStatus) bool { return s.Name == deployment }
+	if i := slices.IndexFunc(in.deployments, isOwn); i >= 0 && a.RunsEarlierRevision(in.deployments[i]) {
+		return a.RollbackTarget(in.deployments[i])
+	}
+	return a
+}
+
 // planReplica plans the next step for one assignment.
 func (d *differ) planReplica(r cluster.Replica) {
 	m, c := d.memory[r.ID], d.own[r.ID]
@@ -463,6 +473,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 		rep.Phase = cluster.Unhealthy
 		rep.Reason, rep.ReasonCode = d.unhealthyReason(r, c, s)
 	}
+	rep.Check = d.checkState(r, c)
 	first := ""
 	if s != nil {
 		attachments := attachmentsOf(d.mesh, a.Desired, s)

@@ -205,6 +205,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	}
 	in.arriving = snapshot.MovesTo(l.cfg.Node)
 	l.addUnsettled(in, snapshot)
+	in.relabelChangedChecks()
 	in.addNodeHealth()
 	l.health.observe(in)
 	in.covered = covered(snapshot, in.assigned)

@@ -21,8 +21,9 @@ const (
 
 // nodeHealth is the result of a container's x-jaco-healthcheck.
 type nodeHealth struct {
-	health  engine.Health
-	failure string // the last failure, unless the container is healthy
+	health   engine.Health
+	failure  string // the last failure, unless the container is healthy
+	responds bool   // see cluster.CheckState.Responds
 }
 
 // nodeChecker runs the x-jaco-healthcheck of one container, with the rules of Docker's healthchecks.
@@ -35,6 +36,7 @@ type nodeChecker struct {
 	state     nodeHealth
 	changedAt time.Time // when state last changed
 	failures  int       // consecutive failures that counted
+	silences  int       // how many of the last failures had no response
 }
 
 // run checks the container until ctx ends.
@@ -57,7 +59,7 @@ func (n *nodeChecker) awaitStart(ctx context.Context) {
 			n.record(err)
 			countsAt = time.Now().Add(n.check.Interval)
 		case time.Since(began) >= n.check.Interval:
-			n.update(nodeHealth{engine.HealthStarting, err.Error()})
+			n.update(nodeHealth{health: engine.HealthStarting, failure: err.Error()})
 		}
 		wait.Sleep(ctx, min(retryDelay(time.Since(began)), maxStartCheckDelay))
 	}
@@ -82,17 +84,25 @@ func (n *nodeChecker) attempt(ctx context.Context) error {
 func (n *nodeChecker) record(err error) {
 	if err == nil {
 		n.failures = 0
+		n.silences = 0
 		n.update(nodeHealth{health: engine.HealthHealthy})
 		return
 	}
 	if errors.Is(err, engine.ErrNotProbed) && n.state.health == engine.HealthHealthy {
 		return // missing information must not stop traffic
 	}
-	switch n.failures++; {
-	case n.failures >= n.check.Retries:
-		n.update(nodeHealth{engine.HealthUnhealthy, err.Error()})
+	n.failures++
+	n.silences++
+	if _, hasResponded := errors.AsType[engine.ResponseError](err); hasResponded {
+		n.silences = 0
+	}
+	// A single timeout among error responses does not make the container count as hung.
+	responds := n.silences < min(n.failures, n.check.Retries)
+	switch {
+	case n.failures >= n.check.Retries, n.state.health == engine.HealthUnhealthy:
+		n.update(nodeHealth{health: engine.HealthUnhealthy, failure: err.Error(), responds: responds})
 	case n.state.health != engine.HealthHealthy:
-		n.update(nodeHealth{n.state.health, err.Error()})
+		n.update(nodeHealth{health: n.state.health, failure: err.Error()})
 	}
 }
 
@@ -115,7 +125,7 @@ func (in *input) addNodeHealth() {
 		if c == nil || nodeCheckOf(s) == nil {
 			continue
 		}
-		result := in.checked[c.ID]
+		result := in.checked[c.ID].healthOf(r.SpecHash)
 		c.Health, c.HealthOutput, c.StartPeriod = result.health, result.failure, nodeCheckOf(s).StartPeriod
 		if c.Health == engine.HealthNone {
 			c.Health = engine.RecordedHealth(&r, c.ID)

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"sync"
 	"testing"
 	"time"
@@ -36,7 +35,7 @@ func (f *fakeProbes) set(answers ...probeAnswer) (count int) {
 	return count
 }
 
-func (h *fakeHandle) Probe(ctx context.Context, _ int, _ netip.Addr, _ *desired.NodeCheck) error {
+func (h *fakeHandle) Probe(ctx context.Context, _ engine.ProbeTarget, _ *desired.NodeCheck) error {
 	f := &h.probes
 	f.mu.Lock()
 	answer := f.answers[min(f.count, len(f.answers)-1)]

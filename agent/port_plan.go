@@ -38,10 +38,11 @@ func (d *differ) planPortChecks(r cluster.Replica, c *engine.Container, addresse
 		target.address, target.ports = address, ports
 		break // routes use the first address
 	}
-	if s, _ := specOf(d.view, r); nodeCheckOf(s) != nil && !d.memory[r.ID].frozen {
-		target.check = *nodeCheckOf(s)
+	if s, _ := specOf(d.view, r); !d.memory[r.ID].frozen {
+		target.own = specCheckOf(s)
+		target.trial = specCheckOf(d.specToTry(&r))
 	}
-	if target.ports != "" || target.check.Port != 0 {
+	if target.ports != "" || target.own.spec != "" || target.trial.spec != "" {
 		d.plan.portTargets[c.ID] = target
 	}
 	switch {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -55,18 +56,21 @@ type portTarget struct {
 	container engine.Container
 	address   netip.Addr // in a mesh network; without it, ports is empty
 	ports     cluster.PortSet
-	check     desired.NodeCheck // zero for none
+	own       specCheck
+	trial     specCheck // the check of the replica's next spec
 }
 
 func (t portTarget) same(other portTarget) bool {
 	isSameEndpoint := t.address == other.address && t.container.PID == other.container.PID
-	return isSameEndpoint && t.ports == other.ports && t.check == other.check
+	isSameCheck := t.own == other.own && t.trial == other.trial
+	return isSameEndpoint && t.ports == other.ports && isSameCheck
 }
 
 // checkResult holds the port watcher's results for one container. A field is zero until it has a result.
 type checkResult struct {
 	ports cluster.PortState
 	nodeHealth
+	trial trialResult
 }
 
 // portsChecked carries the latest results of the port watcher, by container ID.
@@ -78,6 +82,7 @@ func (portsChecked) message() {}
 // own goroutine, so that a hanging container delays no other check.
 type portWatcher struct {
 	engine  engine.Engine
+	view    func() *verified.View
 	checker engine.PortChecker // nil if the engine cannot check ports
 	put     func(message)
 	log     *slog.Logger
@@ -101,12 +106,13 @@ type watchedPorts struct {
 	refusedAt map[uint16]time.Time // when each port that is not open first refused a connection
 	due       time.Time            // the time of the next check
 	failing   bool                 // the last check returned an error
+	forwarded []netip.AddrPort     // the listeners on other addresses to which the container passes routed connections
 }
 
 func newPortWatcher(a *Agent, put func(message)) *portWatcher {
 	checker, _ := a.Engine.(engine.PortChecker)
 	return &portWatcher{
-		engine: a.Engine, checker: checker, put: put, log: a.Log, began: time.Now(),
+		engine: a.Engine, view: a.Views.View, checker: checker, put: put, log: a.Log, began: time.Now(),
 		watched: map[string]watchedTarget{}, results: map[string]checkResult{},
 	}
 }
@@ -146,15 +152,49 @@ func (w *portWatcher) startLocked(ctx context.Context, t portTarget) {
 	if t.ports != "" {
 		w.running.Go(func() { w.watchPorts(ctx, t, rounds{first, portInterval}) })
 	}
-	if t.check.Port != 0 {
-		checker := &nodeChecker{
-			check:   t.check,
-			probe:   func(ctx context.Context) error { return w.engine.Probe(ctx, t.container.PID, t.address, &t.check) },
-			rounds:  rounds{first, t.check.Interval},
-			publish: func(h nodeHealth) { w.publish(ctx, id, func(r *checkResult) { r.nodeHealth = h }) },
-			state:   cmp.Or(w.results[id].nodeHealth, nodeHealth{health: t.container.Health}),
+	w.endTrialLocked(t)
+	if t.own.spec != "" {
+		checker := w.newChecker(t, t.own.check, first)
+		checker.state = cmp.Or(w.results[id].nodeHealth, nodeHealth{health: t.container.Health})
+		checker.publish = func(h nodeHealth) { w.publish(ctx, id, func(r *checkResult) { r.nodeHealth = h }) }
+		w.running.Go(func() { checker.run(ctx) })
+	}
+	if t.trial.spec != "" {
+		checker := w.newChecker(t, t.trial.check, first)
+		checker.check.StartPeriod = max(0, time.Until(t.container.StartedAt.Add(checker.check.StartPeriod)))
+		checker.state = cmp.Or(w.results[id].trial.nodeHealth, nodeHealth{health: engine.HealthStarting})
+		checker.publish = func(h nodeHealth) {
+			w.publish(ctx, id, func(r *checkResult) { r.trial = trialResult{t.trial.spec, h} })
 		}
 		w.running.Go(func() { checker.run(ctx) })
+	}
+}
+
+// endTrialLocked drops the result of a trial that has ended. If the container has got the tried check, the result becomes its health.
+func (w *portWatcher) endTrialLocked(t portTarget) {
+	result := w.results[t.container.ID]
+	if result.trial.spec == "" || result.trial.spec == t.trial.spec {
+		return
+	}
+	result.nodeHealth = result.healthOf(t.own.spec)
+	result.trial = trialResult{}
+	w.results[t.container.ID] = result
+	w.put(portsChecked{maps.Clone(w.results)})
+}
+
+// newChecker returns a checker without its state and its function publish. The parameter first is the time of its first round.
+func (w *portWatcher) newChecker(t portTarget, check desired.NodeCheck, first time.Time) *nodeChecker {
+	labels := t.container.Labels
+	service := cluster.ServiceKey{Deployment: labels[engine.LabelDeployment], Service: labels[engine.LabelService]}
+	serves := func(host, path string) bool {
+		view := w.view()
+		return view != nil && view.RoutesTo(service, check.Port, host, path)
+	}
+	target := engine.ProbeTarget{PID: t.container.PID, Address: t.address, Serves: serves}
+	return &nodeChecker{
+		check:  check,
+		probe:  func(ctx context.Context) error { return w.engine.Probe(ctx, target, &check) },
+		rounds: rounds{first, check.Interval},
 	}
 }
 
@@ -192,9 +232,17 @@ func (w *portWatcher) check(ctx context.Context, c *watchedPorts, round time.Tim
 		if !c.failing && ctx.Err() == nil {
 			w.log.Warn("cannot check the routed ports of a container; assuming that they are open", "container", c.container.Name, "error", err)
 		}
-		result = engine.PortCheck{Open: ports} // missing information must not stop traffic
+		result = engine.PortCheck{Open: ports, Elsewhere: c.forwarded} // missing information must not stop traffic
 	}
-	c.failing, c.due = err != nil, round
+	forwardErr := w.forward(ctx, c, result.Elsewhere)
+	for _, listener := range c.forwarded {
+		result.Open = append(result.Open, listener.Port())
+	}
+	if forwardErr != nil && !c.failing && ctx.Err() == nil {
+		w.log.Warn("cannot reach a routed port on another address of its container", "error", forwardErr)
+	}
+	c.failing = err != nil || forwardErr != nil
+	c.due = round
 	now := time.Now()
 	var open, closed []uint16
 	for _, port := range ports {
@@ -219,4 +267,17 @@ func (w *portWatcher) check(ctx context.Context, c *watchedPorts, round time.Tim
 		other := slices.Compact(slices.Sorted(slices.Values(result.Other)))
 		c.state.Loopback, c.state.Other = cluster.NewPortSet(result.Loopback...), cluster.NewPortSet(other[:min(len(other), maxOtherPorts)]...)
 	}
+}
+
+// forward makes a container pass routed connections on to the given listeners, unless it does so already.
+func (w *portWatcher) forward(ctx context.Context, c *watchedPorts, listeners []netip.AddrPort) error {
+	forwarder, canForward := w.engine.(engine.PortForwarder)
+	if !canForward || slices.Equal(listeners, c.forwarded) {
+		return nil
+	}
+	if err := forwarder.ForwardPorts(ctx, c.container, c.address, listeners); err != nil {
+		return err
+	}
+	c.forwarded = listeners
+	return nil
 }

@@ -317,6 +317,7 @@ func changesRecord(r cluster.Replica, rep cluster.ReplicaReport) bool {
 		differs(rep.Address, r.Address) ||
 		differs(string(rep.Addresses), string(r.Addresses)) ||
 		rep.Ports.Reported && rep.Ports != r.Ports ||
+		rep.Check != r.Check ||
 		rep.Reason != "" && !sameReason(rep.Reason, r.Reason) ||
 		!rep.StartedAt.IsZero() && !rep.StartedAt.Equal(r.StartedAt)
 }

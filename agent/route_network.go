@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
@@ -32,11 +31,7 @@ func (d *differ) needsRouteNetwork(r *cluster.Replica) bool {
 	if !hasExternalNetwork(a) {
 		return false
 	}
-	running := a
-	isOwn := func(s cluster.DeploymentStatus) bool { return s.Name == r.Deployment }
-	if i := slices.IndexFunc(d.deployments, isOwn); i >= 0 && a.RunsEarlierRevision(d.deployments[i]) {
-		running = a.RollbackTarget(d.deployments[i])
-	}
+	running := d.runningRevision(r.Deployment)
 	source := cmp.Or(running.WithSpec(r.Service, r.SpecHash), a.WithSpec(r.Service, r.SpecHash)) // nil for a one-off command
 	return source != nil && d.mesh.NeedsRouteNetwork(source.Desired, source.Desired.Service(r.Service))
 }

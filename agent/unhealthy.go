@@ -67,6 +67,9 @@ func (d *differ) staysUnhealthy(r cluster.Replica, c *engine.Container, s *desir
 		return false
 	}
 	timeout := s.UnhealthyTimeout()
+	if check := nodeCheckOf(s); check != nil && d.checkState(r, c).Responds {
+		timeout = max(timeout, 2*check.Interval) // by then, a fault that all replicas share has made the others unhealthy too
+	}
 	if seen.unhealthySince.Sub(c.StartedAt) < cluster.AttemptResetDelay {
 		timeout = wait.Backoff{Min: timeout, Max: max(timeout, maxUnhealthyBackoff)}.Delay(r.Attempt)
 	}

@@ -196,6 +196,7 @@ func (c *ApplyPlan) describe(r *AuditRecord) string {
 		{"replicas to start", each(c.Create, func(c Replica) string { return fmt.Sprintf("%s.%d on %s", c.Service, c.Slot, c.Node) })},
 		{"lost", c.Lose},
 		{"to stop", c.Stop},
+		{"healthchecks changed", each(c.Checks, func(c CheckChange) string { return c.Replica })},
 		{"records to remove", c.Remove},
 		{"services updated", each(c.Services, func(s Service) string { return s.Name })},
 		{"services dropped", each(c.DropService, func(k ServiceKey) string { return k.Service })},

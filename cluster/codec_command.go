@@ -219,6 +219,7 @@ func (c *ApplyPlan) encode(w *encoder, m *jacov1.Entry) {
 		DropSlices:  each(c.DropSlices, w.sliceKey),
 		Volumes:     each(c.Volumes, w.volume),
 		HostPaths:   each(c.HostPaths, w.hostPath),
+		Checks:      each(c.Checks, w.checkChange),
 	}}
 }
 
@@ -238,7 +239,16 @@ func (r *decoder) plan(m *jacov1.ApplyPlan) *ApplyPlan {
 		DropSlices:      each(m.GetDropSlices(), r.sliceKey),
 		Volumes:         each(m.GetVolumes(), r.volume),
 		HostPaths:       each(m.GetHostPaths(), r.hostPath),
+		Checks:          each(m.GetChecks(), r.checkChange),
 	}
+}
+
+func (w *encoder) checkChange(c CheckChange) *jacov1.CheckChange {
+	return &jacov1.CheckChange{Replica: c.Replica, Revision: w.hash(c.Revision), SpecHash: c.SpecHash}
+}
+
+func (r *decoder) checkChange(m *jacov1.CheckChange) CheckChange {
+	return CheckChange{Replica: m.GetReplica(), Revision: r.hash(m.GetRevision()), SpecHash: m.GetSpecHash()}
 }
 
 func (w *encoder) expectation(e Expectation) *jacov1.Expectation {
@@ -263,6 +273,7 @@ func (w *encoder) report(p ReplicaReport) *jacov1.ReplicaReport {
 		ImageDigest: p.ImageDigest, Address: p.Address, ExitCode: int64(p.ExitCode),
 		StartedAt: w.time(p.StartedAt), NoHealthcheck: p.NoHealthcheck, Drift: p.Drift,
 		Addresses: string(p.Addresses), ReasonCode: string(p.ReasonCode), Ports: w.ports(p.Ports), StartPeriodNanoseconds: int64(p.StartPeriod),
+		Check: w.check(p.Check),
 	}
 }
 
@@ -272,7 +283,7 @@ func (r *decoder) report(m *jacov1.ReplicaReport) ReplicaReport {
 		ImageDigest: m.GetImageDigest(), Address: m.GetAddress(), ExitCode: int(m.GetExitCode()),
 		StartedAt: r.time(m.GetStartedAt()), NoHealthcheck: m.GetNoHealthcheck(), Drift: m.GetDrift(),
 		Addresses: NetworkAddresses(m.GetAddresses()), ReasonCode: ReplicaReason(m.GetReasonCode()), Ports: r.ports(m.GetPorts()),
-		StartPeriod: time.Duration(m.GetStartPeriodNanoseconds()),
+		StartPeriod: time.Duration(m.GetStartPeriodNanoseconds()), Check: r.check(m.GetCheck()),
 	}
 }
 

@@ -134,6 +134,7 @@ func (w *encoder) replica(v Replica) *jacov1.Replica {
 		FinishedAt: w.time(v.FinishedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Addresses: string(v.Addresses), StopIndex: v.StopIndex, Due: w.time(v.Due), Request: w.digest(v.Request), Restarts: w.restarts(v.Restarts),
 		Ports: w.ports(v.Ports), PortsAt: w.time(v.PortsAt), StartPeriodNanoseconds: int64(v.StartPeriod),
+		Check: w.check(v.Check), RespondsAt: w.time(v.RespondsAt), FirstSpecHash: v.FirstSpecHash,
 	}
 }
 
@@ -149,6 +150,7 @@ func (r *decoder) replica(m *jacov1.Replica) Replica {
 		Addresses: NetworkAddresses(m.GetAddresses()), StopIndex: m.GetStopIndex(),
 		Due: r.time(m.GetDue()), Request: r.digest(m.GetRequest()), Restarts: r.restarts(m.GetRestarts()),
 		Ports: r.ports(m.GetPorts()), PortsAt: r.time(m.GetPortsAt()), StartPeriod: time.Duration(m.GetStartPeriodNanoseconds()),
+		Check: r.check(m.GetCheck()), RespondsAt: r.time(m.GetRespondsAt()), FirstSpecHash: m.GetFirstSpecHash(),
 	}
 }
 
@@ -339,6 +341,17 @@ func (r *decoder) ports(m *jacov1.PortState) PortState {
 		Reported: m.GetReported(), Open: PortSet(m.GetOpen()), Closed: PortSet(m.GetClosed()), Dropped: PortSet(m.GetDropped()),
 		Loopback: PortSet(m.GetLoopback()), Other: PortSet(m.GetOther()),
 	}
+}
+
+func (w *encoder) check(v CheckState) *jacov1.CheckState {
+	if v == (CheckState{}) {
+		return nil
+	}
+	return &jacov1.CheckState{Responds: v.Responds, Tried: v.Tried, Failure: w.text(v.Failure)}
+}
+
+func (r *decoder) check(m *jacov1.CheckState) CheckState {
+	return CheckState{Responds: m.GetResponds(), Tried: m.GetTried(), Failure: m.GetFailure()}
 }
 
 func (w *encoder) meshNode(v MeshNode) *jacov1.MeshNode {

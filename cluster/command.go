@@ -187,7 +187,7 @@ type SetSync struct {
 //   - an object in Expect has changed;
 //   - a target node, a replica to stop, lose or remove, or a service or deployment to drop does not
 //     exist;
-//   - a replica to remove is not final;
+//   - a replica to remove is not final, or a replica whose healthcheck changes is not running;
 //   - a replica to lose is on a member that is not Down;
 //   - a service to drop still has replicas;
 //   - a block is for a node that is not in the mesh, or overlaps an allocated block;
@@ -219,6 +219,7 @@ type ApplyPlan struct {
 	DropSlices      []SliceKey         // slices to release, before Slices are created
 	Volumes         []Volume           // complete records to store, from formatVolumes on; Apply sets CreatedAt, Since and the indexes
 	HostPaths       []HostPath         // complete records to store, from FormatRelease4 on
+	Checks          []CheckChange      // from FormatRelease8 on
 }
 
 // NodeBlock allocates a block of the address pool to a node.
@@ -296,6 +297,8 @@ type ReplicaReport struct {
 	Ports PortState
 	// StartPeriod is Replica.StartPeriod.
 	StartPeriod time.Duration
+	// Check always replaces Replica.Check.
+	Check CheckState
 }
 
 // PutSealed stores sealed (encrypted) items, replacing existing items of the same name. Apply

@@ -61,6 +61,9 @@ func (s Service) ForFormat(format uint32) Service {
 // ForFormat is like Service.ForFormat, for the agent. From FormatRelease3 on, a reason without a code
 // gets ReplicaOther, so its text is never parsed.
 func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
+	if format < FormatRelease8 {
+		p.Check = CheckState{}
+	}
 	if format < FormatRelease5 {
 		p.ReasonCode = p.ReasonCode.WithoutDetail()
 	}

@@ -35,6 +35,7 @@ func (p *ApplyPlan) apply(t *applier) error {
 		inOrder(p.Volumes, t.putVolume),
 		inOrder(p.HostPaths, t.putHostPath),
 		inOrder(p.Create, t.createReplica),
+		inOrder(p.Checks, t.changeCheck),
 		inOrder(p.Stop, t.stopReplica),
 		inOrder(p.Remove, t.removeReplica),
 		inOrder(p.DropService, t.dropService),

@@ -179,6 +179,11 @@ func (c *ReportReplicas) apply(t *applier) error {
 			return err
 		}
 	}
+	if c.hasChecks() {
+		if err := t.needFormat(FormatRelease8); err != nil {
+			return err
+		}
+	}
 	for _, report := range c.Reports {
 		old := replicas().get(t.tables, report.ID)
 		if old == nil {
@@ -229,6 +234,10 @@ func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	if p.Ports.Reported && p.Ports != r.Ports {
 		r.Ports, r.PortsAt = p.Ports, now
 	}
+	if p.Check.Responds != r.Check.Responds {
+		r.RespondsAt = now
+	}
+	r.Check = p.Check
 	healthy := r.Phase == Healthy || r.Phase == Running && said.NoHealthcheck
 	if healthy && r.HealthyAt.IsZero() {
 		r.HealthyAt = now

@@ -232,6 +232,8 @@ type Replica struct {
 	// View contains that spec.
 	Revision signing.Hash
 	SpecHash string
+	// FirstSpecHash is set by the first CheckChange; read it with ContainerSpec.
+	FirstSpecHash string
 	// Stop is set when the leader wants the replica to stop. It is never cleared.
 	Stop bool
 	// StopIndex is the raft index at which Stop was set.
@@ -268,6 +270,9 @@ type Replica struct {
 	// StartPeriod is the start period of the container's healthcheck, which may come from the image.
 	// It is written from formatServing on.
 	StartPeriod time.Duration
+	// Check is the state of the x-jaco-healthcheck, and RespondsAt is when Check.Responds last changed.
+	Check      CheckState
+	RespondsAt time.Time
 
 	CreateIndex uint64
 	ModifyIndex uint64

@@ -105,7 +105,8 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	b := &builder{
 		compilation: c, rep: c.fileReport(file), tree: tree, overlay: over,
 		folders: map[string]string{}, mountBackups: map[string]mountBackup{}, folderData: map[string]string{},
-		noNodeChecks: options.NoNodeChecks && !options.Ungated,
+		noNodeChecks:   options.NoNodeChecks && !options.Ungated,
+		noCheckTargets: options.NoCheckTargets && !options.Ungated,
 	}
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
@@ -241,8 +242,9 @@ type builder struct {
 	folderData map[string]string
 	mounted    int
 	// mountBackups is keyed by the name of the mount's volume, or by its HostPathName.
-	mountBackups map[string]mountBackup
-	noNodeChecks bool // see Options.NoNodeChecks
+	mountBackups   map[string]mountBackup
+	noNodeChecks   bool // see Options.NoNodeChecks
+	noCheckTargets bool // see Options.NoCheckTargets
 
 	secretChecks *secretChecker
 	routeSecrets routeSecretChecker

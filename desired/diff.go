@@ -125,7 +125,12 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 			out = append(out, Change{a.Name, kind, fields})
 		}
 	}
-	add(Replaced, replacedFields(old, new, a, b))
+	var checkFields []string
+	if OnlyCheckDiffers(old, new, a, b) {
+		checkFields = replacedFields(old, new, a, b)
+	} else {
+		add(Replaced, replacedFields(old, new, a, b))
+	}
 	add(Scaled, differing("", map[string][2]any{
 		"mode":     {a.Mode, b.Mode},
 		"replicas": {a.Replicas, b.Replicas},
@@ -136,7 +141,7 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"constraints":           {a.Placement.Constraints, b.Placement.Constraints},
 		"max_replicas_per_node": {a.Placement.MaxReplicasPerNode, b.Placement.MaxReplicasPerNode},
 	}))
-	add(UpdatedPolicy, differing("", map[string][2]any{
+	settings := differing("", map[string][2]any{
 		"placement.preferences": {a.Placement.Preferences, b.Placement.Preferences}, // a change moves no replica immediately
 		"update_config":         {a.Update, b.Update},
 		"rollback_config":       {a.Rollback, b.Rollback},
@@ -153,7 +158,8 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"preview.reach":         {old.PreviewReach(), new.PreviewReach()},
 		"schedules":             {!old.NoSchedules || len(b.Schedules) == 0, !new.NoSchedules || len(b.Schedules) == 0},
 		"triggers":              {true, a.OnDemand == b.OnDemand && slices.EqualFunc(a.Schedules, b.Schedules, Schedule.Equal)},
-	}))
+	})
+	add(UpdatedPolicy, append(settings, checkFields...))
 	return out
 }
 

@@ -45,6 +45,9 @@ type Options struct {
 	NoReachOrSchedules bool
 	// NoNodeChecks refuses x-jaco-healthcheck, which the releases up to log format 16 do not accept. Gate ignores this field.
 	NoNodeChecks bool
+	// NoCheckTargets refuses host and scheme in x-jaco-healthcheck, which the releases up to log format 17 do not accept.
+	// Gate ignores this field.
+	NoCheckTargets bool
 	// ExactMountTargets refuses an override that spells a mount's target differently, such as /data for /data/, as the
 	// releases up to log format 16 do. Gate ignores this field.
 	ExactMountTargets bool

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,12 +26,15 @@ const maxCheckPath = 1024
 // NodeCheck is a healthcheck that the node makes itself, over HTTP or TCP. It replaces the engine's healthcheck.
 //
 // The values that come from a route are part of the spec hash too. A route that the application refuses therefore fails
-// a rollout, instead of making all replicas unhealthy at once.
+// a rollout, instead of making all replicas unhealthy at once. Such a rollout replaces no container; see OnlyCheckDiffers.
 type NodeCheck struct {
 	Path string `json:",omitempty"` // with its query; "" for a TCP check
 	Port uint16
-	// Host is the route's host name, or "" without an HTTP route.
+	// Host is the field host, or else the route's host name. It is "" without either.
 	Host string `json:",omitempty"`
+	// WildcardHost is set if the first route has a wildcard, and Host comes from another route. It matches that wildcard,
+	// and the check uses it if the application refuses Host. The spec hash covers it in place of Host.
+	WildcardHost string `json:",omitempty"`
 	// HTTPS is set if the container expects TLS on Port, and BehindTLS if the route's clients use TLS.
 	HTTPS     bool `json:",omitempty"`
 	BehindTLS bool `json:",omitempty"`
@@ -85,6 +89,7 @@ func addNodeChecks(b *builder, d *Deployment) {
 			}
 		}
 		check.imitate(httpRoutes)
+		reader.readTarget(check)
 		s.Container.NodeCheck = check
 	}
 }
@@ -108,6 +113,25 @@ func (c *NodeCheck) imitate(routes []Route) {
 	c.Host = strings.Replace(route.Domain, "*", "healthcheck", 1)
 	c.HTTPS = route.HTTPS && route.Port == c.Port
 	c.BehindTLS = route.TLS.Mode != TLSOff
+	hasFullName := func(r Route) bool { return r.Port == route.Port && !strings.HasPrefix(r.Domain, "*") }
+	if i := slices.IndexFunc(routes, hasFullName); i >= 0 && !hasFullName(route) {
+		c.WildcardHost = c.Host
+		c.Host = routes[i].Domain
+	}
+}
+
+// OnlyCheckDiffers reports whether the containers of spec a can run as spec b, because b has an x-jaco-healthcheck and
+// differs only in its healthchecks. The specs are services of the deployments old and new. Without that key, b would
+// need Docker's healthcheck, which a running container cannot get.
+func OnlyCheckDiffers(old, new *Deployment, a, b *Service) bool {
+	if b.Container.NodeCheck == nil || b.Job || a.SpecHash == b.SpecHash {
+		return false
+	}
+	was := a.Container
+	was.NodeCheck = b.Container.NodeCheck
+	was.Healthcheck = b.Container.Healthcheck
+	was.SecretFields.Healthcheck = b.Container.SecretFields.Healthcheck
+	return specHash(old, &was) == specHash(new, &b.Container)
 }
 
 // nodeCheckReader reads the fields of one x-jaco-healthcheck, and reports invalid values.
@@ -131,6 +155,40 @@ func (r nodeCheckReader) read(own *Healthcheck) *NodeCheck {
 		r.fail("interval", "must be at least "+MinNodeCheckInterval.String())
 	}
 	return check
+}
+
+// checkHost matches a host name or an IPv4 address, with an optional port.
+var checkHost = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,253}(:[0-9]{1,5})?$`)
+
+// readTarget applies the fields host and scheme, which override the values from a route.
+func (r nodeCheckReader) readTarget(check *NodeCheck) {
+	if host, isSet := r.requestField("host", check); isSet {
+		if !checkHost.MatchString(host) {
+			r.fail("host", "must be a host name, such as shop.example.com")
+		}
+		check.Host = host
+		check.WildcardHost = ""
+	}
+	if scheme, isSet := r.requestField("scheme", check); isSet {
+		if scheme != "http" && scheme != "https" {
+			r.fail("scheme", "must be http or https")
+		}
+		check.HTTPS = scheme == "https"
+	}
+}
+
+// requestField returns the text of a field that only an HTTP check can have.
+func (r nodeCheckReader) requestField(field string, check *NodeCheck) (text string, isSet bool) {
+	value, isSet := r.fields[field]
+	switch {
+	case !isSet:
+	case r.b.noCheckTargets:
+		r.fail(field, needsUpgrade)
+	case check.Path == "":
+		r.fail(field, "needs a path, because a check without a path only connects")
+	}
+	text, _ = value.(string)
+	return text, isSet
 }
 
 func (r nodeCheckReader) isDisabled() bool {

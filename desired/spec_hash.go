@@ -2,6 +2,7 @@ package desired
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -188,7 +189,7 @@ func specFields(d *Deployment, c *Container) encodedFields {
 func nodeCheckFields(c *NodeCheck) (f encodedFields) {
 	f.text("path", c.Path)
 	f.number("port", int64(c.Port))
-	f.text("host", c.Host)
+	f.text("host", cmp.Or(c.WildcardHost, c.Host))
 	f.flag("https", c.HTTPS)
 	f.flag("behind_tls", c.BehindTLS)
 	f.number("interval", int64(c.Interval))

@@ -175,7 +175,7 @@ func Build(state *edgestate.State) Config {
 func newBackend(b *edgestate.Backend, node string) Backend {
 	return Backend{
 		Replica: b.Replica, Address: b.Address, HTTPS: b.HTTPS, Local: b.Node == node,
-		Ready: b.Ready, Stopping: b.Stopping, Drain: b.Drain, Canary: b.Canary,
+		Ready: b.TakesTraffic(), Stopping: b.Stopping, Drain: b.Drain, Canary: b.Canary,
 	}
 }
 

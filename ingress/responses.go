@@ -2,9 +2,12 @@ package ingress
 
 import (
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/traffic"
@@ -96,9 +99,35 @@ func (c *failureCounter) take() map[cluster.ServiceKey]*traffic.ServiceSample {
 
 // count records the result of an attempt on this backend.
 func (b *backend) count(x *exchange, status int) {
-	if b.responses.add(status); x.random {
+	b.responses.add(status)
+	switch {
+	case x.loops:
+		b.canaryResponses.add(http.StatusLoopDetected)
+	case x.random:
 		b.canaryResponses.add(status)
 	}
+}
+
+// redirectsToItself reports whether the response to a forwarded GET or HEAD request redirects to the URL that the client has requested.
+func redirectsToItself(r *http.Request, response *http.Response) bool {
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	location := response.Header.Get("Location")
+	if !isRead || response.StatusCode/100 != 3 || location == "" {
+		return false
+	}
+	original, isKnown := r.Context().Value(caddyhttp.OriginalRequestCtxKey).(http.Request)
+	if !isKnown {
+		return false
+	}
+	own := *original.URL
+	own.Scheme = r.Header.Get("X-Forwarded-Proto")
+	own.Host = r.Header.Get("X-Forwarded-Host")
+	to, err := own.Parse(location)
+	if err != nil {
+		return false
+	}
+	isSameOrigin := to.Scheme == own.Scheme && strings.EqualFold(to.Host, own.Host)
+	return isSameOrigin && to.RequestURI() == own.RequestURI()
 }
 
 // countResponse records the result of an exchange's last attempt. A failed attempt has status 502.

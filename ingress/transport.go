@@ -24,6 +24,7 @@ type exchange struct {
 	first    [1]*backend // initial backing array of the slice tried; most requests need one attempt
 	last     *backend
 	random   bool          // the backend of the last attempt was chosen at random
+	loops    bool          // that backend has redirected the client to the same URL
 	prepared bool          // the request's headers are complete
 	sent     bool          // a replica may have received the request in a failed attempt
 	final    bool          // do not retry: the client is at fault, the replica timed out, or no replica is left
@@ -259,6 +260,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return response, nil
 		}
 	}
+	x.loops = x.random && redirectsToItself(r, response)
 	t.server.countResponse(x, response.StatusCode)
 	return response, nil
 }

@@ -98,7 +98,7 @@ func (ds *dependencies) digestOf(s *service) uint64 {
 		case ds.services.networkOwner(s) != nil: // the replica has the owner's address, and ends with the owner
 			parts = append(parts, r.ID)
 		default:
-			parts = append(parts, fmt.Sprint(r.SpecHash, " ", r.Node, " ", r.Address, " ", r.Addresses))
+			parts = append(parts, fmt.Sprint(r.ContainerSpec(), " ", r.Node, " ", r.Address, " ", r.Addresses))
 		}
 	}
 	if len(parts) == 0 {

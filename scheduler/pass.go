@@ -42,6 +42,7 @@ type pass struct {
 	deadlocks    *deadlockResolver
 	rebalancer   *rebalancer
 	healer       *healer
+	checks       *checkChanger
 	space        *spaceFinder
 }
 
@@ -77,6 +78,7 @@ func connectParts(in *Input) *pass {
 		nodes: nodes, services: services, placer: p.placer, volumes: p.volumePlacer, images: p.images,
 		dependencies: p.dependencies, rollouts: p,
 	}
+	p.checks = &checkChanger{in: in, accepted: in.View, out: out}
 	p.healer = &healer{in: in, accepted: in.View, nodes: nodes, placer: p.placer, dependencies: p.dependencies, out: out}
 	p.space = &spaceFinder{nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out, slots: p}
 	p.rebalancer = &rebalancer{in: in, nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out}

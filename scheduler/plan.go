@@ -18,6 +18,7 @@ type Action string
 const (
 	ActionCreate  Action = "create"
 	ActionStop    Action = "stop"
+	ActionCheck   Action = "check"
 	ActionLose    Action = "lose"
 	ActionRemove  Action = "remove"
 	ActionRollout Action = "rollout"
@@ -205,6 +206,15 @@ func (b *builder) stop(s *service, r *cluster.Replica, why string) {
 	b.addDecision(newDecision(ActionStop, r, why))
 }
 
+// changeCheck gives a running replica the spec of s.
+func (b *builder) changeCheck(s *service, r *cluster.Replica) {
+	change := cluster.CheckChange{Replica: r.ID, Revision: s.revisionOf(s.spec), SpecHash: s.spec.SpecHash}
+	b.plan.Checks = append(b.plan.Checks, change)
+	b.dependOn(r)
+	b.dependOnService(s)
+	b.addDecision(newDecision(ActionCheck, r, "gets the new healthcheck, and keeps its container"))
+}
+
 // lose marks a replica as lost. n is its node, or nil if that node is not a member.
 func (b *builder) lose(s *service, r *cluster.Replica, n *node) {
 	b.plan.Lose = append(b.plan.Lose, r.ID)
@@ -330,7 +340,7 @@ func (b *builder) result() Result {
 
 func (b *builder) empty() bool {
 	p := &b.plan
-	return len(p.Create)+len(p.Stop)+len(p.Lose)+len(p.Remove)+len(p.Services)+len(p.DropService)+
+	return len(p.Create)+len(p.Stop)+len(p.Lose)+len(p.Remove)+len(p.Services)+len(p.DropService)+len(p.Checks)+
 		len(p.Deployments)+len(p.DropDeployments)+len(p.Blocks)+len(p.Slices)+len(p.DropSlices)+len(p.Volumes)+len(p.HostPaths) == 0
 }
 

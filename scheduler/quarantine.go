@@ -124,7 +124,11 @@ func touchedDeployments(in Input, plan *cluster.ApplyPlan) []string {
 	for _, d := range plan.Deployments {
 		names = append(names, d.Name)
 	}
-	for _, id := range slices.Concat(plan.Stop, plan.Lose, plan.Remove) {
+	ids := slices.Concat(plan.Stop, plan.Lose, plan.Remove)
+	for _, c := range plan.Checks {
+		ids = append(ids, c.Replica)
+	}
+	for _, id := range ids {
 		if r, found := in.snapshot.Replica(id); found {
 			names = append(names, r.Deployment)
 		}

@@ -35,6 +35,7 @@ func (p *pass) rollOut(s *service) {
 	if s.rec.Rollout.State != cluster.RolloutProgressing {
 		return
 	}
+	p.checks.apply(s)
 	if why := cmp.Or(p.dependencies.unreadyDependency(s), s.restart.wait); why != "" {
 		s.addReason(reasonGate, waitReason(cluster.ServiceDependency, why))
 		return
@@ -297,7 +298,7 @@ func (p *pass) updateQueue(s *service) []*slot {
 		case sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || s.retriesBesideOld(sl):
 		case !p.nodes.isReady(sl.old.Node):
 			s.addUnresponsiveReason(sl, sl.old, p.nodes)
-		case p.migrations.keepsForMigration(s, sl.old):
+		case p.migrations.keepsForMigration(s, sl.old), p.checks.keepsContainer(s, sl):
 		default:
 			if why, _ := p.images.volumeWait(s, sl.old); why != "" {
 				s.addReason(reasonGate, waitReason(cluster.ServiceAwaitingImage, why))

@@ -59,9 +59,10 @@ func (p *pass) skipFailedSlots(s *service) {
 // its canary has failed. It also starts a rollback if the service's failure_action is rollback. Replicas from before the
 // rollout are ignored, so that an unhealthy replica cannot block the evacuation of a node.
 //
-// An image that does not fit the mounts is never tolerated, because the next restart would use that image.
+// An image that does not fit the mounts is never tolerated, because the next restart would use that image. The same
+// goes for a new healthcheck that fails on a healthy replica.
 func (p *pass) pauseIfFailing(s *service) {
-	misfit := p.images.volumeFailure(s)
+	misfit := cmp.Or(p.images.volumeFailure(s), p.checks.failure(s))
 	if s.spec.Update.FailureAction == desired.Continue && misfit == "" || s.move != nil {
 		return // checkMove handles a failed move, which never pauses the rollout
 	}

@@ -4,10 +4,18 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
+)
+
+const (
+	// sharedFaultTimeout is how long the replicas of a service may all respond with errors before one is replaced.
+	sharedFaultTimeout = 30 * time.Minute
+	// recoverySlack is how long a node may need to report a replica that has passed its check.
+	recoverySlack = 10 * time.Second
 )
 
 // healer chooses the unhealthy replicas to stop. Their nodes measure the time and the backoff, and report
@@ -32,6 +40,9 @@ func (h *healer) next(s *service) (*slot, *cluster.Replica) {
 		if r == nil || r.ReasonCode != cluster.ReplicaStaysUnhealthy || !h.replaces(s, sl, r) {
 			continue
 		}
+		if h.awaitsDependency(s, r) {
+			continue
+		}
 		if slices.ContainsFunc(s.slots, h.isRecovering) {
 			break
 		}
@@ -40,6 +51,30 @@ func (h *healer) next(s *service) (*slot, *cluster.Replica) {
 		}
 	}
 	return nil, nil
+}
+
+// awaitsDependency reports whether r is kept because its errors probably have a cause outside of the service. That
+// is assumed until another replica has served for so long that r would have recovered too. After sharedFaultTimeout,
+// one replica is replaced anyway, and the others wait until its replacement is healthy.
+func (h *healer) awaitsDependency(s *service, r *cluster.Replica) bool {
+	spec := s.specOf(r)
+	if !r.RespondsWithErrors() || spec == nil || spec.Container.NodeCheck == nil {
+		return false
+	}
+	recoveryTime := 2*spec.Container.NodeCheck.Interval + recoverySlack
+	isSettling := false
+	for _, other := range s.replicas {
+		switch {
+		case other.Stop, !active(other):
+		case !h.nodes.isServing(s, other):
+			isSettling = isSettling || other.HealthyAt.IsZero()
+		case h.out.waitUntil(latest(other.HealthyAt, other.RespondsAt).Add(recoveryTime)):
+			isSettling = true
+		default:
+			return false
+		}
+	}
+	return isSettling || h.out.waitUntil(r.RespondsAt.Add(sharedFaultTimeout))
 }
 
 // recordReplacement adds the event for a replica that next has returned.
@@ -96,8 +131,25 @@ func (h *healer) advice(s *service, sl *slot, r *cluster.Replica) string {
 		return ""
 	}
 	text := "\nTo restart the service, run: "
-	if h.replaces(s, sl, r) {
+	serves := func(other *cluster.Replica) bool { return h.nodes.isServing(s, other) }
+	switch {
+	case r.RespondsWithErrors() && !slices.ContainsFunc(s.replicas, serves):
+		text = h.sharedFaultAdvice(s) + "\nIf they show no such cause, restart the service: "
+	case h.replaces(s, sl, r):
 		text = "\nReplicas that stay unhealthy are replaced one at a time. To restart the service now, run: "
 	}
 	return text + verified.ReviewCommand(h.accepted.DisplayName(r.Deployment)+"/"+r.Service, signing.ActionRestart)
+}
+
+// sharedFaultAdvice names the probable cause if no replica of s passes its check, but the replicas respond.
+func (h *healer) sharedFaultAdvice(s *service) string {
+	var names []string
+	for _, d := range s.spec.DependsOn {
+		if spec := s.accepted.Desired.Service(d.Service); spec != nil && !spec.Job {
+			names = append(names, d.Service)
+		}
+	}
+	example := cmp.Or(cluster.ListNames(names), "a database")
+	return "\nNo replica passes the check, but " + s.key.Service + " responds. The cause is probably a service that it uses, such as " +
+		example + ".\nTo read the logs, run: jaco status logs " + h.accepted.DisplayName(s.key.Deployment) + " --since 10m"
 }

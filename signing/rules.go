@@ -27,7 +27,7 @@ const (
 	// RulesRelease7 adds Signer.Images, and tags that list approvals. The withdrawn digest under another tag no longer
 	// ends a requested rollback.
 	RulesRelease7
-	// RulesRelease8 adds Trust.DowngradeApprovals.
+	// RulesRelease8 adds Trust.DowngradeApprovals, and the fields host and scheme of x-jaco-healthcheck.
 	RulesRelease8
 )
 

@@ -60,7 +60,7 @@ var heavy = map[string][]string{
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
 	"github.com/moby/moby/":                  {"agent/docker", "agent/docker/guard", "agent/docker/request", "mesh/bridge", "cmd/jaco/stackimport"},
-	"github.com/google/nftables":             {"mesh/firewall"},
+	"github.com/google/nftables":             {"mesh/firewall", "agent/docker"},
 	"golang.zx2c4.com/wireguard":             {"mesh/wireguard"},
 	"github.com/miekg/dns":                   {"mesh/dns", "ingress/dns01"},
 	"github.com/libdns/":                     {"ingress/dns01"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -31,6 +32,10 @@ func (e *Engine) CheckPorts(ctx context.Context, c engine.Container, address net
 	for _, port := range ports {
 		target := netip.AddrPortFrom(address, port)
 		if !slices.ContainsFunc(sockets, func(s listener) bool { return s.accepts(target) }) {
+			if other, found := listenerElsewhere(sockets, c, port); found {
+				check.Elsewhere = append(check.Elsewhere, other)
+				continue
+			}
 			conn, err := (&net.Dialer{Timeout: portDialTimeout}).DialContext(ctx, "tcp", target.String())
 			if err != nil && listErr != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 				return check, fmt.Errorf("check port %d of container %s: %w", port, c.Name, errors.Join(listErr, err))
@@ -52,6 +57,17 @@ func (e *Engine) CheckPorts(ctx context.Context, c engine.Container, address net
 		}
 	}
 	return check, ctx.Err()
+}
+
+// listenerElsewhere returns an address of one of a container's networks on which it listens on a port.
+func listenerElsewhere(sockets []listener, c engine.Container, port uint16) (netip.AddrPort, bool) {
+	for _, address := range slices.SortedFunc(maps.Values(c.Networks), netip.Addr.Compare) {
+		target := netip.AddrPortFrom(address, port)
+		if address.Is4() && slices.ContainsFunc(sockets, func(s listener) bool { return s.accepts(target) }) {
+			return target, true
+		}
+	}
+	return netip.AddrPort{}, false
 }
 
 // listener is a listening TCP socket.

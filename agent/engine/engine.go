@@ -109,10 +109,9 @@ type Engine interface {
 	// passed. The result does not affect the health status in the engine. It returns false for a
 	// container without a healthcheck.
 	Check(ctx context.Context, id string) (passed bool, err error)
-	// Probe makes one HTTP or TCP check of the container with the given main process, and returns nil if it passes. It connects to the
-	// address, or else to the container's loopback interface. It works while the engine is unreachable. The error contains none of the
-	// container's output.
-	Probe(ctx context.Context, pid int, address netip.Addr, check *desired.NodeCheck) error
+	// Probe makes one HTTP or TCP check of a container, and returns nil if it passes. It works while the engine is unreachable. The
+	// error contains none of the container's output. It is a ResponseError if the container has responded.
+	Probe(ctx context.Context, target ProbeTarget, check *desired.NodeCheck) error
 	// Exec runs a command in a container, and returns its exit status and output. It refuses a
 	// command that needs more than the given privileges.
 	Exec(ctx context.Context, id string, command desired.Hook, privileges []string) (status int, output string, err error)
@@ -446,6 +445,21 @@ func (a Account) GoString() string { return a.Username }
 // timestamps. A larger difference may mean that the clock was set back.
 const ClockSlack = 10 * time.Second
 
+// ProbeTarget is the container that Engine.Probe checks.
+type ProbeTarget struct {
+	PID int // of the main process
+	// Address is the address to connect to. Without one, the check uses the container's loopback interface.
+	Address netip.Addr
+	// Serves reports whether clients get a path of a host from this container, so that the check follows a redirect to it.
+	// If it is nil, the check follows no redirect.
+	Serves func(host, path string) bool
+}
+
+// ResponseError is the error of a check to which the container has responded, for example with status 503.
+type ResponseError string
+
+func (e ResponseError) Error() string { return string(e) }
+
 // PortChecker is implemented by an Engine that can check the TCP ports of a container.
 type PortChecker interface {
 	// CheckPorts checks which of the given ports accept connections at an address of a running
@@ -462,6 +476,15 @@ type PortCheck struct {
 	Loopback []uint16
 	// Other lists the remaining ports on which the container listens.
 	Other []uint16
+	// Elsewhere lists the container's other addresses on which it listens on a requested port that is not open.
+	Elsewhere []netip.AddrPort
+}
+
+// PortForwarder is implemented by a PortChecker whose results can have PortCheck.Elsewhere.
+type PortForwarder interface {
+	// ForwardPorts makes a running container pass the connections to an address on to its listeners on other addresses, with the
+	// same ports. It replaces the effect of earlier calls, and lasts as long as the container.
+	ForwardPorts(ctx context.Context, c Container, address netip.Addr, listeners []netip.AddrPort) error
 }
 
 // ExecWatcher is implemented by an Engine that can report the use of docker exec.

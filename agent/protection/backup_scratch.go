@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -322,7 +321,7 @@ func (s *scratch) waitReady(ctx context.Context, id string, check *desired.NodeC
 			passes, initializingAt = 0, time.Now()
 		case check != nil:
 			passes++
-			if err := s.Engine.Probe(ctx, c.PID, netip.Addr{}, check); err != nil {
+			if err := s.Engine.Probe(ctx, engine.ProbeTarget{PID: c.PID}, check); err != nil {
 				passes, failure = 0, ": "+err.Error()
 			}
 		case c.Health == engine.HealthNone:

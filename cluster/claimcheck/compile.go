@@ -38,6 +38,7 @@ func CompileOptions(rules signing.Rules, trust *signing.Trust, at signing.Positi
 	options.NoPreviews = rules < signing.RulesRelease6
 	options.NoReachOrSchedules = rules < signing.RulesRelease7
 	options.NoNodeChecks = rules < signing.RulesRelease7
+	options.NoCheckTargets = rules < signing.RulesRelease8
 	options.ExactMountTargets = rules < signing.RulesRelease7
 	return options
 }

@@ -206,14 +206,15 @@ func revertStep(service string) status.Step {
 		"To undo that change, revert its commit, and read `jaco status plan` before you push."}
 }
 
-// missingReplicas returns the services whose routes have lost their last ready replica.
+// missingReplicas returns the services whose routes have lost their last ready replica. If unhealthy replicas still get
+// the requests, their responses decide whether there is an outage.
 func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 	missing := map[cluster.ServiceKey]traffic.MissingReplica{}
 	if in.View == nil {
 		return missing
 	}
 	for _, r := range edgestate.Routes(in.Snapshot, in.View, in.Soft.Node) {
-		if r.Route.RedirectTo() != "" || slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Ready }) {
+		if r.Route.RedirectTo() != "" || slices.ContainsFunc(r.Backends, edgestate.Backend.TakesTraffic) {
 			continue
 		}
 		recorded, _ := in.Snapshot.DeploymentStatus(r.Deployment)

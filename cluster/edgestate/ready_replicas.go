@@ -21,7 +21,7 @@ func (e *State) ReadyReplicas() iter.Seq[ReadyReplica] {
 		for i := range e.Routes {
 			r := &e.Routes[i]
 			for _, b := range r.Backends {
-				if b.Ready && !yield(ReadyReplica{r.serviceKey(), b.Node, b.Address.Addr(), r.Route.Domain}) {
+				if b.TakesTraffic() && !yield(ReadyReplica{r.serviceKey(), b.Node, b.Address.Addr(), r.Route.Domain}) {
 					return
 				}
 			}

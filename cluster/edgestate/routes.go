@@ -38,6 +38,8 @@ type Backend struct {
 	HTTPS bool `json:"https,omitempty"`
 	// Ready is set if the replica may receive traffic; see Endpoint.
 	Ready bool `json:"ready"`
+	// LastResort is set if the replica receives traffic although it is not ready, because no replica of the route is.
+	LastResort bool `json:"last_resort,omitempty"`
 	// Stopping is set if the replica receives no new requests, but may finish the requests in
 	// flight.
 	Stopping bool `json:"stopping,omitempty"`
@@ -46,6 +48,9 @@ type Backend struct {
 	// Canary is set if the replica has the new spec of a service with x-jaco-canary, and replicas of an earlier spec serve too.
 	Canary bool `json:"canary,omitempty"`
 }
+
+// TakesTraffic reports whether the route sends requests to the backend.
+func (b Backend) TakesTraffic() bool { return b.Ready || b.LastResort }
 
 // Certificate identifies a user-supplied certificate. State is stored in plaintext, so it omits the
 // certificate's content, which the edge requests separately.
@@ -110,7 +115,7 @@ func (b *builder) routes(deployment string) []Route {
 		out[i] = Route{Deployment: deployment, Route: *route}
 		// A redirect has no backends, so an older edge cannot mistake it for a route without a login.
 		if route.RedirectTo() == "" {
-			out[i].Backends = pools.keepEarlierPorts(route, pools.backendsFor(route))
+			out[i].Backends = pools.withLastResort(route, pools.keepEarlierPorts(route, pools.backendsFor(route)))
 			out[i].Replacing = pools.replacing[route.Service]
 		}
 	}
@@ -122,6 +127,7 @@ type candidate struct {
 	backend  Backend // Address is not set yet
 	address  netip.Addr
 	outdated bool // the replica runs an earlier spec
+	responds bool // see cluster.Replica.RespondsWithErrors
 	specHash string
 	ports    cluster.PortState
 }
@@ -172,6 +178,7 @@ func (b *builder) pools(a *verified.Accepted) *pools {
 		}
 		p.candidates[r.Service] = append(p.candidates[r.Service], candidate{
 			backend: backend, address: address, specHash: r.SpecHash, ports: r.Ports, outdated: !a.HasSpec(r.Service, r.SpecHash),
+			responds: r.RespondsWithErrors() && b.traffic[r.Node] == trafficAlways,
 		})
 	}
 	for service, list := range p.candidates {
@@ -242,6 +249,20 @@ func (p *pools) keepEarlierPorts(route *desired.Route, backends []Backend) []Bac
 			backends, shared = slices.Clone(backends), false
 		}
 		backends[i].Address, backends[i].HTTPS, backends[i].Ready = netip.AddrPortFrom(c.address, before.Port), before.HTTPS, c.backend.Ready
+	}
+	return backends
+}
+
+// withLastResort returns the backends of a route that has no ready replica, with Backend.LastResort set for the replicas that
+// still respond. Their pages are better than the ingress's error, unless the route has its own page for that case.
+func (p *pools) withLastResort(route *desired.Route, backends []Backend) []Backend {
+	hasPage := route.Options != nil && route.Options.UnavailablePage.ContentType != ""
+	if hasPage || slices.ContainsFunc(backends, Backend.TakesTraffic) {
+		return backends
+	}
+	backends = slices.Clone(backends)
+	for i, c := range p.candidates[route.Service] {
+		backends[i].LastResort = c.responds && !c.ports.Closed.Has(backends[i].Address.Port())
 	}
 	return backends
 }

@@ -52,8 +52,10 @@ func (a *Accepted) InUse(u Usage) []signing.Hash {
 	for i := range u.Replicas {
 		r := &u.Replicas[i]
 		service := cluster.DeclaredService(r.Service)
-		if !r.Phase.Final() && !slices.ContainsFunc(used, func(o *Accepted) bool { return o.HasSpec(service, r.SpecHash) }) {
-			add(a.WithSpec(service, r.SpecHash))
+		for _, hash := range []string{r.SpecHash, r.ContainerSpec()} {
+			if !r.Phase.Final() && !slices.ContainsFunc(used, func(o *Accepted) bool { return o.HasSpec(service, hash) }) {
+				add(a.WithSpec(service, hash))
+			}
 		}
 	}
 	return commitsOf(used)

@@ -39,7 +39,8 @@ func replaceableChecks(fleet openFleet) (risks []risk) {
 				risks = append(risks, risk{
 					problem: "Docker starts a process for each healthcheck of",
 					subject: cmp.Or(d.Folder, d.Name) + "/" + d.Services[i].Name,
-					fix:     "If the program listens on 0.0.0.0 and the path is no redirect, this line costs far less CPU time: `" + line + "`",
+					fix: "This line costs far less CPU time, but its requests do not come from 127.0.0.1. " +
+						"JACO tries it on the running replicas first: `" + line + "`",
 				})
 			}
 		}

@@ -168,6 +168,7 @@ func (w *simulation) runAgents(view *verified.View) bool {
 			continue
 		}
 		ports := openPorts(view, r)
+		next := view.SpecToTry(&r, view.Deployments[r.Deployment])
 		switch {
 		case r.Stop:
 			r.Phase, r.FinishedAt = cluster.Stopped, w.now
@@ -178,6 +179,8 @@ func (w *simulation) runAgents(view *verified.View) bool {
 			r.Phase, r.FinishedAt = cluster.Failed, w.now // with exit code 0, which means that the job succeeded
 		case r.Ports.Open != ports.Open || r.Ports.Closed != "":
 			r.Ports = ports
+		case next != nil && !r.Check.Passed(next.SpecHash):
+			r.Check = cluster.CheckState{Tried: next.SpecHash}
 		default:
 			continue
 		}

@@ -395,7 +395,7 @@ func (c *client) Check(ctx context.Context, id string) (passed bool, err error) 
 }
 
 // Probe is not simulated, because no simulated service has an x-jaco-healthcheck.
-func (*client) Probe(context.Context, int, netip.Addr, *desired.NodeCheck) error {
+func (*client) Probe(context.Context, engine.ProbeTarget, *desired.NodeCheck) error {
 	return engine.ErrNotProbed
 }
 

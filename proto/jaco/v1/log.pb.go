@@ -2595,7 +2595,9 @@ type ApplyPlan struct {
 	// From format 2 on.
 	Volumes []*Volume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// From format 14 on.
-	HostPaths     []*HostPath `protobuf:"bytes,14,rep,name=host_paths,json=hostPaths,proto3" json:"host_paths,omitempty"`
+	HostPaths []*HostPath `protobuf:"bytes,14,rep,name=host_paths,json=hostPaths,proto3" json:"host_paths,omitempty"`
+	// From format 18 on.
+	Checks        []*CheckChange `protobuf:"bytes,15,rep,name=checks,proto3" json:"checks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2728,6 +2730,74 @@ func (x *ApplyPlan) GetHostPaths() []*HostPath {
 	return nil
 }
 
+func (x *ApplyPlan) GetChecks() []*CheckChange {
+	if x != nil {
+		return x.Checks
+	}
+	return nil
+}
+
+// CheckChange gives a running replica a spec that differs only in its healthcheck.
+type CheckChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	Revision      []byte                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	SpecHash      string                 `protobuf:"bytes,3,opt,name=spec_hash,json=specHash,proto3" json:"spec_hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckChange) Reset() {
+	*x = CheckChange{}
+	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckChange) ProtoMessage() {}
+
+func (x *CheckChange) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckChange.ProtoReflect.Descriptor instead.
+func (*CheckChange) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *CheckChange) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
+func (x *CheckChange) GetRevision() []byte {
+	if x != nil {
+		return x.Revision
+	}
+	return nil
+}
+
+func (x *CheckChange) GetSpecHash() string {
+	if x != nil {
+		return x.SpecHash
+	}
+	return ""
+}
+
 // NodeBlock allocates a block of the address pool to a node.
 type NodeBlock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2739,7 +2809,7 @@ type NodeBlock struct {
 
 func (x *NodeBlock) Reset() {
 	*x = NodeBlock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	mi := &file_jaco_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +2821,7 @@ func (x *NodeBlock) String() string {
 func (*NodeBlock) ProtoMessage() {}
 
 func (x *NodeBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	mi := &file_jaco_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +2834,7 @@ func (x *NodeBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBlock.ProtoReflect.Descriptor instead.
 func (*NodeBlock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeBlock) GetNode() string {
@@ -2792,7 +2862,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[29]
+	mi := &file_jaco_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2874,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[29]
+	mi := &file_jaco_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2887,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SliceKey) GetNetwork() string {
@@ -2851,7 +2921,7 @@ type ReportReplicas struct {
 
 func (x *ReportReplicas) Reset() {
 	*x = ReportReplicas{}
-	mi := &file_jaco_v1_log_proto_msgTypes[30]
+	mi := &file_jaco_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2933,7 @@ func (x *ReportReplicas) String() string {
 func (*ReportReplicas) ProtoMessage() {}
 
 func (x *ReportReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[30]
+	mi := &file_jaco_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2946,7 @@ func (x *ReportReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReplicas.ProtoReflect.Descriptor instead.
 func (*ReportReplicas) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReportReplicas) GetNode() string {
@@ -2902,7 +2972,7 @@ type RecordEvents struct {
 
 func (x *RecordEvents) Reset() {
 	*x = RecordEvents{}
-	mi := &file_jaco_v1_log_proto_msgTypes[31]
+	mi := &file_jaco_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +2984,7 @@ func (x *RecordEvents) String() string {
 func (*RecordEvents) ProtoMessage() {}
 
 func (x *RecordEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[31]
+	mi := &file_jaco_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +2997,7 @@ func (x *RecordEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvents.ProtoReflect.Descriptor instead.
 func (*RecordEvents) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RecordEvents) GetEvents() []*Event {
@@ -2946,7 +3016,7 @@ type PutSealed struct {
 
 func (x *PutSealed) Reset() {
 	*x = PutSealed{}
-	mi := &file_jaco_v1_log_proto_msgTypes[32]
+	mi := &file_jaco_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3028,7 @@ func (x *PutSealed) String() string {
 func (*PutSealed) ProtoMessage() {}
 
 func (x *PutSealed) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[32]
+	mi := &file_jaco_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3041,7 @@ func (x *PutSealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSealed.ProtoReflect.Descriptor instead.
 func (*PutSealed) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutSealed) GetItems() []*SealedItem {
@@ -2991,7 +3061,7 @@ type ObjectDigests struct {
 
 func (x *ObjectDigests) Reset() {
 	*x = ObjectDigests{}
-	mi := &file_jaco_v1_log_proto_msgTypes[33]
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3073,7 @@ func (x *ObjectDigests) String() string {
 func (*ObjectDigests) ProtoMessage() {}
 
 func (x *ObjectDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[33]
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3086,7 @@ func (x *ObjectDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectDigests.ProtoReflect.Descriptor instead.
 func (*ObjectDigests) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ObjectDigests) GetObjects() []*ObjectDigest {
@@ -3038,7 +3108,7 @@ type ObjectDigest struct {
 
 func (x *ObjectDigest) Reset() {
 	*x = ObjectDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3120,7 @@ func (x *ObjectDigest) String() string {
 func (*ObjectDigest) ProtoMessage() {}
 
 func (x *ObjectDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3133,7 @@ func (x *ObjectDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectDigest.ProtoReflect.Descriptor instead.
 func (*ObjectDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ObjectDigest) GetId() []byte {
@@ -3105,7 +3175,7 @@ type StoredObject struct {
 
 func (x *StoredObject) Reset() {
 	*x = StoredObject{}
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3187,7 @@ func (x *StoredObject) String() string {
 func (*StoredObject) ProtoMessage() {}
 
 func (x *StoredObject) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3200,7 @@ func (x *StoredObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredObject.ProtoReflect.Descriptor instead.
 func (*StoredObject) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StoredObject) GetId() []byte {
@@ -3181,7 +3251,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3263,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3276,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Meta) GetId() string {
@@ -3325,7 +3395,7 @@ type Keyring struct {
 
 func (x *Keyring) Reset() {
 	*x = Keyring{}
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3407,7 @@ func (x *Keyring) String() string {
 func (*Keyring) ProtoMessage() {}
 
 func (x *Keyring) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3420,7 @@ func (x *Keyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keyring.ProtoReflect.Descriptor instead.
 func (*Keyring) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Keyring) GetCas() []*CA {
@@ -3417,7 +3487,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3499,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3512,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CA) GetGeneration() uint32 {
@@ -3485,7 +3555,7 @@ type StaleSecrets struct {
 
 func (x *StaleSecrets) Reset() {
 	*x = StaleSecrets{}
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3567,7 @@ func (x *StaleSecrets) String() string {
 func (*StaleSecrets) ProtoMessage() {}
 
 func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3580,7 @@ func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaleSecrets.ProtoReflect.Descriptor instead.
 func (*StaleSecrets) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StaleSecrets) GetFiles() []*StaleFile {
@@ -3546,7 +3616,7 @@ type StaleFile struct {
 
 func (x *StaleFile) Reset() {
 	*x = StaleFile{}
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3628,7 @@ func (x *StaleFile) String() string {
 func (*StaleFile) ProtoMessage() {}
 
 func (x *StaleFile) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3641,7 @@ func (x *StaleFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaleFile.ProtoReflect.Descriptor instead.
 func (*StaleFile) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StaleFile) GetPath() string {
@@ -3614,7 +3684,7 @@ type RotateCA struct {
 
 func (x *RotateCA) Reset() {
 	*x = RotateCA{}
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3696,7 @@ func (x *RotateCA) String() string {
 func (*RotateCA) ProtoMessage() {}
 
 func (x *RotateCA) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3709,7 @@ func (x *RotateCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCA.ProtoReflect.Descriptor instead.
 func (*RotateCA) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RotateCA) GetStep() string {
@@ -3677,7 +3747,7 @@ type ReportKeys struct {
 
 func (x *ReportKeys) Reset() {
 	*x = ReportKeys{}
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3759,7 @@ func (x *ReportKeys) String() string {
 func (*ReportKeys) ProtoMessage() {}
 
 func (x *ReportKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3772,7 @@ func (x *ReportKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportKeys.ProtoReflect.Descriptor instead.
 func (*ReportKeys) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReportKeys) GetNode() string {
@@ -3753,7 +3823,7 @@ type RotateSecret struct {
 
 func (x *RotateSecret) Reset() {
 	*x = RotateSecret{}
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3835,7 @@ func (x *RotateSecret) String() string {
 func (*RotateSecret) ProtoMessage() {}
 
 func (x *RotateSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +3848,7 @@ func (x *RotateSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecret.ProtoReflect.Descriptor instead.
 func (*RotateSecret) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RotateSecret) GetStep() string {
@@ -3819,7 +3889,7 @@ type ReportBackupKeyRead struct {
 
 func (x *ReportBackupKeyRead) Reset() {
 	*x = ReportBackupKeyRead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +3901,7 @@ func (x *ReportBackupKeyRead) String() string {
 func (*ReportBackupKeyRead) ProtoMessage() {}
 
 func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +3914,7 @@ func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupKeyRead.ProtoReflect.Descriptor instead.
 func (*ReportBackupKeyRead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReportBackupKeyRead) GetGeneration() uint32 {
@@ -3866,7 +3936,7 @@ type Repo struct {
 
 func (x *Repo) Reset() {
 	*x = Repo{}
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +3948,7 @@ func (x *Repo) String() string {
 func (*Repo) ProtoMessage() {}
 
 func (x *Repo) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +3961,7 @@ func (x *Repo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repo.ProtoReflect.Descriptor instead.
 func (*Repo) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Repo) GetUrl() string {
@@ -3949,7 +4019,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4031,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4044,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Node) GetName() string {
@@ -4106,7 +4176,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4188,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4201,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *MeshNode) GetNode() string {
@@ -4211,7 +4281,7 @@ type Slice struct {
 
 func (x *Slice) Reset() {
 	*x = Slice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4293,7 @@ func (x *Slice) String() string {
 func (*Slice) ProtoMessage() {}
 
 func (x *Slice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4306,7 @@ func (x *Slice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slice.ProtoReflect.Descriptor instead.
 func (*Slice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Slice) GetNetwork() string {
@@ -4339,7 +4409,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4421,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4434,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Volume) GetNode() string {
@@ -4616,7 +4686,7 @@ type VolumeBinding struct {
 
 func (x *VolumeBinding) Reset() {
 	*x = VolumeBinding{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4628,7 +4698,7 @@ func (x *VolumeBinding) String() string {
 func (*VolumeBinding) ProtoMessage() {}
 
 func (x *VolumeBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4641,7 +4711,7 @@ func (x *VolumeBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeBinding.ProtoReflect.Descriptor instead.
 func (*VolumeBinding) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *VolumeBinding) GetState() string {
@@ -4699,7 +4769,7 @@ type DataWriter struct {
 
 func (x *DataWriter) Reset() {
 	*x = DataWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4781,7 @@ func (x *DataWriter) String() string {
 func (*DataWriter) ProtoMessage() {}
 
 func (x *DataWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4794,7 @@ func (x *DataWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataWriter.ProtoReflect.Descriptor instead.
 func (*DataWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DataWriter) GetImage() string {
@@ -4753,7 +4823,7 @@ type VolumeBacking struct {
 
 func (x *VolumeBacking) Reset() {
 	*x = VolumeBacking{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +4835,7 @@ func (x *VolumeBacking) String() string {
 func (*VolumeBacking) ProtoMessage() {}
 
 func (x *VolumeBacking) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +4848,7 @@ func (x *VolumeBacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeBacking.ProtoReflect.Descriptor instead.
 func (*VolumeBacking) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *VolumeBacking) GetDriver() string {
@@ -4824,7 +4894,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4906,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4919,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Token) GetId() string {
@@ -4989,7 +5059,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5001,7 +5071,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5014,7 +5084,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -5094,7 +5164,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5176,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5189,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Pending) GetUnit() string {
@@ -5214,7 +5284,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5226,7 +5296,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5239,7 +5309,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -5307,7 +5377,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5319,7 +5389,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5332,7 +5402,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Sync) GetState() string {
@@ -5433,13 +5503,19 @@ type Replica struct {
 	PortsAt *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=ports_at,json=portsAt,proto3" json:"ports_at,omitempty"`
 	// From format 12 on: the start period of the container's healthcheck.
 	StartPeriodNanoseconds int64 `protobuf:"varint,32,opt,name=start_period_nanoseconds,json=startPeriodNanoseconds,proto3" json:"start_period_nanoseconds,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// From format 18 on.
+	Check *CheckState `protobuf:"bytes,33,opt,name=check,proto3" json:"check,omitempty"`
+	// From format 18 on: when check.responds last changed.
+	RespondsAt *timestamppb.Timestamp `protobuf:"bytes,34,opt,name=responds_at,json=respondsAt,proto3" json:"responds_at,omitempty"`
+	// From format 18 on: the spec with which the container was created, once its healthcheck has changed.
+	FirstSpecHash string `protobuf:"bytes,35,opt,name=first_spec_hash,json=firstSpecHash,proto3" json:"first_spec_hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +5527,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5540,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Replica) GetId() string {
@@ -5691,6 +5767,90 @@ func (x *Replica) GetStartPeriodNanoseconds() int64 {
 	return 0
 }
 
+func (x *Replica) GetCheck() *CheckState {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+func (x *Replica) GetRespondsAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RespondsAt
+	}
+	return nil
+}
+
+func (x *Replica) GetFirstSpecHash() string {
+	if x != nil {
+		return x.FirstSpecHash
+	}
+	return ""
+}
+
+// CheckState is a node's report on the x-jaco-healthcheck of a running replica.
+type CheckState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The replica is unhealthy, but responds to its check.
+	Responds bool `protobuf:"varint,1,opt,name=responds,proto3" json:"responds,omitempty"`
+	// The hash of another spec whose check the node has tried, and the error of that check.
+	Tried         string `protobuf:"bytes,2,opt,name=tried,proto3" json:"tried,omitempty"`
+	Failure       string `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckState) Reset() {
+	*x = CheckState{}
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckState) ProtoMessage() {}
+
+func (x *CheckState) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckState.ProtoReflect.Descriptor instead.
+func (*CheckState) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *CheckState) GetResponds() bool {
+	if x != nil {
+		return x.Responds
+	}
+	return false
+}
+
+func (x *CheckState) GetTried() string {
+	if x != nil {
+		return x.Tried
+	}
+	return ""
+}
+
+func (x *CheckState) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
 // PortState is the state of a replica's routed ports. Each string is a list such as "80,443".
 type PortState struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -5709,7 +5869,7 @@ type PortState struct {
 
 func (x *PortState) Reset() {
 	*x = PortState{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5721,7 +5881,7 @@ func (x *PortState) String() string {
 func (*PortState) ProtoMessage() {}
 
 func (x *PortState) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5734,7 +5894,7 @@ func (x *PortState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortState.ProtoReflect.Descriptor instead.
 func (*PortState) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PortState) GetReported() bool {
@@ -5799,7 +5959,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +5971,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +5984,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -5913,7 +6073,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5925,7 +6085,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5938,7 +6098,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -6058,7 +6218,7 @@ type ActionDetails struct {
 
 func (x *ActionDetails) Reset() {
 	*x = ActionDetails{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6070,7 +6230,7 @@ func (x *ActionDetails) String() string {
 func (*ActionDetails) ProtoMessage() {}
 
 func (x *ActionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6083,7 +6243,7 @@ func (x *ActionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionDetails.ProtoReflect.Descriptor instead.
 func (*ActionDetails) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ActionDetails) GetService() string {
@@ -6154,7 +6314,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6166,7 +6326,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6179,7 +6339,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -6218,7 +6378,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6230,7 +6390,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6243,7 +6403,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -6322,7 +6482,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6334,7 +6494,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6347,7 +6507,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -6412,7 +6572,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6424,7 +6584,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6437,7 +6597,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -6611,7 +6771,7 @@ type BackupListing struct {
 
 func (x *BackupListing) Reset() {
 	*x = BackupListing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6783,7 @@ func (x *BackupListing) String() string {
 func (*BackupListing) ProtoMessage() {}
 
 func (x *BackupListing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6796,7 @@ func (x *BackupListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupListing.ProtoReflect.Descriptor instead.
 func (*BackupListing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BackupListing) GetAt() *timestamppb.Timestamp {
@@ -6692,7 +6852,7 @@ type ReportBackupList struct {
 
 func (x *ReportBackupList) Reset() {
 	*x = ReportBackupList{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6704,7 +6864,7 @@ func (x *ReportBackupList) String() string {
 func (*ReportBackupList) ProtoMessage() {}
 
 func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6717,7 +6877,7 @@ func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupList.ProtoReflect.Descriptor instead.
 func (*ReportBackupList) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReportBackupList) GetNode() string {
@@ -6780,7 +6940,7 @@ type RecordServing struct {
 
 func (x *RecordServing) Reset() {
 	*x = RecordServing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6792,7 +6952,7 @@ func (x *RecordServing) String() string {
 func (*RecordServing) ProtoMessage() {}
 
 func (x *RecordServing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6805,7 +6965,7 @@ func (x *RecordServing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordServing.ProtoReflect.Descriptor instead.
 func (*RecordServing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RecordServing) GetEnded() []*ServingFault {
@@ -6842,7 +7002,7 @@ type ServingFault struct {
 
 func (x *ServingFault) Reset() {
 	*x = ServingFault{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6854,7 +7014,7 @@ func (x *ServingFault) String() string {
 func (*ServingFault) ProtoMessage() {}
 
 func (x *ServingFault) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6867,7 +7027,7 @@ func (x *ServingFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServingFault.ProtoReflect.Descriptor instead.
 func (*ServingFault) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ServingFault) GetDeployment() string {
@@ -6940,7 +7100,7 @@ type ReportBackupChoice struct {
 
 func (x *ReportBackupChoice) Reset() {
 	*x = ReportBackupChoice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6952,7 +7112,7 @@ func (x *ReportBackupChoice) String() string {
 func (*ReportBackupChoice) ProtoMessage() {}
 
 func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6965,7 +7125,7 @@ func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
 func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReportBackupChoice) GetNode() string {
@@ -7011,7 +7171,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7023,7 +7183,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7036,7 +7196,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -7097,7 +7257,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7109,7 +7269,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7122,7 +7282,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -7233,7 +7393,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7245,7 +7405,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7258,7 +7418,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Service) GetDeployment() string {
@@ -7397,7 +7557,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7409,7 +7569,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7422,7 +7582,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -7449,7 +7609,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7461,7 +7621,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7474,7 +7634,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -7508,7 +7668,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7520,7 +7680,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7533,7 +7693,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Rollout) GetState() string {
@@ -7606,7 +7766,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7618,7 +7778,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7631,7 +7791,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SlotMove) GetState() string {
@@ -7686,7 +7846,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7698,7 +7858,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7711,7 +7871,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -7773,7 +7933,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7785,7 +7945,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7798,7 +7958,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -7960,7 +8120,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7972,7 +8132,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7985,7 +8145,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Hold) GetRevision() []byte {
@@ -8027,7 +8187,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8039,7 +8199,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8052,7 +8212,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *KeptService) GetService() string {
@@ -8087,7 +8247,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8099,7 +8259,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8112,7 +8272,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -8156,13 +8316,15 @@ type ReplicaReport struct {
 	Ports *PortState `protobuf:"bytes,13,opt,name=ports,proto3" json:"ports,omitempty"`
 	// From format 12 on: the start period of the container's healthcheck.
 	StartPeriodNanoseconds int64 `protobuf:"varint,14,opt,name=start_period_nanoseconds,json=startPeriodNanoseconds,proto3" json:"start_period_nanoseconds,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// From format 18 on. It always replaces the recorded state.
+	Check         *CheckState `protobuf:"bytes,15,opt,name=check,proto3" json:"check,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8174,7 +8336,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8187,7 +8349,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -8288,6 +8450,13 @@ func (x *ReplicaReport) GetStartPeriodNanoseconds() int64 {
 	return 0
 }
 
+func (x *ReplicaReport) GetCheck() *CheckState {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
 type Event struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Type       string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -8308,7 +8477,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8320,7 +8489,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8333,7 +8502,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Event) GetType() string {
@@ -8419,7 +8588,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8431,7 +8600,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8444,7 +8613,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -8480,7 +8649,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8492,7 +8661,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8505,7 +8674,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -8541,7 +8710,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8722,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8735,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SealedItem) GetName() string {
@@ -8616,7 +8785,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8628,7 +8797,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8641,7 +8810,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -8724,7 +8893,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8736,7 +8905,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8749,7 +8918,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -8808,7 +8977,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8820,7 +8989,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8833,7 +9002,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -8891,7 +9060,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8903,7 +9072,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8916,7 +9085,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -8945,7 +9114,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8957,7 +9126,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8970,7 +9139,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Inventory) GetNode() string {
@@ -9012,7 +9181,7 @@ type HostPath struct {
 
 func (x *HostPath) Reset() {
 	*x = HostPath{}
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9024,7 +9193,7 @@ func (x *HostPath) String() string {
 func (*HostPath) ProtoMessage() {}
 
 func (x *HostPath) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9037,7 +9206,7 @@ func (x *HostPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
 func (*HostPath) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *HostPath) GetNode() string {
@@ -9113,7 +9282,7 @@ type PathWriter struct {
 
 func (x *PathWriter) Reset() {
 	*x = PathWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[95]
+	mi := &file_jaco_v1_log_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9125,7 +9294,7 @@ func (x *PathWriter) String() string {
 func (*PathWriter) ProtoMessage() {}
 
 func (x *PathWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[95]
+	mi := &file_jaco_v1_log_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9138,7 +9307,7 @@ func (x *PathWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
 func (*PathWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PathWriter) GetDeployment() string {
@@ -9196,7 +9365,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[96]
+	mi := &file_jaco_v1_log_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9208,7 +9377,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[96]
+	mi := &file_jaco_v1_log_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9221,7 +9390,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{96}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -9272,7 +9441,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[97]
+	mi := &file_jaco_v1_log_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9284,7 +9453,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[97]
+	mi := &file_jaco_v1_log_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9297,7 +9466,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{97}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -9541,7 +9710,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x12(\n" +
 	"\x06awaits\x18\x04 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
 	"\bunsigned\x18\x05 \x03(\v2\x10.jaco.v1.PendingR\bunsigned\x12,\n" +
-	"\breleases\x18\x06 \x03(\v2\x10.jaco.v1.PendingR\breleases\"\xcc\x04\n" +
+	"\breleases\x18\x06 \x03(\v2\x10.jaco.v1.PendingR\breleases\"\xfa\x04\n" +
 	"\tApplyPlan\x12,\n" +
 	"\x06expect\x18\x01 \x03(\v2\x14.jaco.v1.ExpectationR\x06expect\x12(\n" +
 	"\x06create\x18\x02 \x03(\v2\x10.jaco.v1.ReplicaR\x06create\x12\x12\n" +
@@ -9560,7 +9729,12 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"dropSlices\x12)\n" +
 	"\avolumes\x18\r \x03(\v2\x0f.jaco.v1.VolumeR\avolumes\x120\n" +
 	"\n" +
-	"host_paths\x18\x0e \x03(\v2\x11.jaco.v1.HostPathR\thostPaths\"7\n" +
+	"host_paths\x18\x0e \x03(\v2\x11.jaco.v1.HostPathR\thostPaths\x12,\n" +
+	"\x06checks\x18\x0f \x03(\v2\x14.jaco.v1.CheckChangeR\x06checks\"`\n" +
+	"\vCheckChange\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\fR\brevision\x12\x1b\n" +
+	"\tspec_hash\x18\x03 \x01(\tR\bspecHash\"7\n" +
 	"\tNodeBlock\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"P\n" +
@@ -9810,7 +9984,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12(\n" +
 	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
 	"\bunsigned\x18\a \x03(\v2\x10.jaco.v1.PendingR\bunsigned\x12,\n" +
-	"\breleases\x18\b \x03(\v2\x10.jaco.v1.PendingR\breleases\"\xef\b\n" +
+	"\breleases\x18\b \x03(\v2\x10.jaco.v1.PendingR\breleases\"\xff\t\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -9852,7 +10026,16 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"reasonCode\x12(\n" +
 	"\x05ports\x18\x1e \x01(\v2\x12.jaco.v1.PortStateR\x05ports\x125\n" +
 	"\bports_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\aportsAt\x128\n" +
-	"\x18start_period_nanoseconds\x18  \x01(\x03R\x16startPeriodNanoseconds\"\x9f\x01\n" +
+	"\x18start_period_nanoseconds\x18  \x01(\x03R\x16startPeriodNanoseconds\x12)\n" +
+	"\x05check\x18! \x01(\v2\x13.jaco.v1.CheckStateR\x05check\x12;\n" +
+	"\vresponds_at\x18\" \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"respondsAt\x12&\n" +
+	"\x0ffirst_spec_hash\x18# \x01(\tR\rfirstSpecHash\"X\n" +
+	"\n" +
+	"CheckState\x12\x1a\n" +
+	"\bresponds\x18\x01 \x01(\bR\bresponds\x12\x14\n" +
+	"\x05tried\x18\x02 \x01(\tR\x05tried\x12\x18\n" +
+	"\afailure\x18\x03 \x01(\tR\afailure\"\x9f\x01\n" +
 	"\tPortState\x12\x1a\n" +
 	"\breported\x18\x01 \x01(\bR\breported\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\tR\x04open\x12\x16\n" +
@@ -10097,7 +10280,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vExpectation\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.jaco.v1.ExpectKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12!\n" +
-	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xf5\x03\n" +
+	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xa0\x04\n" +
 	"\rReplicaReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x0e.jaco.v1.PhaseR\x05phase\x12\x16\n" +
@@ -10115,7 +10298,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vreason_code\x18\f \x01(\tR\n" +
 	"reasonCode\x12(\n" +
 	"\x05ports\x18\r \x01(\v2\x12.jaco.v1.PortStateR\x05ports\x128\n" +
-	"\x18start_period_nanoseconds\x18\x0e \x01(\x03R\x16startPeriodNanoseconds\"\xb8\x02\n" +
+	"\x18start_period_nanoseconds\x18\x0e \x01(\x03R\x16startPeriodNanoseconds\x12)\n" +
+	"\x05check\x18\x0f \x01(\v2\x13.jaco.v1.CheckStateR\x05check\"\xb8\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1e\n" +
@@ -10266,7 +10450,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -10299,80 +10483,82 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*RecordRefusal)(nil),         // 28: jaco.v1.RecordRefusal
 	(*SetSync)(nil),               // 29: jaco.v1.SetSync
 	(*ApplyPlan)(nil),             // 30: jaco.v1.ApplyPlan
-	(*NodeBlock)(nil),             // 31: jaco.v1.NodeBlock
-	(*SliceKey)(nil),              // 32: jaco.v1.SliceKey
-	(*ReportReplicas)(nil),        // 33: jaco.v1.ReportReplicas
-	(*RecordEvents)(nil),          // 34: jaco.v1.RecordEvents
-	(*PutSealed)(nil),             // 35: jaco.v1.PutSealed
-	(*ObjectDigests)(nil),         // 36: jaco.v1.ObjectDigests
-	(*ObjectDigest)(nil),          // 37: jaco.v1.ObjectDigest
-	(*StoredObject)(nil),          // 38: jaco.v1.StoredObject
-	(*Meta)(nil),                  // 39: jaco.v1.Meta
-	(*Keyring)(nil),               // 40: jaco.v1.Keyring
-	(*CA)(nil),                    // 41: jaco.v1.CA
-	(*StaleSecrets)(nil),          // 42: jaco.v1.StaleSecrets
-	(*StaleFile)(nil),             // 43: jaco.v1.StaleFile
-	(*RotateCA)(nil),              // 44: jaco.v1.RotateCA
-	(*ReportKeys)(nil),            // 45: jaco.v1.ReportKeys
-	(*RotateSecret)(nil),          // 46: jaco.v1.RotateSecret
-	(*ReportBackupKeyRead)(nil),   // 47: jaco.v1.ReportBackupKeyRead
-	(*Repo)(nil),                  // 48: jaco.v1.Repo
-	(*Node)(nil),                  // 49: jaco.v1.Node
-	(*MeshNode)(nil),              // 50: jaco.v1.MeshNode
-	(*Slice)(nil),                 // 51: jaco.v1.Slice
-	(*Volume)(nil),                // 52: jaco.v1.Volume
-	(*VolumeBinding)(nil),         // 53: jaco.v1.VolumeBinding
-	(*DataWriter)(nil),            // 54: jaco.v1.DataWriter
-	(*VolumeBacking)(nil),         // 55: jaco.v1.VolumeBacking
-	(*Token)(nil),                 // 56: jaco.v1.Token
-	(*Claim)(nil),                 // 57: jaco.v1.Claim
-	(*Pending)(nil),               // 58: jaco.v1.Pending
-	(*Refusal)(nil),               // 59: jaco.v1.Refusal
-	(*Sync)(nil),                  // 60: jaco.v1.Sync
-	(*Replica)(nil),               // 61: jaco.v1.Replica
-	(*PortState)(nil),             // 62: jaco.v1.PortState
-	(*Restarts)(nil),              // 63: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 64: jaco.v1.RunRequest
-	(*ActionDetails)(nil),         // 65: jaco.v1.ActionDetails
-	(*ReportBackupResult)(nil),    // 66: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 67: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 68: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 69: jaco.v1.Backup
-	(*BackupListing)(nil),         // 70: jaco.v1.BackupListing
-	(*ReportBackupList)(nil),      // 71: jaco.v1.ReportBackupList
-	(*RecordServing)(nil),         // 72: jaco.v1.RecordServing
-	(*ServingFault)(nil),          // 73: jaco.v1.ServingFault
-	(*ReportBackupChoice)(nil),    // 74: jaco.v1.ReportBackupChoice
-	(*BackupWarning)(nil),         // 75: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 76: jaco.v1.BackupEntry
-	(*Service)(nil),               // 77: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 78: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 79: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 80: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 81: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 82: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 83: jaco.v1.DeploymentStatus
-	(*Hold)(nil),                  // 84: jaco.v1.Hold
-	(*KeptService)(nil),           // 85: jaco.v1.KeptService
-	(*Expectation)(nil),           // 86: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 87: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 88: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 89: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 90: jaco.v1.Notification
-	(*SealedItem)(nil),            // 91: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 92: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 93: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 94: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 95: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 96: jaco.v1.Inventory
-	(*HostPath)(nil),              // 97: jaco.v1.HostPath
-	(*PathWriter)(nil),            // 98: jaco.v1.PathWriter
-	(*SnapshotHead)(nil),          // 99: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 100: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 101: google.protobuf.Timestamp
+	(*CheckChange)(nil),           // 31: jaco.v1.CheckChange
+	(*NodeBlock)(nil),             // 32: jaco.v1.NodeBlock
+	(*SliceKey)(nil),              // 33: jaco.v1.SliceKey
+	(*ReportReplicas)(nil),        // 34: jaco.v1.ReportReplicas
+	(*RecordEvents)(nil),          // 35: jaco.v1.RecordEvents
+	(*PutSealed)(nil),             // 36: jaco.v1.PutSealed
+	(*ObjectDigests)(nil),         // 37: jaco.v1.ObjectDigests
+	(*ObjectDigest)(nil),          // 38: jaco.v1.ObjectDigest
+	(*StoredObject)(nil),          // 39: jaco.v1.StoredObject
+	(*Meta)(nil),                  // 40: jaco.v1.Meta
+	(*Keyring)(nil),               // 41: jaco.v1.Keyring
+	(*CA)(nil),                    // 42: jaco.v1.CA
+	(*StaleSecrets)(nil),          // 43: jaco.v1.StaleSecrets
+	(*StaleFile)(nil),             // 44: jaco.v1.StaleFile
+	(*RotateCA)(nil),              // 45: jaco.v1.RotateCA
+	(*ReportKeys)(nil),            // 46: jaco.v1.ReportKeys
+	(*RotateSecret)(nil),          // 47: jaco.v1.RotateSecret
+	(*ReportBackupKeyRead)(nil),   // 48: jaco.v1.ReportBackupKeyRead
+	(*Repo)(nil),                  // 49: jaco.v1.Repo
+	(*Node)(nil),                  // 50: jaco.v1.Node
+	(*MeshNode)(nil),              // 51: jaco.v1.MeshNode
+	(*Slice)(nil),                 // 52: jaco.v1.Slice
+	(*Volume)(nil),                // 53: jaco.v1.Volume
+	(*VolumeBinding)(nil),         // 54: jaco.v1.VolumeBinding
+	(*DataWriter)(nil),            // 55: jaco.v1.DataWriter
+	(*VolumeBacking)(nil),         // 56: jaco.v1.VolumeBacking
+	(*Token)(nil),                 // 57: jaco.v1.Token
+	(*Claim)(nil),                 // 58: jaco.v1.Claim
+	(*Pending)(nil),               // 59: jaco.v1.Pending
+	(*Refusal)(nil),               // 60: jaco.v1.Refusal
+	(*Sync)(nil),                  // 61: jaco.v1.Sync
+	(*Replica)(nil),               // 62: jaco.v1.Replica
+	(*CheckState)(nil),            // 63: jaco.v1.CheckState
+	(*PortState)(nil),             // 64: jaco.v1.PortState
+	(*Restarts)(nil),              // 65: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 66: jaco.v1.RunRequest
+	(*ActionDetails)(nil),         // 67: jaco.v1.ActionDetails
+	(*ReportBackupResult)(nil),    // 68: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 69: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 70: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 71: jaco.v1.Backup
+	(*BackupListing)(nil),         // 72: jaco.v1.BackupListing
+	(*ReportBackupList)(nil),      // 73: jaco.v1.ReportBackupList
+	(*RecordServing)(nil),         // 74: jaco.v1.RecordServing
+	(*ServingFault)(nil),          // 75: jaco.v1.ServingFault
+	(*ReportBackupChoice)(nil),    // 76: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 77: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 78: jaco.v1.BackupEntry
+	(*Service)(nil),               // 79: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 80: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 81: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 82: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 83: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 84: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 85: jaco.v1.DeploymentStatus
+	(*Hold)(nil),                  // 86: jaco.v1.Hold
+	(*KeptService)(nil),           // 87: jaco.v1.KeptService
+	(*Expectation)(nil),           // 88: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 89: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 90: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 91: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 92: jaco.v1.Notification
+	(*SealedItem)(nil),            // 93: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 94: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 95: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 96: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 97: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 98: jaco.v1.Inventory
+	(*HostPath)(nil),              // 99: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 100: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 101: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 102: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 103: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	101, // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	103, // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -10381,9 +10567,9 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	28,  // 6: jaco.v1.Entry.record_refusal:type_name -> jaco.v1.RecordRefusal
 	29,  // 7: jaco.v1.Entry.set_sync:type_name -> jaco.v1.SetSync
 	30,  // 8: jaco.v1.Entry.apply_plan:type_name -> jaco.v1.ApplyPlan
-	33,  // 9: jaco.v1.Entry.report_replicas:type_name -> jaco.v1.ReportReplicas
-	34,  // 10: jaco.v1.Entry.record_events:type_name -> jaco.v1.RecordEvents
-	35,  // 11: jaco.v1.Entry.put_sealed:type_name -> jaco.v1.PutSealed
+	34,  // 9: jaco.v1.Entry.report_replicas:type_name -> jaco.v1.ReportReplicas
+	35,  // 10: jaco.v1.Entry.record_events:type_name -> jaco.v1.RecordEvents
+	36,  // 11: jaco.v1.Entry.put_sealed:type_name -> jaco.v1.PutSealed
 	7,   // 12: jaco.v1.Entry.put_token:type_name -> jaco.v1.PutToken
 	9,   // 13: jaco.v1.Entry.admit_node:type_name -> jaco.v1.AdmitNode
 	10,  // 14: jaco.v1.Entry.remove_node:type_name -> jaco.v1.RemoveNode
@@ -10394,169 +10580,173 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	15,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	13,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	14,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	68,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	70,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	18,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	19,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	66,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
-	44,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
-	45,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
-	46,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
-	47,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
+	68,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	45,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
+	46,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
+	47,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
+	48,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
-	71,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
-	74,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
-	72,  // 34: jaco.v1.Entry.record_serving:type_name -> jaco.v1.RecordServing
-	36,  // 35: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	73,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
+	76,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	74,  // 34: jaco.v1.Entry.record_serving:type_name -> jaco.v1.RecordServing
+	37,  // 35: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
 	24,  // 36: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	39,  // 37: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	49,  // 38: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	49,  // 39: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	56,  // 40: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	49,  // 41: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	91,  // 42: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	64,  // 43: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	40,  // 37: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	50,  // 38: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	50,  // 39: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	57,  // 40: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	50,  // 41: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	93,  // 42: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	66,  // 43: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	17,  // 44: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
 	16,  // 45: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
-	101, // 46: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	101, // 47: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	55,  // 48: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
+	103, // 46: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	103, // 47: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	56,  // 48: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
 	23,  // 49: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	92,  // 50: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	94,  // 50: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	23,  // 51: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	23,  // 52: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	23,  // 53: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	25,  // 54: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	93,  // 55: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	38,  // 56: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	57,  // 57: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	59,  // 58: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	58,  // 59: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	58,  // 60: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	58,  // 61: jaco.v1.SetSync.releases:type_name -> jaco.v1.Pending
-	86,  // 62: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	61,  // 63: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	77,  // 64: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	82,  // 65: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	83,  // 66: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	31,  // 67: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	51,  // 68: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	32,  // 69: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	52,  // 70: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	97,  // 71: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
-	87,  // 72: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	88,  // 73: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	91,  // 74: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	37,  // 75: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 76: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 77: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	48,  // 78: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	101, // 79: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	40,  // 80: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	101, // 81: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	41,  // 82: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	41,  // 83: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	42,  // 84: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	43,  // 85: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	41,  // 86: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	91,  // 87: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	42,  // 88: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	91,  // 89: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	101, // 90: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	101, // 91: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	101, // 92: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	101, // 93: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	101, // 94: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	101, // 95: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	101, // 96: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	53,  // 97: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
-	55,  // 98: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
-	101, // 99: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
-	101, // 100: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
-	54,  // 101: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
-	101, // 102: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	101, // 103: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	101, // 104: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	101, // 105: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	101, // 106: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	101, // 107: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	58,  // 108: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	58,  // 109: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	58,  // 110: jaco.v1.Sync.releases:type_name -> jaco.v1.Pending
-	101, // 111: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 112: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	101, // 113: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	101, // 114: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	101, // 115: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	101, // 116: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	63,  // 117: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	62,  // 118: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	101, // 119: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	101, // 120: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	101, // 121: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	101, // 122: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	101, // 123: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	101, // 124: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 125: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	101, // 126: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	67,  // 127: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	101, // 128: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	101, // 129: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	69,  // 130: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	101, // 131: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	101, // 132: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	101, // 133: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	101, // 134: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	101, // 135: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	76,  // 136: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	75,  // 137: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	70,  // 138: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	101, // 139: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	101, // 140: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	76,  // 141: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	70,  // 142: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	73,  // 143: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
-	73,  // 144: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
-	101, // 145: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
-	101, // 146: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	101, // 147: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	101, // 148: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	101, // 149: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	80,  // 150: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	101, // 151: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	79,  // 152: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	78,  // 153: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	101, // 154: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	101, // 155: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	81,  // 156: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	101, // 157: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	85,  // 158: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	101, // 159: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	84,  // 160: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	85,  // 161: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
-	2,   // 162: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 163: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	101, // 164: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	62,  // 165: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	89,  // 166: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	90,  // 167: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	101, // 168: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	93,  // 169: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	101, // 170: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	101, // 171: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	101, // 172: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	101, // 173: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	101, // 174: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	101, // 175: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	98,  // 176: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	54,  // 177: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	101, // 178: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	101, // 179: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	180, // [180:180] is the sub-list for method output_type
-	180, // [180:180] is the sub-list for method input_type
-	180, // [180:180] is the sub-list for extension type_name
-	180, // [180:180] is the sub-list for extension extendee
-	0,   // [0:180] is the sub-list for field type_name
+	95,  // 55: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	39,  // 56: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	58,  // 57: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	60,  // 58: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	59,  // 59: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	59,  // 60: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	59,  // 61: jaco.v1.SetSync.releases:type_name -> jaco.v1.Pending
+	88,  // 62: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	62,  // 63: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	79,  // 64: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	84,  // 65: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	85,  // 66: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	32,  // 67: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	52,  // 68: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	33,  // 69: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	53,  // 70: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	99,  // 71: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	31,  // 72: jaco.v1.ApplyPlan.checks:type_name -> jaco.v1.CheckChange
+	89,  // 73: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	90,  // 74: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	93,  // 75: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	38,  // 76: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 77: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 78: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	49,  // 79: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	103, // 80: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	41,  // 81: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	103, // 82: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	42,  // 83: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	42,  // 84: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	43,  // 85: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	44,  // 86: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	42,  // 87: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	93,  // 88: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	43,  // 89: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	93,  // 90: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	103, // 91: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	103, // 92: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	103, // 93: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	103, // 94: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	103, // 95: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	103, // 96: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	103, // 97: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	54,  // 98: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
+	56,  // 99: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
+	103, // 100: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	103, // 101: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	55,  // 102: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
+	103, // 103: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	103, // 104: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	103, // 105: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	103, // 106: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	103, // 107: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	103, // 108: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	59,  // 109: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	59,  // 110: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	59,  // 111: jaco.v1.Sync.releases:type_name -> jaco.v1.Pending
+	103, // 112: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 113: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	103, // 114: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	103, // 115: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	103, // 116: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	103, // 117: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	65,  // 118: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	64,  // 119: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	103, // 120: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	63,  // 121: jaco.v1.Replica.check:type_name -> jaco.v1.CheckState
+	103, // 122: jaco.v1.Replica.responds_at:type_name -> google.protobuf.Timestamp
+	103, // 123: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	103, // 124: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	103, // 125: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	103, // 126: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	103, // 127: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	67,  // 128: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	103, // 129: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	69,  // 130: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	103, // 131: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	103, // 132: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	71,  // 133: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	103, // 134: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	103, // 135: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	103, // 136: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	103, // 137: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	103, // 138: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	78,  // 139: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	77,  // 140: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	72,  // 141: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	103, // 142: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	103, // 143: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	78,  // 144: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	72,  // 145: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	75,  // 146: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
+	75,  // 147: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
+	103, // 148: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
+	103, // 149: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	103, // 150: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	103, // 151: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	103, // 152: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	82,  // 153: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	103, // 154: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	81,  // 155: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	80,  // 156: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	103, // 157: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	103, // 158: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	83,  // 159: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	103, // 160: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	87,  // 161: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	103, // 162: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	86,  // 163: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	87,  // 164: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
+	2,   // 165: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 166: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	103, // 167: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	64,  // 168: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	63,  // 169: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
+	91,  // 170: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	92,  // 171: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	103, // 172: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	95,  // 173: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	103, // 174: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	103, // 175: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	103, // 176: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	103, // 177: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	103, // 178: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	103, // 179: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	100, // 180: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	55,  // 181: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	103, // 182: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	103, // 183: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	184, // [184:184] is the sub-list for method output_type
+	184, // [184:184] is the sub-list for method input_type
+	184, // [184:184] is the sub-list for extension type_name
+	184, // [184:184] is the sub-list for extension extendee
+	0,   // [0:184] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -10607,7 +10797,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   98,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -398,7 +398,7 @@ func (p *process) Stop(ctx context.Context, id string) error {
 func (*process) Recheck(context.Context, string) error       { return nil }
 func (*process) Check(context.Context, string) (bool, error) { return false, nil }
 
-func (*process) Probe(context.Context, int, netip.Addr, *desired.NodeCheck) error {
+func (*process) Probe(context.Context, engine.ProbeTarget, *desired.NodeCheck) error {
 	return engine.ErrNotProbed
 }
 
