@@ -271,6 +271,7 @@ func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 		if rep.Ports.Reported {
 			rec.Ports = rep.Ports
 		}
+		rec.Check = rep.Check
 		s.replicas[rep.ID] = rec
 	}
 	s.changedLocked()

@@ -4,8 +4,8 @@
 #   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
 #   build/deps.sh test      for "make test" and .ci/run; with micromamba, it also installs oauth2-proxy,
 #                           Docker Compose, Traefik, sops, Gitea and act from conda-forge
-#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, debootstrap,
-#                           systemd-nspawn and QEMU
+#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, Django,
+#                           debootstrap, systemd-nspawn and QEMU
 #   build/deps.sh bench     for "make bench"; adds restic and Nomad to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
@@ -144,6 +144,10 @@ install_tools() {
     say "cannot install them; see above"
 }
 
+need_django() {
+  [ -d /usr/lib/python3/dist-packages/django ] || missing+=(python3-django)
+}
+
 need_prometheus() {
   need prometheus prometheus
   need prometheus-node-exporter prometheus-node-exporter
@@ -242,6 +246,7 @@ case ${1:-} in
     need_issuer
     need_firewalld
     need_etcd
+    need_django
     need_prometheus
     need_machines
     install_tools

@@ -297,7 +297,7 @@ type ReplicaReport struct {
 	Ports PortState
 	// StartPeriod is Replica.StartPeriod.
 	StartPeriod time.Duration
-	// Check always replaces Replica.Check.
+	// Check replaces Replica.Check. If Phase is set, it does so even if it is zero.
 	Check CheckState
 }
 

@@ -225,7 +225,7 @@ func WithReports(s *Snapshot, reports []ReplicaReport, now time.Time) *Snapshot 
 func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	said := p.Over(ReplicaReport{
 		Phase: r.Phase, Reason: r.Reason, ReasonCode: r.ReasonCode, ContainerID: r.ContainerID, ImageDigest: r.ImageDigest, Address: r.Address,
-		Addresses: r.Addresses, ExitCode: r.ExitCode, StartedAt: r.StartedAt, Drift: r.Drift,
+		Addresses: r.Addresses, ExitCode: r.ExitCode, StartedAt: r.StartedAt, Drift: r.Drift, Check: r.Check,
 	})
 	r.Phase, r.Reason, r.ReasonCode = said.Phase, said.Reason, said.ReasonCode
 	r.ExitCode, r.StartedAt, r.Drift = said.ExitCode, said.StartedAt, said.Drift
@@ -234,10 +234,10 @@ func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	if p.Ports.Reported && p.Ports != r.Ports {
 		r.Ports, r.PortsAt = p.Ports, now
 	}
-	if p.Check.Responds != r.Check.Responds {
+	if said.Check.Responds != r.Check.Responds {
 		r.RespondsAt = now
 	}
-	r.Check = p.Check
+	r.Check = said.Check
 	healthy := r.Phase == Healthy || r.Phase == Running && said.NoHealthcheck
 	if healthy && r.HealthyAt.IsZero() {
 		r.HealthyAt = now
@@ -252,6 +252,9 @@ func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {
 // would move the phase backwards, its phase and reason are ignored, but its other fields still
 // apply. The state, DNS and traces all merge reports with this method.
 func (p ReplicaReport) Over(earlier ReplicaReport) ReplicaReport {
+	if p.Phase == "" {
+		p.Check = cmp.Or(p.Check, earlier.Check)
+	}
 	switch {
 	case p.Phase == "" || p.Phase == earlier.Phase:
 		p.Phase = earlier.Phase

@@ -14,7 +14,7 @@ func fullReport(t *testing.T) ReplicaReport {
 	full := ReplicaReport{
 		ID: "r1", Phase: Failed, Reason: "exit 3", ReasonCode: ReplicaOther, ContainerID: "c1", ImageDigest: "shop@sha256:1", Address: "10.64.0.19",
 		Addresses: "shop_back=10.64.0.19", ExitCode: 3, StartedAt: start, NoHealthcheck: true, Drift: true,
-		Ports: PortState{Reported: true, Open: "80"}, StartPeriod: time.Minute,
+		Ports: PortState{Reported: true, Open: "80"}, StartPeriod: time.Minute, Check: CheckState{Responds: true},
 	}
 	for fields, i := reflect.ValueOf(full), 0; i < fields.NumField(); i++ {
 		if fields.Field(i).IsZero() {

@@ -19,6 +19,7 @@ var within = map[string]string{
 	"networks.*.internal": "only removes external access", "networks.*.labels": "sh.jaco.* is refused", "networks.*.labels.*": "likewise",
 	"volumes.*.labels": "likewise", "volumes.*.labels.*": "likewise", "volumes.*.x-jaco-prune": "its own volume",
 	"services.*.x-jaco-healthcheck.port": "a port of its own container", "services.*.x-jaco-healthcheck.path": "a URL path on that port",
+	"services.*.x-jaco-healthcheck.host": "only a header", "services.*.x-jaco-healthcheck.scheme": "http or https on that port",
 	"volumes.*.x-jaco-backup.dump.service": "a service that mounts the volume", "volumes.*.x-jaco-backup.verify.service": "likewise",
 	"services.*.volumes.[].x-jaco-backup.dump.service": "a service that mounts the path", "services.*.volumes.[].x-jaco-backup.verify.service": "likewise",
 	"volumes.*.x-jaco-restore.cluster": "backups of the same name in a target of cluster.yaml",

@@ -240,7 +240,7 @@ func TestReadyPath(t *testing.T) {
 		s := situation{nodes: "ab", drained: drained}
 		w.server.Readiness().Follow(s.stateOf("a"))
 		for _, host := range []string{"192.0.2.1", "shop.test", "secure.test"} {
-			for _, method := range []string{http.MethodGet, http.MethodHead} {
+			for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodOptions} {
 				got := w.get(host, readyPath, func(r *http.Request) { r.Method = method })
 				if got.status != status || got.body != "" || got.header.Get("Cache-Control") != "no-store" {
 					t.Errorf("%s for %s: got %+v, want an empty %d that is not cached", method, host, got, status)

@@ -69,6 +69,40 @@ func TestCanaryIsChosenAtRandom(t *testing.T) {
 	}
 }
 
+func TestCanaryCountsRedirectsToTheSameURL(t *testing.T) {
+	redirect := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Location", r.Header.Get("Want-Location"))
+		w.WriteHeader(http.StatusFound)
+	})
+	fresh := replica(t, "new", redirect)
+	fresh.Canary = true
+	route := plain("a.example", "/app", replica(t, "old", redirect), fresh)
+	route.StripPath = true
+	w := start(t, nil)
+	w.set(Config{Routes: []Route{route}})
+	for _, test := range []struct {
+		method, location string
+		errors           int64
+	}{
+		{http.MethodGet, "http://a.example/app/page?a=1", 1},
+		{http.MethodHead, "page?a=1", 1},
+		{http.MethodPost, "/app/page?a=1", 0},
+		{http.MethodGet, "/page?a=1", 0},
+		{http.MethodGet, "/app/page", 0},
+		{http.MethodGet, "https://a.example/app/page?a=1", 0},
+		{http.MethodGet, "http://b.example/app/page?a=1", 0},
+	} {
+		w.get("a.example", "/app/page?a=1", func(r *http.Request) {
+			r.Method = test.method
+			r.Header.Set("Want-Location", test.location)
+		})
+		sample := w.server.TakeResponses()[0]
+		if got := sample.Canary["old"].Errors + sample.Canary["new"].Errors; got != test.errors || sample.Errors > 0 {
+			t.Errorf("%s with a redirect to %s: got %+v, want %d errors for the canary only", test.method, test.location, sample, test.errors)
+		}
+	}
+}
+
 func TestDirectedRequestsAreNotCompared(t *testing.T) {
 	w, pair := start(t, nil), canaryPair(t)
 	w.set(stickyConfig(pair...))

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -124,5 +125,69 @@ func TestUpgradeReplacesNoUnhealthyReplica(t *testing.T) {
 	stopped = m.hangAll()
 	if m.run(); stopped() != 1 {
 		t.Error("the replica was not replaced after the service's next change")
+	}
+}
+
+// newSharedFault returns a service with three replicas that all respond to their check with errors. The function counts those
+// that have been stopped since.
+func newSharedFault(t *testing.T) (m *rollbackSim, stopped func() int) {
+	m = newRollbackSim(t, "n1")
+	usesDatabase := func(s *desired.Service) { s.DependsOn = []desired.Dependency{{Service: "db"}} }
+	m.commit("", svc("db", "v1", 1), svc("web", "v1", 3, nodeCheck("/"), usesDatabase))
+	m.run()
+	var ids []string
+	for slot := 1; slot <= 3; slot++ {
+		r := m.get(t, "shop", "web", slot)
+		ids = append(ids, r.ID)
+		m.fate[r.ID] = turnsUnhealthy
+		m.sendReport(r, cluster.ReplicaReport{
+			Phase: cluster.Unhealthy, Reason: "GET /: 503", ReasonCode: cluster.ReplicaStaysUnhealthy,
+			Check: cluster.CheckState{Responds: true},
+		})
+	}
+	return m, func() int {
+		return len(slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return m.replicas[id] != nil && !m.replicas[id].Stop }))
+	}
+}
+
+// planAfter lets time pass, and applies one plan.
+func (m *rollbackSim) planAfter(d time.Duration) {
+	m.now = m.now.Add(d)
+	m.plan()
+}
+
+func TestSharedFaultReplacesOneReplicaLate(t *testing.T) {
+	m, stopped := newSharedFault(t)
+	m.fate["v1-web/"] = turnsUnhealthy
+	if reason := Health(m.input())[0].Reason; !strings.Contains(reason, "a service that it uses, such as db.") {
+		t.Errorf("status: %s", reason)
+	}
+	if m.planAfter(sharedFaultTimeout - time.Minute); stopped() != 0 {
+		t.Fatalf("%d replicas were stopped early", stopped())
+	}
+	m.run()
+	if m.planAfter(24 * time.Hour); stopped() != 1 {
+		t.Errorf("%d replicas were stopped within a day, want 1", stopped())
+	}
+}
+
+func TestReplicasMayRecoverAfterSharedFault(t *testing.T) {
+	m, stopped := newSharedFault(t)
+	m.planAfter(3 * time.Minute)
+	m.sendReport(m.get(t, "shop", "web", 1), cluster.ReplicaReport{Phase: cluster.Healthy})
+	if m.planAfter(5 * time.Second); stopped() != 0 {
+		t.Fatal("a replica was stopped before its next check")
+	}
+	if m.planAfter(time.Minute); stopped() != 1 {
+		t.Errorf("%d replicas were stopped while another had served for a minute, want 1", stopped())
+	}
+}
+
+func TestHungReplicaIsReplacedDuringSharedFault(t *testing.T) {
+	m, stopped := newSharedFault(t)
+	hung := m.get(t, "shop", "web", 3)
+	m.sendReport(hung, cluster.ReplicaReport{Phase: cluster.Unhealthy, Reason: "no answer", ReasonCode: cluster.ReplicaStaysUnhealthy})
+	if m.planAfter(time.Second); stopped() != 1 || !m.replicas[hung.ID].Stop {
+		t.Errorf("%d replicas were stopped, want only the hung replica", stopped())
 	}
 }

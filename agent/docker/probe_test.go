@@ -56,7 +56,7 @@ func TestProbe(t *testing.T) {
 			if strings.HasPrefix(path, "/hang") {
 				check.Timeout = 100 * time.Millisecond
 			}
-			if err := new(Engine).Probe(t.Context(), 0, at.Addr(), check); err != nil {
+			if err := new(Engine).Probe(t.Context(), engine.ProbeTarget{Address: at.Addr()}, check); err != nil {
 				return err.Error()
 			}
 			return ""
@@ -89,13 +89,89 @@ func TestProbeWithoutAddress(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(serveProbes))
 	defer server.Close()
 	check := &desired.NodeCheck{Path: "/", Port: netip.MustParseAddrPort(server.Listener.Addr().String()).Port(), Timeout: time.Hour}
-	if err := new(Engine).Probe(t.Context(), 0, netip.Addr{}, check); !errors.Is(err, engine.ErrNotProbed) {
+	if err := new(Engine).Probe(t.Context(), engine.ProbeTarget{}, check); !errors.Is(err, engine.ErrNotProbed) {
 		t.Errorf("without a process, got %v; the check must not reach the node's own loopback interface", err)
 	}
-	switch err := new(Engine).Probe(t.Context(), os.Getpid(), netip.Addr{}, check); {
+	switch err := new(Engine).Probe(t.Context(), engine.ProbeTarget{PID: os.Getpid()}, check); {
 	case errors.Is(err, os.ErrPermission):
 		t.Skip("on purpose: entering a network namespace needs root")
 	case err != nil:
 		t.Error(err)
+	}
+}
+
+func TestProbeFollowsRedirects(t *testing.T) {
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("a redirect has led the check to another port")
+	}))
+	defer elsewhere.Close()
+	const (
+		loop      = "redirects in a loop"
+		httpsLoop = "redirects to HTTPS in a loop; make the application trust the header X-Forwarded-Proto"
+		sick      = "503 Service Unavailable after a redirect"
+	)
+	redirects := map[string]struct{ location, want string }{
+		"/to-ok":         {"/ok", ""},
+		"/to-missing":    {"/missing", ""},
+		"/to-garbage":    {"/garbage", ""},
+		"/to-sick":       {"sick", sick},
+		"/two-steps":     {"http://SHOP.test/to-sick", sick},
+		"/default-port":  {"https://shop.test:443/sick", sick},
+		"/other-host":    {"https://login.test/sick", ""},
+		"/other-port":    {"https://shop.test:8443/sick", ""},
+		"/other-address": {elsewhere.URL + "/sick", ""},
+		"/other-service": {"/foreign/self", ""},
+		"/invalid":       {"https://[", ""},
+		"/foreign/self":  {"/foreign/self", loop},
+		"/https":         {"https://shop.test/https", httpsLoop},
+		"/ping":          {"/pong", loop},
+		"/pong":          {"/ping", loop},
+		"/needs-cookie":  {"/needs-cookie", ""},
+		"/counts":        {"", ""},
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		redirect, isRedirect := redirects[r.URL.Path]
+		switch _, err := r.Cookie("seen"); {
+		case !isRedirect, r.URL.Path == "/needs-cookie" && err == nil:
+			serveProbes(w, r)
+			return
+		case r.URL.Path == "/counts":
+			redirect.location = "?" + r.URL.RawQuery + "x"
+		}
+		http.SetCookie(w, &http.Cookie{Name: "seen", Value: "1", Secure: true})
+		w.Header().Set("Location", redirect.location)
+		w.WriteHeader(http.StatusFound)
+	}))
+	defer server.Close()
+	at := netip.MustParseAddrPort(server.Listener.Addr().String())
+	serves := func(_, path string) bool { return !strings.HasPrefix(path, "/foreign") }
+	target := engine.ProbeTarget{Address: at.Addr(), Serves: serves}
+	for path, redirect := range redirects {
+		check := &desired.NodeCheck{Path: path, Port: at.Port(), Host: "shop.test", BehindTLS: true, Timeout: time.Hour}
+		var want error
+		if redirect.want != "" {
+			want = engine.ResponseError("GET " + path + ": " + redirect.want)
+		}
+		if got := new(Engine).Probe(t.Context(), target, check); !errors.Is(got, want) {
+			t.Errorf("%s: got %v, want %v", path, got, want)
+		}
+	}
+	withoutTLS := &desired.NodeCheck{Path: "/https", Port: at.Port(), Host: "shop.test", Timeout: time.Hour}
+	if err := new(Engine).Probe(t.Context(), target, withoutTLS); err != nil {
+		t.Errorf("the check has followed a redirect to HTTPS, which the route does not serve: %v", err)
+	}
+}
+
+func TestProbeFallsBackToWildcardHost(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(serveProbes))
+	defer server.Close()
+	at := netip.MustParseAddrPort(server.Listener.Addr().String())
+	for wildcard, passes := range map[string]bool{"shop.test": true, "other.test": false} {
+		check := &desired.NodeCheck{
+			Path: "/host", Port: at.Port(), Host: "refused.test", WildcardHost: wildcard, BehindTLS: true, Timeout: time.Hour,
+		}
+		if err := new(Engine).Probe(t.Context(), engine.ProbeTarget{Address: at.Addr()}, check); (err == nil) != passes {
+			t.Errorf("with the wildcard host %s: got %v", wildcard, err)
+		}
 	}
 }

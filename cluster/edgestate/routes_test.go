@@ -3,6 +3,7 @@ package edgestate
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -270,4 +271,44 @@ func TestRoutesFollowHold(t *testing.T) {
 	if len(e.Routes[0].Backends) == 0 {
 		t.Errorf("during the hold the route leads to service %q, which has no replica", e.Routes[0].Route.Service)
 	}
+}
+
+func TestRespondingReplicasAreLastResort(t *testing.T) {
+	r := edgeRig(t)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
+	a := acceptedDeployment("shop", []desired.Network{{Name: "front", Engine: "front"}}, attached("web", "front"))
+	withPage := routeTo("shop.example.com", "/page", "web", 80)
+	withPage.Options = &desired.RouteOptions{UnavailablePage: desired.Page{ContentType: "text/html"}}
+	a.Desired.Routes = []desired.Route{routeTo("shop.example.com", "/", "web", 80), withPage}
+	v := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"shop": a}}
+	expect := func(when string, want ...int) {
+		t.Helper()
+		routes := Routes(r.State.Read(), v, "node-1")
+		var slots []int
+		for i, b := range routes[0].Backends {
+			if b.TakesTraffic() {
+				slots = append(slots, b.Slot)
+			}
+			if routes[1].Backends[i].LastResort {
+				t.Errorf("%s: slot %d gets the requests of the route with its own page", when, b.Slot)
+			}
+		}
+		if !slices.Equal(slots, want) {
+			t.Errorf("%s: the slots %v get requests, want %v", when, slots, want)
+		}
+	}
+	fail := func(id string, responds bool) {
+		report := cluster.ReplicaReport{ID: id, Phase: cluster.Unhealthy, Check: cluster.CheckState{Responds: responds}}
+		r.Must(&cluster.ReportReplicas{Node: "node-1", Reports: []cluster.ReplicaReport{report}})
+	}
+	first := running(t, r, "shop", "web", 1, "node-1", cluster.ReplicaReport{Phase: cluster.Healthy, Addresses: "front=10.32.0.18"})
+	second := running(t, r, "shop", "web", 2, "node-1", cluster.ReplicaReport{Phase: cluster.Healthy, Addresses: "front=10.32.0.19"})
+	fresh := running(t, r, "shop", "web", 3, "node-1", cluster.ReplicaReport{Phase: cluster.Running, Addresses: "front=10.32.0.20"})
+	fail(fresh, true)
+	fail(first, true)
+	expect("with one healthy replica", 2)
+	fail(second, true)
+	expect("while all respond with errors", 1, 2)
+	fail(first, false)
+	expect("while one hangs", 2)
 }

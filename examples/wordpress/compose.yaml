@@ -2,8 +2,9 @@
 # restoring it. ../README.md lists the secrets and the backup target that you must add.
 services:
   wordpress:
-    # A newer tag does not upgrade an existing site, whose files are in the volume. Update WordPress in its dashboard.
-    image: wordpress:6.8-apache
+    # Keep the tag current, because it supplies PHP and Apache. The site's own files are in the volume, so update
+    # WordPress itself in its dashboard.
+    image: wordpress:7-apache
     environment:
       WORDPRESS_DB_HOST: db
       WORDPRESS_DB_NAME: wordpress
@@ -14,8 +15,8 @@ services:
     depends_on:
       db: {condition: service_healthy}
     x-jaco-healthcheck:
-      # This page connects to the database, and works before the site is installed.
-      path: /wp-login.php
+      # The front page connects to the database. Before the site is installed, it redirects to the installer.
+      path: /
       port: 80
       interval: 10s
       start_period: 1m

@@ -13,8 +13,8 @@ variables:
 
 build:
   stage: build
-  image: docker:28
-  services: ["docker:28-dind"]
+  image: docker:29
+  services: ["docker:29-dind"]
   variables:
     DOCKER_TLS_CERTDIR: /certs
   script:

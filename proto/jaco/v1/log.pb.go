@@ -8316,7 +8316,7 @@ type ReplicaReport struct {
 	Ports *PortState `protobuf:"bytes,13,opt,name=ports,proto3" json:"ports,omitempty"`
 	// From format 12 on: the start period of the container's healthcheck.
 	StartPeriodNanoseconds int64 `protobuf:"varint,14,opt,name=start_period_nanoseconds,json=startPeriodNanoseconds,proto3" json:"start_period_nanoseconds,omitempty"`
-	// From format 18 on. It always replaces the recorded state.
+	// From format 18 on. If it is absent, a report with a phase clears the recorded state.
 	Check         *CheckState `protobuf:"bytes,15,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

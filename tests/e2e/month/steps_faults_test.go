@@ -3,6 +3,7 @@ package month
 import (
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -46,6 +47,46 @@ func hangWithData(m *month) {
 	m.shop.waitForStatus("to be Degraded", func(d *status.Deployment) bool { return d.Health == status.HealthDegraded })
 	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status shop@prod", `jaco audit review \S+ --restart --sign`)[0])
 	m.shop.waitForRestart(hung)
+}
+
+// stopDatabase gives the shop a healthcheck that needs its database, and stops that database for three minutes. The shop must
+// keep its process and its front page through all of that.
+func stopDatabase(m *month) {
+	before := m.shop.checkServed()
+	checkSameProcess := func(when string) {
+		m.t.Helper()
+		if now := m.shop.checkServed(); now.process != before.process {
+			m.t.Fatalf("the shop was restarted %s", when)
+		}
+	}
+	original := m.Head()
+	compose := m.openYAML(m.shop.file("compose.yaml"))
+	compose.set("services.web.x-jaco-healthcheck", "{path: /orders, interval: 2s}")
+	compose.set("services.web.x-jaco-replace-unhealthy", "2s")
+	compose.cut("services.web.depends_on") // JACO never replaces a replica while a declared dependency is down
+	m.mustPrint("jaco status plan", `web\s+updated-policy`)
+	m.pushAllApproved("Check the database too")
+	m.shop.waitForRollout()
+	checkSameProcess("for its new check")
+
+	compose.set("services.db.scale", "0")
+	m.pushAllApproved("Stop the database")
+	m.waitUntilPrinted("jaco status shop@prod", `probably\s+a\s+service\s+that\s+it\s+uses`)
+	m.alice.Run(m.waitUntilPrinted("jaco status shop@prod", `jaco status logs \S+ --since 10m`)[0])
+	for range rounds(10, 180) {
+		stage.Pass(m.t, time.Second)
+		checkSameProcess("while the database was down")
+	}
+
+	compose.cut("services.db.scale")
+	m.pushAllApproved("Start the database")
+	m.customer.waitForOrders()
+	m.shop.waitUntilHealthy()
+	m.alice.Run("git restore --source " + original + " -- " + m.shop.file("compose.yaml"))
+	m.pushAllApproved("Return to Docker's healthcheck")
+	m.shop.waitForRollout()
+	m.staging.waitUntilHealthy()
+	checkSameProcess("after the database had returned")
 }
 
 func (m *month) waitForThreeVoters() {

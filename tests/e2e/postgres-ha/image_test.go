@@ -1,7 +1,6 @@
 package postgresha
 
 import (
-	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -29,33 +28,13 @@ func newImage(t *testing.T) rig.Image {
 	img := rig.Must[rig.Image](t)(stage.Postgres(t.Context(), image))
 	bin := img.Env["PATH"]
 	var programs []string
-	for _, name := range []string{"python3", "etcd", "etcdctl", "cat", "env", "grep", "mkdir", "mktemp", "mv", "rm", "sleep", "sync"} {
+	for _, name := range []string{"etcd", "etcdctl", "cat", "env", "grep", "mkdir", "mktemp", "mv", "rm", "sleep", "sync"} {
 		programs = append(programs, "/usr/bin/"+name)
 	}
 	for _, name := range []string{"pg_basebackup", "pg_controldata", "pg_ctl", "pg_rewind", "pg_waldump", "../lib/libpqwalreceiver.so"} {
 		programs = append(programs, filepath.Join(bin, name))
 	}
-	trees := rig.Must[[]string](t)(filepath.Glob("/usr/lib/python3.*"))
-	for _, name := range pythonPackages {
-		trees = append(trees, rig.Must[[]string](t)(filepath.Glob("/usr/lib/python3/dist-packages/"+name+"*"))...)
-	}
-	for _, tree := range trees {
-		err := filepath.WalkDir(tree, func(path string, entry fs.DirEntry, err error) error {
-			switch {
-			case err != nil:
-			case entry.IsDir() && (entry.Name() == "__pycache__" || strings.HasPrefix(entry.Name(), "config-")):
-				return fs.SkipDir
-			case strings.HasSuffix(path, ".so"):
-				programs = append(programs, path)
-			case entry.Type().IsRegular():
-				img.Copies[path] = path
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	maps.Copy(img.Copies, stage.PythonFiles(t, pythonPackages...))
 	maps.Copy(img.Copies, rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), programs...)))
 	img.Copies["/usr/bin/patroni"] = "/usr/bin/patroni"
 	img.Copies["/usr/bin/patronictl"] = "/usr/bin/patronictl"

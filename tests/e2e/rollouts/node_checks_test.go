@@ -3,6 +3,8 @@ package rollouts
 import (
 	"fmt"
 	"maps"
+	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +34,9 @@ const nodeCheckedCompose = `services:
     x-jaco-healthcheck: {port: 8080, interval: 1s, start_period: 5m}
 `
 
+// checkLine matches the check of web in nodeCheckedCompose.
+var checkLine = regexp.MustCompile(`\{path: /healthz.*`)
+
 func nodeCheckedShop(environment string, startPeriod time.Duration) map[string]string {
 	files := routedShop(0, "", 8080)
 	files[stage.Path("shop")] = fmt.Sprintf(nodeCheckedCompose, stage.PeerImage, environment, startPeriod)
@@ -59,6 +64,28 @@ func TestNodeCheck(t *testing.T) {
 		if !strings.Contains(out, "was rolled back") || !strings.Contains(out, "GET /healthz: connection refused") {
 			t.Errorf("status --wait reports no rollback with the failed check:\n%s", out)
 		}
+		c.Deploy(good)
+		c.Settle(settleTime)
+		if now := c.Started("shop"); !maps.Equal(now, before) {
+			t.Errorf("the containers %v became %v", before, now)
+		}
+	})
+	t.Run("changed check", func(t *testing.T) {
+		c.In(t)
+		before := c.Started("shop")
+		withCheck := func(fields string) map[string]string {
+			files := maps.Clone(good)
+			files[stage.Path("shop")] = checkLine.ReplaceAllString(good[stage.Path("shop")], "{interval: 1s, timeout: 15s, "+fields+"}")
+			return files
+		}
+		c.Commit(withCheck("path: /healthz, scheme: https"))
+		c.Push()
+		out := c.Any().JacoFails(3, "status", "--wait", "--timeout", failTime.String())
+		if !strings.Contains(out, "was rolled back") || !strings.Contains(out, "the new healthcheck fails on the running replica") {
+			t.Errorf("status --wait reports no rollback with the failed trial:\n%s", out)
+		}
+		c.Deploy(withCheck("path: /healthz, host: other.test"))
+		c.Settle(settleTime)
 		c.Deploy(good)
 		c.Settle(settleTime)
 		if now := c.Started("shop"); !maps.Equal(now, before) {
@@ -110,5 +137,46 @@ func TestNodeCheck(t *testing.T) {
 	c.In(t)
 	if err := clients.Stop().Err(); err != nil {
 		t.Error(err)
+	}
+}
+
+// listenerCompose has a program that listens only on its address in an external network, which other nodes cannot reach.
+const listenerCompose = `services:
+  web:
+    image: %s
+    pull_policy: never
+    environment: {HTTP_ADDRESS: "listener.proxy:8080"}
+    networks: {proxy: {aliases: [listener]}}
+    x-jaco-healthcheck: {path: /healthz, port: 8080, interval: 1s, start_period: 5m}
+networks:
+  proxy: {external: true}
+`
+
+// TestListenerOnOtherAddress checks that the check and the routes of both nodes reach such a program. The route is added
+// later, which must not restart it.
+func TestListenerOnOtherAddress(t *testing.T) {
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Images: []rig.Image{stage.NewPeerImage(t)}})
+	for _, m := range c.Members() {
+		c.Check(m.Node.Engine.Do(t.Context(), http.MethodPost, "/networks/create", map[string]string{"Name": "proxy"}, nil))
+	}
+	trust := strings.Replace(stage.TrustFile, "version: 1", "version: 2", 1) + "allow: [{deployment: shop, privileges: ['network:proxy']}]\n"
+	c.Deploy(map[string]string{"trust.yaml": trust})
+	compose := fmt.Sprintf(listenerCompose, stage.PeerImage)
+	c.Deploy(map[string]string{stage.Path("shop"): compose})
+	c.Settle(settleTime)
+	before := c.Started("shop")
+
+	files := routedShop(0, "", 8080)
+	files[stage.Path("shop")] = compose
+	c.Deploy(files)
+	c.Settle(settleTime)
+	c.MeshReady(settleTime)
+	clients := c.Load(load.Config{URL: "http://" + domain + "/", HTTP1: 2})
+	stage.Pass(t, time.Second)
+	if err := clients.Stop().Err(); err != nil {
+		t.Error(err)
+	}
+	if now := c.Started("shop"); !maps.Equal(now, before) {
+		t.Errorf("the containers %v became %v", before, now)
 	}
 }

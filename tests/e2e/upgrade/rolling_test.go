@@ -31,7 +31,7 @@ func TestRolling(t *testing.T) {
 	first, present := buildRelease(t, rig.FirstRelease), presentRelease(t)
 	before := release{"v1.0.0", rig.Must[string](t)(rig.Bin("jacod-old")), rig.Must[string](t)(rig.Bin("jaco"))}
 	f := newRolling(t, first, 5)
-	f.checkNoDowntime(func() {
+	f.checkNoDowntime("", func() {
 		f.upgradeWithDowngrade(first, present)
 		f.install(before, f.Members()...)
 		last := f.Named("n5")
@@ -44,23 +44,32 @@ func TestRolling(t *testing.T) {
 func TestRollingFromNewestRelease(t *testing.T) {
 	old, present := buildRelease(t, rig.NewestRelease), presentRelease(t)
 	f := newRolling(t, old, 3)
-	f.checkNoDowntime(func() {
+	f.checkNoDowntime(fmt.Sprintf(nodeCheck, "5s"), func() {
 		follower := f.Follower()
 		f.install(present, follower)
 		follower.Jaco("status", "shop", "--wait") // the old leader passes on only the fields that it knows
 		f.install(old, follower)
 		f.upgradeWithDowngrade(old, present)
+		f.Deploy(f.shop(fmt.Sprintf(nodeCheck, "4s")))
 	})
 }
 
-// checkNoDowntime deploys a service, and calls change while clients send requests to the service's
-// route. No request may fail, and no container may be replaced.
-func (f *rolling) checkNoDowntime(change func()) {
-	f.t.Helper()
-	f.Deploy(map[string]string{
-		stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: len(f.Members())}),
+// nodeCheck is the line of an x-jaco-healthcheck, given its interval.
+const nodeCheck = "    x-jaco-healthcheck: {path: /healthz, interval: %s}\n"
+
+// shop returns the files of a routed service with additional lines.
+func (f *rolling) shop(extra string) map[string]string {
+	return map[string]string{
+		stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: len(f.Members()), Extra: extra}),
 		routesFile:         routes,
-	})
+	}
+}
+
+// checkNoDowntime deploys a service with additional lines, and calls change while clients send requests to the service's
+// route. No request may fail, and no container may be replaced.
+func (f *rolling) checkNoDowntime(extra string, change func()) {
+	f.t.Helper()
+	f.Deploy(f.shop(extra))
 	f.Settle(settleTime)
 	running := f.Started("shop")
 	f.balancer = startBalancer(f.t, f.Rig.LAN.NetNS, f.Members())
