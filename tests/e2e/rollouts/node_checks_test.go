@@ -146,6 +146,7 @@ const listenerCompose = `services:
     image: %s
     pull_policy: never
     environment: {HTTP_ADDRESS: "listener.proxy:8080"}
+    sysctls: {net.ipv4.conf.all.rp_filter: 1}
     networks: {proxy: {aliases: [listener]}}
     x-jaco-healthcheck: {path: /healthz, port: 8080, interval: 1s, start_period: 5m}
 networks:

@@ -35,6 +35,9 @@ func TestRedirectLoop(t *testing.T) {
 		Ref: "django:1", Binary: "/usr/bin/env", Files: map[string]string{"/site.py": djangoSite},
 		Copies: stage.PythonFiles(t, "django", "asgiref", "sqlparse", "pytz", "typing_extensions"),
 	}
+	for _, name := range []string{"tzdata.zi", "zone1970.tab", "UTC"} { // pytz reads them
+		image.Copies["/usr/share/zoneinfo/"+name] = "/usr/share/zoneinfo/" + name
+	}
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{image}})
 	c.Deploy(map[string]string{
 		stage.Path("shop"):           fmt.Sprintf(djangoCompose, "yes", settleTime),

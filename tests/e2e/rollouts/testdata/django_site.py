@@ -16,6 +16,7 @@ settings.configure(
     SECRET_KEY="test",
     SECURE_PROXY_SSL_HEADER=("HTTP_X_FORWARDED_PROTO", "https") if trusts_proxy else None,
     SECURE_SSL_REDIRECT=True,
+    TIME_ZONE="UTC",
     USE_I18N=False,
 )
 urlpatterns = [
