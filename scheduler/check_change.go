@@ -16,7 +16,7 @@ type checkChanger struct {
 }
 
 // keepsContainer reports whether the rollout of s must not replace the old replica of a slot. A replica that fails both
-// checks is replaced, as in any other rollout.
+// checks is replaced, as in any other rollout, unless it still responds: its replacement would share the fault.
 func (c *checkChanger) keepsContainer(s *service, sl *slot) bool {
 	r := sl.old
 	if r == nil || sl.current != nil || c.in.Format < cluster.FormatRelease8 {
@@ -26,17 +26,18 @@ func (c *checkChanger) keepsContainer(s *service, sl *slot) bool {
 		return false
 	}
 	isTried := c.accepted.SpecToTry(r, s.accepted) != nil
-	return returnsToFirstSpec(s, r) || isTried && (trialFailure(s, r) == "" || s.healthy(r))
+	isUseful := s.healthy(r) || r.RespondsWithErrors()
+	return c.returnsToFirstSpec(s, r) || isTried && (c.trialFailure(s, r) == "" || isUseful)
 }
 
 // returnsToFirstSpec reports whether the container of r was created with the spec of s, which has no check that a node could try.
-func returnsToFirstSpec(s *service, r *cluster.Replica) bool {
+func (*checkChanger) returnsToFirstSpec(s *service, r *cluster.Replica) bool {
 	return r.ContainerSpec() == s.spec.SpecHash && s.spec.Container.NodeCheck == nil
 }
 
 // trialFailure returns why r cannot get the spec of s, or "". The revision's routes must work too, because r then stops
 // using the routes of its old revision.
-func trialFailure(s *service, r *cluster.Replica) string {
+func (*checkChanger) trialFailure(s *service, r *cluster.Replica) string {
 	if r.Check.Tried != s.spec.SpecHash {
 		return ""
 	}
@@ -58,7 +59,7 @@ func (c *checkChanger) failure(s *service) string {
 		if !c.keepsContainer(s, sl) {
 			continue
 		}
-		if why := trialFailure(s, sl.old); why != "" {
+		if why := c.trialFailure(s, sl.old); why != "" {
 			return fmt.Sprintf("the new healthcheck fails on the running replica of slot %d on node %s, which keeps its old check: %s",
 				sl.number, sl.old.Node, why)
 		}
@@ -74,8 +75,8 @@ func (c *checkChanger) apply(s *service) {
 			continue
 		}
 		r := sl.old
-		hasPassed := r.Check.Passed(s.spec.SpecHash) && trialFailure(s, r) == "" && s.uncheckedPort(r) == 0
-		if hasPassed || returnsToFirstSpec(s, r) {
+		hasPassed := r.Check.Passed(s.spec.SpecHash) && c.trialFailure(s, r) == "" && s.uncheckedPort(r) == 0
+		if hasPassed || c.returnsToFirstSpec(s, r) {
 			c.out.changeCheck(s, r)
 			continue
 		}

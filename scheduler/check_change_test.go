@@ -107,3 +107,21 @@ func TestChangedCheckReplacesReplicasBeforeUpgrade(t *testing.T) {
 		t.Errorf("%s runs", m.runs())
 	}
 }
+
+func TestChangedCheckDuringSharedFault(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.commit("", svc("web", "v1", 1, volume("data"), nodeCheck("/a")))
+	m.run()
+	ids := m.byAge()
+	next := m.commit("", svc("web", "v1", 1, volume("data"), nodeCheck("/b")))
+	r := m.get(t, "shop", "web", 1)
+	m.fate[r.ID] = turnsUnhealthy
+	m.sendReport(r, cluster.ReplicaReport{
+		Phase: cluster.Unhealthy, Reason: "GET /a: 503", ReasonCode: cluster.ReplicaStaysUnhealthy,
+		Check: cluster.CheckState{Responds: true, Tried: "v1-web/b", Failure: "GET /b: 503"},
+	})
+	m.run()
+	if !slices.Equal(m.byAge(), ids) || m.replicas[r.ID].Stop || m.statuses["shop"].RolledBack != next {
+		t.Errorf("the replica must stay, and the revision must fail:\n%s", tail(m.log.String()))
+	}
+}

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxProbeRedirects limits the redirects that a check follows. A longer chain passes.
+	// maxProbeRedirects limits the redirects that a check follows. A longer chain passes, unless it ends by repeating a path.
 	maxProbeRedirects = 8
 	// maxProbeVisits is how often a check requests one path. An application may redirect to the same path once, to set a cookie.
 	maxProbeVisits = 2
@@ -31,6 +31,7 @@ func (p *probe) followRedirects(ctx context.Context, response *probeResponse) er
 	}
 	jar, _ := cookiejar.New(nil) // never fails
 	visits := map[string]int{at.RequestURI(): 1}
+	pathVisits := map[string]int{} // a login loop adds to its query with each redirect
 	for range maxProbeRedirects {
 		next := p.redirectTarget(at, response)
 		if next == nil {
@@ -41,12 +42,16 @@ func (p *probe) followRedirects(ctx context.Context, response *probeResponse) er
 		}
 		jar.SetCookies(at, response.cookies)
 		at = next
+		pathVisits[at.Path]++
 		if response, err = p.get(ctx, at.RequestURI(), jar.Cookies(at)); err != nil {
 			return nil
 		}
 		if response.status >= http.StatusInternalServerError {
 			return p.failure(statusText(response) + " after a redirect")
 		}
+	}
+	if isRedirect(response) && pathVisits[at.Path] > maxProbeVisits {
+		return p.loopError(response)
 	}
 	return nil
 }

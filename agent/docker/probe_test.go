@@ -127,7 +127,7 @@ func TestProbeFollowsRedirects(t *testing.T) {
 		"/ping":          {"/pong", loop},
 		"/pong":          {"/ping", loop},
 		"/needs-cookie":  {"/needs-cookie", ""},
-		"/counts":        {"", ""},
+		"/login":         {"", loop},
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		redirect, isRedirect := redirects[r.URL.Path]
@@ -135,7 +135,7 @@ func TestProbeFollowsRedirects(t *testing.T) {
 		case !isRedirect, r.URL.Path == "/needs-cookie" && err == nil:
 			serveProbes(w, r)
 			return
-		case r.URL.Path == "/counts":
+		case r.URL.Path == "/login":
 			redirect.location = "?" + r.URL.RawQuery + "x"
 		}
 		http.SetCookie(w, &http.Cookie{Name: "seen", Value: "1", Secure: true})

@@ -83,7 +83,7 @@ func stopDatabase(m *month) {
 	m.customer.waitForOrders()
 	m.shop.waitUntilHealthy()
 	m.alice.Run("git restore --source " + original + " -- " + m.shop.file("compose.yaml"))
-	m.pushAllApproved("Return to Docker's healthcheck")
+	m.pushAllApproved("Remove the check again")
 	m.shop.waitForRollout()
 	m.staging.waitUntilHealthy()
 	checkSameProcess("after the database had returned")
