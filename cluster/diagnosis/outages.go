@@ -69,6 +69,10 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	if node != "" || isStarting && d.Revision == d.Target { // the release has served, and something else has stopped it
 		release = nil
 	}
+	if database := failedDatabase(d, service, release); database != "" {
+		fault.Reason += "; service " + database + " has no healthy replica"
+		release = nil
+	}
 	if release != nil {
 		fault.Reason += "; this began after release " + release.Revision.Short()
 	}
@@ -101,6 +105,27 @@ func (f *outageFinder) failedNode(d *status.Deployment) string {
 			if n, known := f.snapshot.Node(r.Node); known && !n.TakesTraffic() {
 				return r.Node
 			}
+		}
+	}
+	return ""
+}
+
+// failedDatabase returns another service with data that has no healthy replica although the release has not changed
+// it, or "". A rollback would not repair it. The release may be nil.
+func failedDatabase(d *status.Deployment, service string, release *verified.Accepted) string {
+	if release == nil {
+		return ""
+	}
+	for _, s := range d.Services {
+		was := release.Previous.Desired.Service(s.Name)
+		is := release.Desired.Service(s.Name)
+		isUnchanged := was != nil && is != nil && was.SpecHash == is.SpecHash
+		if !isUnchanged || s.Name == service || is.Job {
+			continue
+		}
+		hasData := len(verified.DataMounts(release.Desired, is)) > 0
+		if hasData && s.Healthy == 0 && s.Desired > 0 {
+			return s.Name
 		}
 	}
 	return ""
