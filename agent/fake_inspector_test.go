@@ -43,6 +43,7 @@ func (d fakeData) ScanFiles(_ context.Context, directory string, _ time.Time) (e
 	scan, found := d.inspection().scans[directory]
 	if !found {
 		d.archive.set(func() { scan.Bytes = int64(len(d.archive.data[directory])) })
+		scan.Written = scan.Bytes
 	}
 	return scan, nil
 }

@@ -64,10 +64,14 @@ func (*Engine) ScanFiles(ctx context.Context, directory string, since time.Time)
 		}
 		name, _ := filepath.Rel(directory, path) // cannot fail: the walk stays inside the directory
 		var s unix.Statx_t
-		if unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_SIZE|unix.STATX_MTIME|unix.STATX_BTIME, &s) != nil {
+		const fields = unix.STATX_SIZE | unix.STATX_MTIME | unix.STATX_CTIME | unix.STATX_BTIME
+		if unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, fields, &s) != nil {
 			return ctx.Err()
 		}
 		scan.Bytes += int64(s.Size)
+		if !statxTime(s.Ctime).Before(since) {
+			scan.Written += int64(s.Size)
+		}
 		if modified := statxTime(s.Mtime); modified.After(since) && !modified.After(time.Now()) &&
 			(s.Mask&unix.STATX_BTIME == 0 || !statxTime(s.Btime).After(since)) {
 			if scan.Changed++; scan.Changed == 1 {

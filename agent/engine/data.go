@@ -125,6 +125,8 @@ type FileScan struct {
 	// modified afterwards. ChangedFile is the first such file.
 	Changed     int
 	ChangedFile string
+	// Written is the size of the files that were created or changed after that time, even if they got an older date.
+	Written int64
 }
 
 // MountPreparer is implemented by an Engine that can access the files behind a container's mounts.

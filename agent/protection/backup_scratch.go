@@ -156,20 +156,43 @@ func (s *scratch) restore(ctx context.Context, r *restoration, saved *backup.Inf
 	}
 	return s.watchSpace(ctx, r.into, func(ctx context.Context) error {
 		checks := r.checks && plan != nil && plan.Check != nil
-		if !saved.Stream {
-			if err := s.restoreFiles(ctx, r, saved); err != nil || !checks {
-				return err
-			}
+		if saved.Stream {
+			return s.restoreDump(ctx, r, saved, checks)
 		}
-		return s.withContainer(ctx, r, saved.Stream, func(id string) error {
-			if saved.Stream {
-				if err := s.load(ctx, r, saved, id); err != nil || !checks {
-					return err
-				}
-			}
-			return s.check(ctx, plan.Check, id)
-		})
+		if err := s.restoreFiles(ctx, r, saved); err != nil || !checks {
+			return err
+		}
+		return s.withContainer(ctx, r, false, func(id string, _ []desired.Mount) error { return s.check(ctx, plan.Check, id) })
 	})
+}
+
+// restoreDump loads a dump in a temporary container, and checks that the volume has received it. If checks is set, it also runs
+// verify.check.
+func (s *scratch) restoreDump(ctx context.Context, r *restoration, saved *backup.Info, checks bool) error {
+	var destination *loadCheck
+	err := s.withContainer(ctx, r, true, func(id string, mounts []desired.Mount) error {
+		c, err := engine.Call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.Engine.Inspect(ctx, id) })
+		if err != nil {
+			return err
+		}
+		destination = newLoadCheck(ctx, s.Inspector, c, mounts)
+		if err := s.load(ctx, r, saved, id); err != nil {
+			return err
+		}
+		destination.findReceiver(ctx)
+		if !checks {
+			return nil
+		}
+		return s.check(ctx, r.volume.Backup.Check, id)
+	})
+	if err != nil {
+		return err
+	}
+	directory, err := s.Data.VolumePath(ctx, r.into)
+	if err != nil {
+		return err
+	}
+	return destination.result(ctx, r.name.Volume, directory, saved.Size)
 }
 
 func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *backup.Info) error {
@@ -230,9 +253,10 @@ func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, 
 }
 
 // withContainer starts the volume's service in an isolated temporary container. Once the container
-// is ready, it calls the function use with the container's ID. If loadsDump is true, the container
+// is ready, it calls the function use with the container's ID and mounts. If loadsDump is true, the container
 // must then stop cleanly, because the loaded data could otherwise be incomplete.
-func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump bool, use func(id string) error) error {
+func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump bool,
+	use func(id string, mounts []desired.Mount) error) error {
 	service := r.accepted.Desired.Service(r.serviceName())
 	if service == nil {
 		return fmt.Errorf("x-jaco-backup names service %s, which does not exist", r.serviceName())
@@ -271,7 +295,7 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 		}
 		return badBackupError{fmt.Errorf("service %s did not start on the restored files: %w", service.Name, err)}
 	}
-	if err := use(id); err != nil || !loadsDump {
+	if err := use(id, spec.Container.Mounts); err != nil || !loadsDump {
 		return err
 	}
 	return s.stopCleanly(ctx, id, service.Name, spec.Container.StopGrace)
