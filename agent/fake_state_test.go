@@ -296,6 +296,9 @@ func (s *fakeState) Volumes(_ context.Context, r *cluster.ReportVolumes) error {
 			record = cluster.Volume{Node: r.Node, DockerName: v.DockerName, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Target: v.Target, CreatedAt: time.Now()}
 		}
 		record.State, record.Size = cluster.VolumePresent, v.Size
+		if v.Content != "" {
+			record.Empty = v.Content == cluster.PathEmpty
+		}
 		if v.Partial {
 			record.State = cluster.VolumeCopying
 		}

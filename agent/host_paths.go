@@ -117,10 +117,15 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 		inspectCtx, cancel := context.WithTimeout(ctx, pathTimeout)
 		content := c.inspect(inspectCtx, path)
 		cancel()
+		isFile := content == cluster.PathFile && snapshot.Format() >= cluster.FormatRelease8
+		if content == cluster.PathFile {
+			content = cluster.PathFilled
+		}
 		// The record keeps the fact that the writers had data, so that a later loss is noticed.
 		keeps := h.HadData() && (content == cluster.PathEmpty || content == cluster.PathUnreadable)
-		if stale || content != h.Content && !keeps {
-			report.Paths = append(report.Paths, cluster.PathReport{Path: path, Content: content, Claim: claim})
+		hasChanged := content != h.Content || isFile != h.IsFile
+		if stale || hasChanged && !keeps {
+			report.Paths = append(report.Paths, cluster.PathReport{Path: path, Content: content, IsFile: isFile, Claim: claim})
 		}
 	}
 	if delay > 0 {
@@ -147,6 +152,12 @@ func (c *pathChecker) awaitedPaths(view *verified.View, snapshot Snapshot) map[s
 	for _, s := range view.PossiblePathSwitches(snapshot.DeploymentStatuses(), snapshot.HostPaths()) {
 		if s.Node == c.node {
 			awaited[s.Path] = max(awaited[s.Path], s.Claim)
+		}
+	}
+	for _, status := range snapshot.DeploymentStatuses() {
+		a := view.Deployments[status.Name]
+		for _, path := range a.PathsInPlaceOfVolumes(status, &view.Cluster) {
+			awaited[path] = max(awaited[path], a.Claim)
 		}
 	}
 	return awaited

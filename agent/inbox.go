@@ -72,6 +72,7 @@ type actionResult struct {
 	writer      string    // see retry.AfterError.Writer
 	digest      string
 	size        int64         // for actMeasure
+	isEmpty     bool          // for actMeasure
 	took        time.Duration // for actMeasure
 }
 

@@ -188,6 +188,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		networks:      &l.networks,
 		volumes:       l.volumes,
 		sizes:         l.disk.sizes.bytes,
+		isEmpty:       l.disk.sizes.isEmpty,
 		measureAt:     l.disk.sizes.due,
 		unnamed:       l.disk.unnamed,
 		lastConverged: l.lastConverged,
@@ -424,7 +425,7 @@ func (l *loop) onActionResult(d actionResult) {
 		l.inspect.request(d.touched)
 	}
 	if d.action.kind == actMeasure {
-		l.onMeasured(d.action.volume.DockerName, d.size, d.took)
+		l.onMeasured(d.action.volume.DockerName, d.size, d.isEmpty, d.took)
 	}
 	m := l.memory[d.action.key]
 	// Inspect the container again if an event arrived after the action's last inspection. The

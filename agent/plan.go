@@ -49,6 +49,7 @@ type input struct {
 	containers map[string]engine.Container
 	volumes    map[string]engine.Volume // the engine's volumes, by name
 	sizes      map[string]int64         // the sizes of the volumes measured so far
+	isEmpty    map[string]bool          // has an entry for each of those volumes
 	measureAt  map[string]time.Time     // when each volume is to be measured next
 	// unnamed holds the anonymous volumes seen on containers, by slot and mount path.
 	unnamed map[slotKey]map[string]string

@@ -46,11 +46,15 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 		if r != nil && r.State == cluster.VolumePresent && d.format >= cluster.FormatRelease6 && r.Backing != d.backingOf(name) {
 			return true
 		}
+		if r != nil && r.State == cluster.VolumePresent && d.changedContent(name) != "" {
+			return true
+		}
 		return report.Complete || r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || size != 0 && protection.SizeDiffers(r.Size, size))
 	})
 	for _, name := range slices.Sorted(maps.Keys(told)) {
 		volume := told[name]
 		volume.Backing = d.backingOf(name)
+		volume.Content = d.changedContent(name)
 		report.Volumes = append(report.Volumes, volume)
 	}
 	if len(report.Volumes)+len(report.Removed) == 0 && !report.Complete {
@@ -60,6 +64,27 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 		report.Volumes, report.Complete = report.Volumes[:cluster.MaxVolumeReports], false
 	}
 	return report
+}
+
+// changedContent returns the content to report for a volume, or "" if its record is right. The first report of a volume that JACO did
+// not create already has the content, so that no service starts on it before the check.
+func (d *differ) changedContent(name string) cluster.PathContent {
+	isEmpty, isMeasured := d.isEmpty[name]
+	record := d.recorded[name]
+	if !isMeasured && record != nil {
+		return ""
+	}
+	if !isMeasured {
+		isEmpty = d.volumes[name].Empty
+	}
+	wasEmpty := record != nil && record.Empty
+	switch {
+	case d.format < cluster.FormatRelease8, isEmpty == wasEmpty:
+		return ""
+	case isEmpty:
+		return cluster.PathEmpty
+	}
+	return cluster.PathFilled
 }
 
 // backingOf returns the backing to report for a volume. It is zero for a plain volume that has a generated name and no reported

@@ -101,7 +101,7 @@ func (l *loop) onVolumes(volumes []engine.Volume, at time.Time) {
 			continue
 		}
 		l.volumes[v.Name] = v
-		if _, known := l.disk.sizes.bytes[v.Name]; !known && v.Labels[engine.LabelDeployment] != "" {
+		if _, known := l.disk.sizes.bytes[v.Name]; !known && (v.Labels[engine.LabelDeployment] != "" || v.Empty) {
 			l.disk.sizes.used(v.Name)
 		}
 	}

@@ -20,6 +20,8 @@ const (
 	// idleMeasureInterval is the longest delay if the size is constant.
 	measureInterval     = 10 * time.Minute
 	idleMeasureInterval = time.Hour
+	// emptyMeasureInterval is the longest delay for an empty volume, which costs little to measure.
+	emptyMeasureInterval = time.Minute
 	// measureCostFactor slows down the measuring of volumes with many files. The delay is at least
 	// this multiple of the time that the last measurement took.
 	measureCostFactor = 20
@@ -29,9 +31,10 @@ const (
 
 // sizeMemory holds the sizes of volumes and the schedule for measuring them, by engine name.
 type sizeMemory struct {
-	bytes map[string]int64
-	due   map[string]time.Time
-	last  map[string]measurement
+	bytes   map[string]int64
+	isEmpty map[string]bool
+	due     map[string]time.Time
+	last    map[string]measurement
 }
 
 // measurement is the timing of a volume's last measurement.
@@ -41,7 +44,9 @@ type measurement struct {
 }
 
 func newSizeMemory() sizeMemory {
-	return sizeMemory{bytes: map[string]int64{}, due: map[string]time.Time{}, last: map[string]measurement{}}
+	return sizeMemory{
+		bytes: map[string]int64{}, isEmpty: map[string]bool{}, due: map[string]time.Time{}, last: map[string]measurement{},
+	}
 }
 
 // schedule schedules a measurement of a volume for the given time, unless an earlier measurement is
@@ -70,15 +75,21 @@ func (s *sizeMemory) writerStarted(name string, started time.Time) {
 }
 
 // onMeasured records a size, where 0 means unknown, and schedules the next measurement.
-func (l *loop) onMeasured(name string, size int64, took time.Duration) {
+func (l *loop) onMeasured(name string, size int64, isEmpty bool, took time.Duration) {
 	s, now := &l.disk.sizes, time.Now()
 	limit := idleMeasureInterval
 	if size > 0 && size != s.bytes[name] {
 		s.bytes[name], limit = size, measureInterval
 	}
+	if s.isEmpty[name] = isEmpty; isEmpty {
+		limit = emptyMeasureInterval
+	}
 	minDelay := max(minMeasureInterval, measureCostFactor*took)
 	s.last[name] = measurement{at: now, minDelay: minDelay}
 	delete(s.due, name)
+	if isEmpty && l.volumes[name].Labels[engine.LabelDeployment] == "" { // a person may fill it for a revision that waits
+		s.schedule(name, now.Add(limit))
+	}
 	for _, c := range l.containers {
 		if (c.Status == engine.StatusRunning || c.Status == engine.StatusPaused) && c.WritesTo(name) {
 			s.schedule(name, now.Add(max(minDelay, min(now.Sub(c.StartedAt), limit))))
@@ -108,13 +119,18 @@ func (d *differ) planMeasurements() {
 	}
 }
 
-// measure returns the size of a volume. Only one volume is measured at a time.
+// measure returns the size of a volume, and whether it is empty. Only one volume is measured at a time.
 func (x *executor) measure(ctx context.Context, a action) (d actionResult) {
 	_ = withSemaphore(ctx, x.measuring, 0, func() error { // after an error the size is 0, which means unknown
 		began := time.Now()
 		size, err := engine.Call(ctx, measureTimeout, func(ctx context.Context) (int64, error) { return x.engine.VolumeSize(ctx, a.volume.DockerName) })
 		if d.took = time.Since(began); err == nil {
 			d.size = size
+		}
+		if checker, canCheck := x.engine.(engine.VolumeChecker); canCheck && err == nil {
+			d.isEmpty, err = engine.Call(ctx, measureTimeout, func(ctx context.Context) (bool, error) {
+				return checker.IsVolumeEmpty(ctx, a.volume.DockerName)
+			})
 		}
 		return err
 	})

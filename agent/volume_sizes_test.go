@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -15,12 +16,17 @@ type sizedEngine struct {
 	engine.Engine
 	takes       time.Duration
 	size, calls atomic.Int64
+	isEmpty     atomic.Bool
 }
 
 func (e *sizedEngine) VolumeSize(ctx context.Context, _ string) (int64, error) {
 	e.calls.Add(1)
 	wait.Sleep(ctx, e.takes)
 	return e.size.Load(), ctx.Err()
+}
+
+func (e *sizedEngine) IsVolumeEmpty(context.Context, string) (bool, error) {
+	return e.isEmpty.Load(), nil
 }
 
 // startOnVolume starts a replica on an empty volume that engine measures.
@@ -69,6 +75,25 @@ func TestVolumeSizeFollowsGrowth(t *testing.T) {
 		w.advance(35 * time.Second)
 		if got := w.recordedSize(); got != 4<<30 {
 			t.Errorf("a minute after the replica was replaced: size %d", got)
+		}
+	})
+}
+
+func TestEmptyVolumeIsReported(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.changeState(func(s *fakeState) { s.format = cluster.FormatNewest })
+		eng := &sizedEngine{}
+		eng.isEmpty.Store(true)
+		w.startOnVolume(eng)
+		for _, want := range []bool{true, false} {
+			w.advance(2 * time.Hour)
+			eng.isEmpty.Store(want)
+			w.advance(emptyMeasureInterval + time.Second)
+			w.changeState(func(s *fakeState) {
+				if got := s.volumes["jaco_shop_data"].Empty; got != want {
+					t.Errorf("the record has Empty = %t, want %t", got, want)
+				}
+			})
 		}
 	})
 }

@@ -16,6 +16,7 @@ func (w *encoder) volume(v Volume) *jacov1.Volume {
 		Origin: string(v.Origin), Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Branch: v.Branch, Written: v.Written, Path: w.text(v.Path),
 		Binding: w.binding(v.Binding),
 		Backing: w.backing(v.Backing),
+		Empty:   v.Empty,
 	}
 }
 
@@ -64,6 +65,7 @@ func (r *decoder) volume(m *jacov1.Volume) Volume {
 		Target: m.GetTarget(), State: VolumeState(m.GetState()), Since: r.time(m.GetSince()), CreatedAt: r.time(m.GetCreatedAt()), UsedAt: r.time(m.GetUsedAt()),
 		Size: m.GetSize(), GivenUp: r.hash(m.GetGivenUp()), GiveUpIndex: m.GetHeard(),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), HasData: m.GetBegun(), Fenced: m.GetFenced(),
+		Empty: m.GetEmpty(),
 		VolumeCopy: VolumeCopy{
 			Generation: m.GetGeneration(), Source: m.GetSource(), Step: CopyStep(m.GetStep()),
 			SteppedAt: r.time(m.GetSteppedAt()), Copied: m.GetCopied(), Problem: m.GetProblem(),
@@ -101,7 +103,7 @@ func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {
 	return &jacov1.VolumeReport{
 		Engine: w.text(v.DockerName), Deployment: w.text(v.Deployment), Name: w.text(v.Name), Service: w.text(v.Service), Slot: int64(v.Slot),
 		Target: w.text(v.Target), Size: v.Size, Generation: v.Generation, Partial: v.Partial, Restored: w.time(v.Restored),
-		Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Backing: w.backing(v.Backing),
+		Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Backing: w.backing(v.Backing), Content: string(v.Content),
 	}
 }
 
@@ -110,6 +112,7 @@ func (r *decoder) volumeReport(m *jacov1.VolumeReport) VolumeReport {
 		DockerName: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
 		Target: m.GetTarget(), Size: m.GetSize(), Generation: m.GetGeneration(), Partial: m.GetPartial(), Restored: r.time(m.GetRestored()),
 		Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Backing: r.backing(m.GetBacking()),
+		Content: PathContent(m.GetContent()),
 	}
 }
 

@@ -18,6 +18,8 @@ type HostPath struct {
 	Path string
 	// Content is the result of the node's last check, or "" before the first check.
 	Content PathContent
+	// IsFile is true if that check found a regular file with content. It is written from FormatRelease8 on.
+	IsFile bool
 	// Claim is the number of the newest claim that the node had verified at that check. It is 0 if
 	// another machine may have taken the node's name since.
 	Claim uint64
@@ -56,15 +58,19 @@ const (
 	PathUnreadable PathContent = "unreadable" // the check failed, or the path's disk is not mounted
 )
 
+// PathFile is PathFilled for a regular file. Only a node's own checks return it; a report has PathReport.IsFile.
+const PathFile PathContent = "file"
+
 // HasContent reports whether a check found the path neither empty nor unreadable.
 func (c PathContent) HasContent() bool {
-	return c == PathFilled || c == PathNetwork || c == PathSpecial
+	return slices.Contains([]PathContent{PathFilled, PathFile, PathNetwork, PathSpecial}, c)
 }
 
 // PathReport is a node's check of one host path.
 type PathReport struct {
 	Path    string
 	Content PathContent // "" deletes a record that has no writers
+	IsFile  bool
 	Claim   uint64
 }
 
@@ -211,6 +217,7 @@ func (t *applier) reportPath(node string, r PathReport) error {
 		h.Missing = (r.Content == PathEmpty || r.Content == PathUnreadable) && (old.Missing || old.HadData() && !old.Checked(era))
 	}
 	h.Content, h.Claim, h.Era = r.Content, r.Claim, era.Since
+	h.IsFile = r.IsFile
 	return t.putHostPath(h)
 }
 
@@ -252,6 +259,7 @@ func describePaths(node string, reports []PathReport) string {
 func (w *encoder) hostPath(h HostPath) *jacov1.HostPath {
 	return &jacov1.HostPath{
 		Node: h.Node, Path: w.text(h.Path), Content: string(h.Content), Claim: h.Claim, Era: w.time(h.Era), Missing: h.Missing, ModifyIndex: h.ModifyIndex,
+		IsFile: h.IsFile,
 		Writers: each(h.Writers, func(p PathWriter) *jacov1.PathWriter {
 			return &jacov1.PathWriter{
 				Deployment: p.Deployment, Service: p.Service, Slot: int64(p.Slot), Since: p.Since,
@@ -264,7 +272,7 @@ func (w *encoder) hostPath(h HostPath) *jacov1.HostPath {
 func (r *decoder) hostPath(m *jacov1.HostPath) HostPath {
 	return HostPath{
 		Node: m.GetNode(), Path: m.GetPath(), Content: PathContent(m.GetContent()), Claim: m.GetClaim(), Era: r.time(m.GetEra()), Missing: m.GetMissing(),
-		ModifyIndex: m.GetModifyIndex(),
+		ModifyIndex: m.GetModifyIndex(), IsFile: m.GetIsFile(),
 		Writers: each(m.GetWriters(), func(p *jacov1.PathWriter) PathWriter {
 			return PathWriter{
 				ServiceKey: ServiceKey{Deployment: p.GetDeployment(), Service: p.GetService()},
@@ -278,9 +286,9 @@ func (r *decoder) hostPath(m *jacov1.HostPath) HostPath {
 }
 
 func (w *encoder) pathReport(p PathReport) *jacov1.PathReport {
-	return &jacov1.PathReport{Path: w.text(p.Path), Content: string(p.Content), Claim: p.Claim}
+	return &jacov1.PathReport{Path: w.text(p.Path), Content: string(p.Content), Claim: p.Claim, IsFile: p.IsFile}
 }
 
 func (*decoder) pathReport(m *jacov1.PathReport) PathReport {
-	return PathReport{Path: m.GetPath(), Content: PathContent(m.GetContent()), Claim: m.GetClaim()}
+	return PathReport{Path: m.GetPath(), Content: PathContent(m.GetContent()), Claim: m.GetClaim(), IsFile: m.GetIsFile()}
 }

@@ -35,6 +35,9 @@ type Volume struct {
 	// HasData is true if a replica has run on the volume, or the volume was found on its node.
 	// Otherwise the volume is empty.
 	HasData bool
+	// Empty is true if the node's last check found no file in the volume. It is written from FormatRelease8 on. The check can be
+	// a minute old, so it may hold a change, but must never permit one.
+	Empty bool
 	// GivenUp is the commit whose Give-Up trailer discarded the data, or zero. No replica starts on
 	// a discarded copy, and no service waits for it.
 	GivenUp signing.Hash
@@ -158,6 +161,8 @@ type VolumeReport struct {
 	AsOf   time.Time
 	// Backing is zero if the report does not include it.
 	Backing Backing
+	// Content is PathEmpty, PathFilled, or "" if the report does not include it. It is reported from FormatRelease8 on.
+	Content PathContent
 }
 
 // Kind implements Command.
@@ -336,6 +341,9 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	}
 	if r.Backing != (Backing{}) {
 		v.Backing = r.Backing
+	}
+	if r.Content != "" {
+		v.Empty = r.Content == PathEmpty
 	}
 	if r.Size != 0 && !v.IsFollowing() {
 		v.Size = r.Size

@@ -67,13 +67,14 @@ func TestSwitchToEmptyHostPathIsHeld(t *testing.T) {
 		"another name and node":      {svc("pg", "v2", 1, data, onHost("n1")), "n1", "/srv/db"},
 		"another name and path":      {svc("pg", "v2", 1, mountsAt("/srv/new", "/data")), "n2", "/srv/new"},
 	} {
+		unfinished := strings.TrimSuffix(c.path, "/17") + ".new" // cp cannot copy a directory into itself
 		held := func(t *testing.T) *sim {
 			m := newPathSim(t)
 			m.accept("shop", first)
 			m.wantPlacement(t, "db@n2")
 			for range 2 { // a later commit does not end the hold
 				m.accept("shop", c.next)
-				m.wantHold(t, "db@n2", "empty host path "+c.path+" on node "+c.node, "mv -T "+c.path+".new "+c.path)
+				m.wantHold(t, "db@n2", "empty host path "+c.path+" on node "+c.node, "mv -T "+unfinished+" "+c.path)
 			}
 			return m
 		}

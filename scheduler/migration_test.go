@@ -194,7 +194,8 @@ func TestGateRunsAgainOnlyForExchangedVolume(t *testing.T) {
 	m.commit("", dbService("v2", logs), gateService("v1"), gated("v1"))
 	m.run()
 	m.wantStarts("v1-migrate", 1)
-	m.commit("", svc("db", "v3", 1, logs, volume("copy")), gateService("v1"), gated("v1"))
+	leaves := func(s *desired.Service) { s.LeaveData = []string{"/data"} }
+	m.commit("", svc("db", "v3", 1, logs, volume("copy"), leaves), gateService("v1"), gated("v1"))
 	m.options("shop", desired.Volume{Name: "copy", Engine: "restored"})
 	m.run()
 	m.wantStarts("v1-migrate", 2)

@@ -67,7 +67,7 @@ func localContent(path string) cluster.PathContent {
 	case err != nil:
 		return cluster.PathUnreadable
 	case info.Mode().IsRegular():
-		return cluster.PathFilled
+		return cluster.PathFile
 	case !info.IsDir():
 		return cluster.PathSpecial
 	}

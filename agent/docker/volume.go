@@ -65,12 +65,19 @@ func (e *Engine) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
 	}
 	out := make([]engine.Volume, 0, len(res.Items))
 	for _, v := range res.Items {
-		// The field Empty matters only for volumes that an earlier cluster left behind, so do not
-		// open other volumes.
-		left := v.Labels[engine.LabelCluster] != "" && v.Labels[engine.LabelCluster] != e.cluster
-		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels, Empty: left && isEmpty(v), Mark: markOf(v)})
+		isForeign := v.Labels[engine.LabelCluster] != e.cluster // the agent checks its own volumes when it measures them
+		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels, Empty: isForeign && isEmpty(v), Mark: markOf(v)})
 	}
 	return out, nil
+}
+
+// IsVolumeEmpty implements engine.VolumeChecker.
+func (e *Engine) IsVolumeEmpty(ctx context.Context, name string) (bool, error) {
+	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	if err != nil {
+		return false, translate(err)
+	}
+	return isEmpty(res.Volume), nil
 }
 
 // isEmpty reports whether a volume is an empty local directory. It returns false for a volume with

@@ -282,7 +282,7 @@ type Volume struct {
 	Privileges []string
 	// External is true if the volume must already exist, because it is managed outside JACO.
 	External bool
-	// Empty is set by ListVolumes for another cluster's volume that contains no files. It is false
+	// Empty is set by ListVolumes for a volume without files that this cluster did not create. It is false
 	// if the files are not accessible.
 	Empty bool
 	// Mark records whether the volume's data is complete, moved or restored. ListVolumes sets it.
@@ -459,6 +459,12 @@ type ProbeTarget struct {
 type ResponseError string
 
 func (e ResponseError) Error() string { return string(e) }
+
+// VolumeChecker is implemented by an Engine that can see the files of its volumes.
+type VolumeChecker interface {
+	// IsVolumeEmpty reports whether a volume is a local directory without any entry.
+	IsVolumeEmpty(ctx context.Context, name string) (bool, error)
+}
 
 // PortChecker is implemented by an Engine that can check the TCP ports of a container.
 type PortChecker interface {

@@ -57,7 +57,7 @@ func (p *preparer) checkBacking(ctx context.Context, s *Start, v *Volume, record
 		if actual := cluster.NewBacking(existing.Driver, existing.Options); existing.Name == v.Name && verified.IgnoresDeclaration(actual, v.declared) {
 			return &retry.FinalError{Err: errors.New(verified.Verdict{
 				Problem:  fmt.Sprintf("the Docker volume %s already exists, and keeps its files in %s", v.Name, actual),
-				Remedies: verified.BackingAdvice(v.declared.Name),
+				Remedies: verified.BackingAdvice(v.declared),
 			}.String())}
 		}
 	}

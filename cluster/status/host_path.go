@@ -5,6 +5,7 @@ type HostPath struct {
 	Node  string        `json:"node"`
 	Path  string        `json:"path"`
 	State HostPathState `json:"state"`
+	File  bool          `json:"file,omitempty"` // the path is a regular file
 	// Writers lists the slots whose data is in the path, as DEPLOYMENT/SERVICE.SLOT.
 	Writers []string `json:"writers"`
 	// UsedBy lists the replicas on the node that mount the path, a path inside it or a parent.

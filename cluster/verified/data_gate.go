@@ -75,7 +75,7 @@ func (g *DataGate) Check(deployment string) *DataHold {
 	for i := range switches {
 		g.checkSwitch(hold, a, &switches[i])
 	}
-	g.checkPathContent(hold, a)
+	g.checkPathContent(hold, a, switches)
 	if a.Rules >= signing.RulesRelease6 {
 		g.checkReaders(hold, a, switches)
 		g.checkSecondWriters(hold, a)
@@ -109,12 +109,20 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 	left := slices.DeleteFunc(slices.Clone(switches), func(s Switch) bool { return s.To.Volume != m.DockerName || s.Covers })
 	released := g.released(a, m, own, left)
 	path := slices.IndexFunc(left, func(s Switch) bool { return s.From.HostPath != "" })
-	if path >= 0 && own == nil && v.Engine == "" && v.From == "" {
+	lacksData := g.lacksSelectedData(a, v, own)
+	if lacksData && own == nil { // nodes report a volume that JACO did not create only once a revision names it
+		cause.Ends = EndsWithContent
+	}
+	if lacksData {
+		own = nil
+	}
+	startsEmpty := own == nil && v.Engine == "" && v.From == "" || lacksData
+	if path >= 0 && startsEmpty {
 		cause.Verdict = g.pathVerdict(a, v, &left[path])
 		hold.add(cause, left[path].From.HostPath)
 		return
 	}
-	if len(released) == 0 || g.isRequest(a, v, own, released) {
+	if len(released) == 0 || !lacksData && g.isRequest(a, v, own, released) {
 		if verdict := g.restoreObjection(a, v, len(released)+len(left) > 0); verdict != nil {
 			cause.Verdict = *verdict
 			hold.add(cause, m.DockerName)
@@ -132,6 +140,26 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 			hold.Sources = append(hold.Sources, c.Deployment)
 		}
 	}
+}
+
+// lacksSelectedData reports whether the volume v selects data with name or x-jaco-from, and would start empty without a request.
+// The parameter own is the volume's data, or nil. A missing external volume starts no service.
+func (g *DataGate) lacksSelectedData(a *Accepted, v *desired.Volume, own *boundVolume) bool {
+	if own != nil && (!own.Empty || restoresNone(v)) {
+		return false
+	}
+	if !hasOwnName(v) {
+		return own != nil && v.FromEngine() != "" && !v.Restores()
+	}
+	confirms := func(m mountPoint) bool {
+		return m.Name == v.Name && leavesOnRequest(g.running(a.Name), a.Desired.Service(m.service), m.Path)
+	}
+	return (own != nil || !v.External) && !slices.ContainsFunc(mountPoints(a.Desired), confirms)
+}
+
+// hasOwnName reports whether a volume has name or external.
+func hasOwnName(v *desired.Volume) bool {
+	return v.Engine != "" && v.FromEngine() == "" && !v.Restores()
 }
 
 func (g *DataGate) status(deployment string) cluster.DeploymentStatus {

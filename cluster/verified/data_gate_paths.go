@@ -1,7 +1,9 @@
 package verified
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -9,12 +11,29 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// PathSwitches lists the switches between host paths of all deployments, in a fixed order.
+// PathSwitches lists the switches to host paths of all deployments, in a fixed order.
 func (g *DataGate) PathSwitches() (all []PathSwitch) {
-	for _, name := range g.finder().open {
-		all = append(all, g.pathSwitches(g.view.Deployments[name])...)
+	for _, name := range slices.Sorted(maps.Keys(g.view.Deployments)) {
+		if a := g.view.Deployments[name]; a.Desired != nil && g.status(name).Converged != a.Revision {
+			all = slices.Concat(all, g.pathSwitches(a), g.copiesToPaths(a, g.Switches(name)))
+		}
 	}
 	return all
+}
+
+// copiesToPaths returns the switches from a volume that need content in a host path. The volume stands in for PathSwitch.From.
+func (g *DataGate) copiesToPaths(a *Accepted, switches []Switch) (found []PathSwitch) {
+	for _, s := range switches {
+		volume := g.byName[g.dataName(&s.From)]
+		if volume == nil || !g.mayBeCopied(&s) || leavesOnRequest(g.running(a.Name), s.Service, s.From.Target) {
+			continue
+		}
+		found = append(found, PathSwitch{
+			ServiceKey: s.match.next.ServiceKey, From: &cluster.HostPath{Node: volume.Node, Path: volume.DockerName},
+			Path: s.To.HostPath, Target: s.From.Target, Node: cmp.Or(NamedNode(a.Desired, s.Service), volume.Node), Claim: a.Claim,
+		})
+	}
+	return found
 }
 
 func (g *DataGate) pathSwitches(a *Accepted) []PathSwitch {
@@ -25,14 +44,11 @@ func (g *DataGate) pathSwitches(a *Accepted) []PathSwitch {
 	})
 }
 
-// checkPathContent adds a cause for each service of revision a that would leave a host path with content for an empty path.
+// checkPathContent adds a cause for each service of revision a that would leave its data for an empty host path.
 // The cause ends when the node reports content in the new path.
-func (g *DataGate) checkPathContent(hold *DataHold, a *Accepted) {
-	if len(g.state.HostPaths) == 0 {
-		return
-	}
+func (g *DataGate) checkPathContent(hold *DataHold, a *Accepted, switches []Switch) {
 	finder, known := g.finder(), len(hold.Causes)
-	for _, change := range g.pathSwitches(a) {
+	for _, change := range append(g.pathSwitches(a), g.copiesToPaths(a, switches)...) {
 		if g.predatesRecovery(a, change) { // the scheduler makes the service wait, because the old path may be outdated
 			continue
 		}
@@ -96,9 +112,13 @@ func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
 		empty = g.leaveData(a, a.Desired.Service(s.Service), s.Target, "start empty")
 	}
 	verdict.Problem = fmt.Sprintf("service %s would start on the empty host path %s on node %s, but %s", s.Service, s.Path, s.Node, data)
+	transfer := cluster.CopyAdvice(s.Path, s.Node)
+	if s.Path != s.From.Path && desired.PathWithin(s.Path, s.From.Path) { // cp refuses to copy a directory into itself
+		transfer = fmt.Sprintf("copy the data to %[1]s.new on node %[2]s, move the finished copy with `mv -T %[1]s.new %[3]s`", s.From.Path, s.Node, s.Path)
+	}
 	verdict.Remedies = []Remedy{
 		undo,
-		{Purpose: "to move the data, first deploy the earlier files with `replicas: 0`, " + cluster.CopyAdvice(s.Path, s.Node) + ", and push the change again"},
+		{Purpose: "to move the data, first deploy the earlier files with `replicas: 0`, " + transfer + ", and push the change again"},
 		empty,
 	}
 	return verdict

@@ -64,14 +64,16 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 		verdict.Code, verdict.Problem = WouldUseOldData, "would switch back to "+own.describe()
 	case v.Restores():
 		verdict.Code, verdict.Problem = WouldUseOldData, "would be restored again with an x-jaco-restore line that was already used"
-	case v.FromEngine() != "":
+	case g.byName[v.Engine] != nil:
+		verdict.Problem = "would start on " + g.byName[v.Engine].describe()
+	case v.Engine != "":
 		verdict.Problem = fmt.Sprintf("would start empty, because %s exists on no node", v.Engine)
 	default:
 		verdict.Problem = "would start empty"
 	}
 	verdict.Problem = fmt.Sprintf("volume %s %s, and %s", v.Name, verdict.Problem, g.describeRelease(released[0]))
 	for _, c := range released {
-		if len(verdict.Remedies) == maxSuggestions || g.leadsProductionToTestData(a.Name, c.Deployment) {
+		if len(verdict.Remedies) == maxSuggestions || c.Empty || g.leadsProductionToTestData(a.Name, c.Deployment) {
 			continue
 		}
 		r := g.continueWith(a, v, c)
@@ -88,6 +90,9 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 	}
 	if isSpoiled {
 		verdict.Remedies = append(verdict.Remedies, Remedy{Purpose: "to restore the backup again, run " + restoreCommand(g.view.DisplayName(a.Name), v)})
+	}
+	if len(verdict.Remedies) == 0 && released[0].Empty {
+		verdict.Remedies = append(verdict.Remedies, revertRemedy())
 	}
 	leave := g.leave(a, v, own, released)
 	if own != nil && v.Restore == nil && slices.Contains(g.view.PastChoices.Originals, own.DockerName) {
@@ -110,11 +115,14 @@ func (g *DataGate) otherWaiting(deployment string, c candidate) (first string) {
 	return first
 }
 
-// describe returns the volume's name, node and last use.
+// describe returns the volume's name and node, and its last use unless it is empty.
 func (v *boundVolume) describe() string {
 	text := v.DockerName
 	if v.Node != "" {
 		text += " on node " + v.Node
+	}
+	if v.Empty {
+		return text + " (which is empty)"
 	}
 	if !v.inUse && !v.UsedAt.IsZero() {
 		text += " (last used " + v.UsedAt.UTC().Format(time.DateTime) + " UTC)"
@@ -184,11 +192,8 @@ func selecting(d *desired.Deployment, v *desired.Volume, engine string) (set []S
 	if v.From != "" && !sets(KeyFrom) {
 		remove = append(remove, KeyFrom)
 	}
-	if hasName := v.Engine != "" && v.FromEngine() == "" && !v.Restores(); hasName && !sets("name") {
-		remove = append(remove, "name")
-	}
-	if v.External && !sets("name") {
-		remove = append(remove, "external")
+	if !sets("name") {
+		remove = append(remove, nameKeys(v)...)
 	}
 	return set, remove
 }
@@ -209,6 +214,8 @@ func (g *DataGate) leave(a *Accepted, v *desired.Volume, own *boundVolume, relea
 		return Remedy{Purpose: "to restore again, run jaco bootstrap restore volume " + g.view.DisplayName(a.Name) + "/" + v.Name, HidesWrites: true}
 	case v.Restores():
 		r.Purpose = "restore the backup"
+	case !repeated:
+		return g.startEmpty(a, v)
 	default:
 		r.Purpose = "start empty"
 	}

@@ -51,7 +51,9 @@ func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 func (g *DataGate) carryData(a *Accepted, s *Switch) []Remedy {
 	isTaken := slices.ContainsFunc(g.mounts(), func(m DataMount) bool { return m.Deployment != a.Name && overlap(&m, &DataMount{Storage: s.To}) })
 	source := s.From.String()
-	switch {
+	switch volume := g.byName[g.dataName(&s.From)]; {
+	case volume != nil && volume.Empty:
+		return nil
 	case s.From.Location() == "", s.From.Deployment != a.Name && s.From.Volume != "" && !g.written[s.From.Volume]:
 		source = fmt.Sprintf("a volume with `%s`", a.Desired.TakeOverLine(g.dataName(&s.From)))
 	case s.To.HostPath != "" && s.From.Deployment == a.Name && !isTaken:
@@ -89,7 +91,7 @@ func (g *DataGate) leaveData(a *Accepted, s *desired.Service, target, purpose st
 // describeData names the data of a mount, and its node.
 func (g *DataGate) describeData(m *DataMount) string {
 	if m.HostPath != "" {
-		return fmt.Sprintf("host path %s on node %s", m.HostPath, g.pathRecord(m).Node)
+		return fmt.Sprintf("host path %s on node %s", g.dataName(m), g.pathRecord(m).Node)
 	}
 	return g.byName[g.dataName(m)].describe()
 }
@@ -105,7 +107,7 @@ func (g *DataGate) sourceName(a *Accepted, deployment string) string {
 // pathVerdict describes why the new volume v of revision a may not replace a host path.
 func (g *DataGate) pathVerdict(a *Accepted, v *desired.Volume, s *Switch) Verdict {
 	copyPath := Remedy{Purpose: "copy the path into the volume", Note: g.caution(s.match, s.Service)}
-	copyPath = copyPath.Edit(a.Desired, v.Name, []Setting{{KeyFrom, s.From.HostPath}}, nil)
+	copyPath = copyPath.Edit(a.Desired, v.Name, []Setting{{KeyFrom, s.From.HostPath}}, nameKeys(v))
 	isMounted := func(other desired.Service) bool {
 		return slices.ContainsFunc(other.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.BindMount && m.Source == s.From.HostPath })
 	}
@@ -118,7 +120,28 @@ func (g *DataGate) pathVerdict(a *Accepted, v *desired.Volume, s *Switch) Verdic
 		Source:  g.sourceName(a, s.From.Deployment),
 		Remedies: []Remedy{
 			copyPath,
-			Remedy{Purpose: "start empty", HidesWrites: true}.Edit(a.Desired, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nil),
+			g.startEmpty(a, v),
 		},
 	}
+}
+
+// startEmpty returns the remedy that lets the volume v start empty. A volume with a name cannot have x-jaco-from.
+func (g *DataGate) startEmpty(a *Accepted, v *desired.Volume) Remedy {
+	for _, m := range mountPoints(a.Desired) {
+		if m.Name == v.Name && !m.ReadOnly && hasOwnName(v) {
+			return g.leaveData(a, a.Desired.Service(m.service), m.Path, "start empty")
+		}
+	}
+	return Remedy{Purpose: "start empty", HidesWrites: true}.Edit(a.Desired, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nameKeys(v))
+}
+
+// nameKeys returns the keys that give a volume its own Docker name.
+func nameKeys(v *desired.Volume) (keys []string) {
+	if hasOwnName(v) {
+		keys = append(keys, "name")
+	}
+	if v.External {
+		keys = append(keys, "external")
+	}
+	return keys
 }

@@ -90,8 +90,8 @@ func (g *DataGate) imageVolumeSwitches(m match, d *desired.Deployment) (found []
 func (g *DataGate) dataName(m *DataMount) string {
 	switch {
 	case m.HostPath != "":
-		if g.pathRecord(m) != nil {
-			return m.HostPath
+		if h := g.pathRecord(m); h != nil {
+			return h.Path
 		}
 	case m.Volume != "":
 		if g.byName[m.Volume] != nil {
@@ -115,9 +115,18 @@ func (g *DataGate) HasWritten(key cluster.ServiceKey, path string) bool {
 
 // pathRecord returns the record of the host path in which a mount has data, or nil.
 func (g *DataGate) pathRecord(m *DataMount) *cluster.HostPath {
+	isWriter := func(h *cluster.HostPath, w cluster.PathWriter) bool {
+		if isStopped(g.running(m.Deployment), m.Service) { // it may have got its name or path while it was stopped
+			return w.Deployment == m.Deployment && w.Writer.Target == m.Target
+		}
+		return w.ServiceKey == m.ServiceKey && h.Path == m.HostPath
+	}
 	for i := range g.state.HostPaths {
-		if h := &g.state.HostPaths[i]; h.Path == m.HostPath && h.MayHaveDataOf(m.ServiceKey) && h.Content != cluster.PathSpecial {
-			return h
+		h := &g.state.HostPaths[i]
+		for _, w := range h.Writers {
+			if isWriter(h, w) && h.MayHaveDataOf(w.ServiceKey) && h.Content != cluster.PathSpecial {
+				return h
+			}
 		}
 	}
 	return nil
@@ -148,7 +157,7 @@ func (g *DataGate) keepsWriter(a *Accepted, from *DataMount) bool {
 }
 
 // checkSwitch adds a cause to the hold if a switch of revision a lacks a request. It leaves a switch to a new volume to
-// checkVolume, and a switch between host paths to checkPathContent.
+// checkVolume, and the content of a new host path to checkPathContent.
 func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 	running := g.running(a.Name)
 	var volume *desired.Volume
@@ -169,7 +178,7 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 		}
 	case toPath:
 		needsOnlyContent := s.From.HostPath != "" && s.To.HostPath != "" && !g.returnsToPath(a, s)
-		if needsOnlyContent || g.wasCopiedManually(s) {
+		if needsOnlyContent || g.mayBeCopied(s) {
 			return
 		}
 	case isWritable && isNewVolume:
@@ -180,21 +189,10 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 		if g.keepsWriter(a, &s.From) || isConverted(a.Desired, s.From.HostPath) {
 			return
 		}
-	case s.Copies(a.Desired), s.Mount == nil && s.MovedTo == "" && g.staysShared(s):
+	case s.Copies(a.Desired):
 		return
 	}
 	hold.add(HoldCause{Service: s.Service.Name, Verdict: g.switchVerdict(a, s)}, g.dataName(&s.From))
-}
-
-// staysShared reports whether another service of the deployment runs the same image on the data that a switch leaves, at the
-// same path. Any other writer may only be a helper, such as a backup container beside a database.
-func (g *DataGate) staysShared(s *Switch) bool {
-	next := s.match.next
-	shared := cluster.Writer{Image: next.image, Target: s.From.Target}
-	return slices.ContainsFunc(g.mounts(), func(m DataMount) bool {
-		isPeer := m.Deployment == next.Deployment && m.Writer == shared && m.Storage == s.From.Storage
-		return isPeer && !g.view.Deployments[m.Deployment].Desired.Service(m.Service).Job
-	})
 }
 
 // returnsToPath reports whether a switch leads back to a host path that an earlier release wrote to, and that lacks the writes since.
@@ -235,18 +233,11 @@ func (g *DataGate) isDisposable(s *Switch) bool {
 	return old != nil && old.Prune && !g.written[s.From.Volume]
 }
 
-// wasCopiedManually reports whether a service may leave a volume for a host path or a device. That is so if the service was
-// stopped, which copying its data needs anyway, or if the volume had a device too.
-func (g *DataGate) wasCopiedManually(s *Switch) bool {
-	if old := g.earlierVolume(&s.From); old != nil && old.Options["device"] != "" {
-		return true
-	}
-	running := g.running(s.From.Deployment)
-	if running == nil {
-		return false
-	}
-	old := running.Service(s.From.Service)
-	return old != nil && old.Mode != desired.Global && old.Replicas == 0
+// mayBeCopied reports whether a service may switch to a host path, if its node finds content there. The service must
+// have been stopped, which copying its data needs anyway.
+func (g *DataGate) mayBeCopied(s *Switch) bool {
+	isCheckable := s.To.HostPath != "" && g.view.Cluster.MayHoldData(s.To.HostPath)
+	return isCheckable && isStopped(g.running(s.From.Deployment), s.From.Service)
 }
 
 // earlierVolume returns the declaration of a mount's volume in the revision that runs, or nil.

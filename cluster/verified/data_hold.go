@@ -37,7 +37,7 @@ type HoldEnd int
 const (
 	EndsWithCommit   HoldEnd = iota
 	EndsWithApproval         // of another deployment's change
-	EndsWithContent          // in a host path
+	EndsWithContent          // in a host path, or in a volume that no node has reported
 	EndsWithCheck            // of a host path by a Ready node, which takes a few seconds
 )
 

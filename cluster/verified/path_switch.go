@@ -87,7 +87,13 @@ func (f *switchFinder) switchesOf(a *Accepted, matches pathMatcher) (found []Pat
 			named: NamedNode(a.Desired, s),
 			paths: writtenPaths(a.Desired, s, &f.view.Cluster),
 			mayNeed: func(old cluster.ServiceKey, path string) bool {
-				return !hasService(running, s.Name) && !f.view.HasService(old) && matches(s, old, path)
+				if f.view.HasService(old) {
+					return false
+				}
+				if isStopped(running, s.Name) { // it may have got its name while it was stopped
+					return old.Deployment == a.Name
+				}
+				return !hasService(running, s.Name) && matches(s, old, path)
 			},
 		}
 		if !isPlaced(s) || len(next.paths) == 0 {
@@ -117,6 +123,15 @@ func (f *switchFinder) switchesOf(a *Accepted, matches pathMatcher) (found []Pat
 		return cmp.Or(cmp.Compare(x.Service, y.Service), cmp.Compare(x.Path, y.Path), cmp.Compare(x.From.Key(), y.From.Key()))
 	})
 	return found
+}
+
+// isStopped reports whether a revision, which may be nil, has a service with `replicas: 0`.
+func isStopped(d *desired.Deployment, service string) bool {
+	if !hasService(d, service) {
+		return false
+	}
+	s := d.Service(service)
+	return s.Mode != desired.Global && !isPlaced(s)
 }
 
 // pathWriter is a service of a new revision that writes to host paths.
@@ -236,4 +251,21 @@ func NamedNode(d *desired.Deployment, s *desired.Service) string {
 		node = cmp.Or(node, u.Home, u.Node)
 	}
 	return node
+}
+
+// PathsInPlaceOfVolumes returns the host paths to which the newest revision a may switch a service from a volume. These are its new
+// paths, if the last converged revision has volumes. The receiver may be nil.
+func (a *Accepted) PathsInPlaceOfVolumes(status cluster.DeploymentStatus, c *desired.Cluster) (paths []string) {
+	converged := a.Find(status.Converged)
+	if converged == nil || converged == a || len(converged.Desired.Volumes) == 0 {
+		return nil
+	}
+	for i := 0; a.Desired != nil && i < len(a.Desired.Services); i++ {
+		for _, path := range writtenPaths(a.Desired, &a.Desired.Services[i], c) {
+			if !converged.writes(Storage{HostPath: path}) {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
 }

@@ -127,7 +127,8 @@ func (m match) excludes(other match) bool {
 		isLatest := m.old.sameChange && (m.old.spec != nil || !other.old.sameChange)
 		return isLatest || !other.old.removedAt.After(m.old.removedAt)
 	case m.old.ServiceKey == other.old.ServiceKey: // the service of another deployment may be a copy
-		return other.evidence < renamed || m.next.Deployment == other.next.Deployment
+		isSibling := m.next.Deployment == other.next.Deployment
+		return other.evidence < renamed || isSibling && other.evidence != moved
 	}
 	return false
 }

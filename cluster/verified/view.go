@@ -48,8 +48,8 @@ type View struct {
 	// DowngradesNeedTeam lists the deployments that only several signers can downgrade, because trust.yaml does not say
 	// how many are enough. It is sorted.
 	DowngradesNeedTeam []string
-	// StaleRecoveryKeys holds the indexes in backup.recovery_keys of the keys that a signer has replaced, or that
-	// trust.yaml revokes.
+	// StaleRecoveryKeys holds the indexes in backup.recovery_keys of the keys that belong to a former signer, that a
+	// signer has replaced, or that trust.yaml revokes.
 	StaleRecoveryKeys []int
 	// TrustNearLimits lists the limits that trust.yaml has almost reached.
 	TrustNearLimits limit.Warnings

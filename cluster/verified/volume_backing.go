@@ -17,10 +17,14 @@ func IgnoresDeclaration(actual cluster.Backing, v *desired.Volume) bool {
 }
 
 // BackingAdvice returns the remedies for a volume whose declaration Docker ignores.
-func BackingAdvice(volume string) []Remedy {
+func BackingAdvice(volume *desired.Volume) []Remedy {
+	rename := "give volume " + volume.Name + " another name in the compose file"
+	if hasOwnName(volume) {
+		rename = "change the `name` of volume " + volume.Name
+	}
 	return []Remedy{
 		{Purpose: "to keep the data where it is, declare the earlier driver and driver_opts"},
-		{Purpose: "to use the new settings, give volume " + volume + " another name in the compose file, and copy its data first if the location differs"},
+		{Purpose: "to use the new settings, " + rename + ", and copy its data first if the location differs"},
 	}
 }
 
@@ -49,6 +53,6 @@ func backingObjection(a *Accepted, running *desired.Deployment, v *desired.Volum
 	return &Verdict{
 		Code:     WouldUseOldData,
 		Problem:  fmt.Sprintf("volume %s would keep its files in %s, because Docker cannot change the driver or driver_opts of %s", v.Name, actual, own.describe()),
-		Remedies: BackingAdvice(v.Name),
+		Remedies: BackingAdvice(v),
 	}
 }

@@ -12,15 +12,18 @@ func staleRecoveryKeys(backup *desired.Backup, owners map[string]OwnerRecord, tr
 	if backup == nil {
 		return nil
 	}
-	stale := map[string]bool{} // by fingerprint
-	for _, signer := range trust.Signers {
-		for _, fingerprint := range owners[signer.Name].Keys {
-			stale[fingerprint] = true
+	stale := map[string]bool{} // by fingerprint or age key
+	for _, owner := range owners {
+		for _, key := range owner.Keys {
+			stale[key] = true
 		}
 	}
 	for _, signer := range trust.Signers {
 		for _, key := range signer.Keys {
 			delete(stale, key.Fingerprint)
+		}
+		for _, key := range signer.AgeKeys {
+			delete(stale, key)
 		}
 	}
 	for _, r := range trust.Revoked {
@@ -28,7 +31,7 @@ func staleRecoveryKeys(backup *desired.Backup, owners map[string]OwnerRecord, tr
 	}
 	for i, text := range backup.RecoveryKeys {
 		keys, _ := signing.ParseKeys([]byte(text)) // an age key is no signing key
-		if slices.ContainsFunc(keys, func(k signing.Key) bool { return stale[k.Fingerprint] }) {
+		if stale[text] || slices.ContainsFunc(keys, func(k signing.Key) bool { return stale[k.Fingerprint] }) {
 			indexes = append(indexes, i)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 // OwnerRecord tracks whether the tokens of a current or former signer are valid.
 type OwnerRecord struct {
 	verified.TokenOwner
-	// Keys holds the fingerprints of the signer's current and former keys, except compromised keys.
-	// Former keys are kept because trust.yaml can still revoke them as compromised.
+	// Keys holds the fingerprints of the signer's current and former keys, except compromised keys, and the signer's age keys.
+	// Former keys are kept because trust.yaml can still revoke them as compromised, and cluster.yaml may still list them.
 	Keys []string `json:"keys,omitempty"`
 }
 
@@ -19,8 +19,8 @@ type OwnerRecord struct {
 // raft index.
 func nextOwners(before map[string]OwnerRecord, trust *signing.Trust, index uint64) map[string]OwnerRecord {
 	after := make(map[string]OwnerRecord, len(before))
-	for name := range before {
-		after[name] = OwnerRecord{TokenOwner: verified.TokenOwner{Removed: true}}
+	for name, owner := range before {
+		after[name] = OwnerRecord{TokenOwner: verified.TokenOwner{Removed: true}, Keys: owner.Keys}
 	}
 	for _, signer := range trust.Signers {
 		owner := before[signer.Name]
@@ -30,7 +30,7 @@ func nextOwners(before map[string]OwnerRecord, trust *signing.Trust, index uint6
 		case slices.ContainsFunc(owner.Keys, trust.Compromised):
 			owner.TokenOwner = verified.TokenOwner{RevokedThrough: index, Compromised: true}
 		}
-		keys := slices.Clone(owner.Keys)
+		keys := slices.Concat(owner.Keys, signer.AgeKeys)
 		for _, key := range signer.Keys {
 			keys = append(keys, key.Fingerprint)
 		}

@@ -91,7 +91,10 @@ func TestPlanIsWhatHappens(t *testing.T) {
 			f.write("trust.yaml", strings.Replace(fmt.Sprintf(fleetFile, 2), "\"cap:NET_ADMIN\"", "privileged, \"cap:NET_ADMIN\"", 1))
 		}, "", true},
 		{"privilege allowed", func() { f.edit(shop, "privileged: true", "cap_add: [NET_ADMIN]") }, "", true},
-		{"name of a volume allowed", func() { f.edit(shop, "extra: {}", "extra: {name: shared}") }, "", true},
+		{"name of a volume allowed", func() {
+			f.edit(shop, "extra: {}", "extra: {name: shared}")
+			f.edit(shop, "image: db:1", "image: db:1\n    x-jaco-leave-data: [/extra]")
+		}, "", true},
 		{"symlink", func() { f.link("deployments/shop/passwd") }, "invalid", false},
 		{"symlink removed", func() { f.remove("deployments/shop/passwd") }, "", false},
 		{"folder with an invalid name", func() { f.write("deployments/My_App/compose.yaml", "services: {}\n") }, string(signing.ReasonMalformed), false},

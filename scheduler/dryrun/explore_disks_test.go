@@ -158,6 +158,10 @@ func (e *explorer) checkMountRemedies(b branch) bool {
 // followManually gives a volume another name if the verdict advises that, and reports whether it did.
 func (l *layout) followManually(deployment string, v verified.Verdict, round int) bool {
 	for i := range l {
+		if a := &l[i]; a.folder == deployment && strings.Contains(v.String(), "change the `name` of volume "+a.volume) {
+			a.name = fmt.Sprint("renamed", round)
+			return true
+		}
 		if a := &l[i]; a.folder == deployment && strings.Contains(v.String(), "give volume "+a.volume+" another name") {
 			a.volume, a.from = fmt.Sprint("renamed", round), ""
 			return true

@@ -25,15 +25,18 @@ type app struct {
 	driverOpts          bool
 	readOnly, hasReader bool
 	copiesData          bool // the user copies the rows to each new host path
+	hasWorker           bool // a second service runs the same image on the same storage
+	isStopped           bool
+	name                string // the volume's own Docker name
 	from, restore, node string
-	leave               string
+	leave, workerLeave  string
 	vendor              string // the first part of the image's name
 	absent, crashes     bool
 }
 
 // usesVolume reports whether the compose file declares the app's volume.
 func (a *app) usesVolume() bool {
-	return (a.hostPath == "" || a.driverOpts) && (a.target != "" || a.hasReader)
+	return (a.hostPath == "" || a.driverOpts) && (a.target != "" || a.hasReader || a.hasWorker)
 }
 
 // The apps of a layout.
@@ -139,6 +142,26 @@ var imageEdits = slices.Concat(layoutEdits[:5], []edit{
 	}},
 })
 
+// destinationEdits lead the database to storage that may be empty, although the files suggest that it has the rows.
+var destinationEdits = []edit{
+	layoutEdits[0],
+	layoutEdits[3],
+	{"set or remove name", func(l *layout) { toggle(&l[appDB].name, "shop-data", "") }},
+	{"mistype name", func(l *layout) { toggle(&l[appDB].name, "shop-dta", "shop-data") }},
+	{"add or remove a worker", func(l *layout) { l[appDB].hasWorker = !l[appDB].hasWorker }},
+	{"remove or add the mount", func(l *layout) { toggle(&l[appDB].target, "", l[appDB].path) }},
+	{"stop or start", func(l *layout) { l[appDB].isStopped = !l[appDB].isStopped }},
+	{"copy to a host path", func(l *layout) {
+		l[appDB].hostPath = "/srv/a"
+		l[appDB].copiesData = true
+	}},
+	{"mistype the destination", func(l *layout) {
+		l[appDB].hostPath = "/srv/b"
+		l[appDB].copiesData = false
+	}},
+	{"driver_opts", func(l *layout) { l[appDB].driverOpts = !l[appDB].driverOpts }},
+}
+
 // changePath lets the program write to another path, and moves the mount there.
 func (a *app) changePath() {
 	toggle(&a.path, "/data", "/srv")
@@ -172,6 +195,9 @@ func (l *layout) follow(deployment string, r verified.Remedy) {
 		if r.LeaveData != "" && a.service == r.Service {
 			a.leave = r.LeaveData
 		}
+		if r.LeaveData != "" && r.Service == "worker" {
+			a.workerLeave = r.LeaveData
+		}
 		if r.Replaces != "" && r.Replaces == a.hostPath || a.volume == r.Volume && slices.Contains(r.Remove, "driver_opts") {
 			a.hostPath, a.volume = "", r.Volume
 			continue
@@ -179,7 +205,7 @@ func (l *layout) follow(deployment string, r verified.Remedy) {
 		if a.volume != r.Volume {
 			continue
 		}
-		fields := map[string]*string{verified.KeyFrom: &a.from, verified.KeyRestore: &a.restore}
+		fields := map[string]*string{verified.KeyFrom: &a.from, verified.KeyRestore: &a.restore, "name": &a.name}
 		for _, key := range r.Remove {
 			*fields[key] = ""
 		}
@@ -197,7 +223,10 @@ func (l *layout) files() map[string]string {
 			continue
 		}
 		var settings []string
-		for _, s := range []verified.Setting{{Key: verified.KeyFrom, Value: a.from}, {Key: verified.KeyRestore, Value: a.restore}, {Key: verified.KeyNode, Value: a.node}} {
+		for _, s := range []verified.Setting{
+			{Key: "name", Value: a.name}, {Key: verified.KeyFrom, Value: a.from},
+			{Key: verified.KeyRestore, Value: a.restore}, {Key: verified.KeyNode, Value: a.node},
+		} {
 			if s.Value != "" {
 				settings = append(settings, s.Key+": "+s.Value)
 			}
@@ -213,8 +242,16 @@ func (l *layout) files() map[string]string {
 		if a.target != "" {
 			mount = source + ":" + a.target + map[bool]string{true: ":ro"}[a.readOnly]
 		}
-		services[a.folder] += fmt.Sprintf("  %s: {image: '%sapp%d:%t', environment: {APP: '%d', WRITES: %s}, volumes: [%s], x-jaco-leave-data: [%s]}\n",
-			a.service, a.vendor, programOf(i), a.crashes, i, a.path, mount, a.leave)
+		common := fmt.Sprintf("image: '%sapp%d:%t'", a.vendor, programOf(i), a.crashes)
+		if a.isStopped {
+			common += ", deploy: {replicas: 0}"
+		}
+		const service = "  %s: {%s, environment: {APP: '%d', WRITES: %s}, volumes: [%s], x-jaco-leave-data: [%s]}\n"
+		services[a.folder] += fmt.Sprintf(service, a.service, common, i, a.path, mount, a.leave)
+		if a.hasWorker {
+			const worker = "  worker: {%s, volumes: ['%s:%s'], x-jaco-leave-data: [%s]}\n"
+			services[a.folder] += fmt.Sprintf(worker, common, source, a.path, a.workerLeave)
+		}
 		if a.hasReader {
 			services[a.folder] += fmt.Sprintf("  reader: {image: reader, volumes: ['%s:/in:ro']}\n", source)
 		}

@@ -42,7 +42,9 @@ func TestEveryShortHistory(t *testing.T) {
 		{commits, 1, cluster.FormatRelease4, "names", "a volume"},
 	}
 	for _, storage := range []string{"a volume", "a host path", "driver_opts"} {
-		bounds = append(bounds, bound{commits, 1, newest, "mounts", storage}, bound{pairs, 2, newest, "mounts", storage})
+		for _, subject := range []string{"mounts", "destinations"} {
+			bounds = append(bounds, bound{commits, 1, newest, subject, storage}, bound{pairs, 2, newest, subject, storage})
+		}
 	}
 	for _, storage := range []string{"a volume", "a host path"} {
 		bounds = append(bounds, bound{commits, 1, newest, "images", storage}, bound{pairs, 2, newest, "images", storage})
@@ -77,7 +79,9 @@ type bound struct {
 
 // explore checks each history, and returns how often each result occurred.
 func (b bound) explore(t *testing.T) map[string]int {
-	edits := map[string][]edit{"names": layoutEdits, "mounts": mountEdits, "images": imageEdits}[b.subject]
+	edits := map[string][]edit{
+		"names": layoutEdits, "mounts": mountEdits, "images": imageEdits, "destinations": destinationEdits,
+	}[b.subject]
 	e := &explorer{t: t, compiler: compiler{}, edits: combined(edits, b.edits), counts: map[string]int{}}
 	e.editsMounts, e.hasOtherApp = b.subject != "names", b.subject == "images"
 	if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename

@@ -62,6 +62,7 @@ type fleetChange struct {
 	before, after       openFleet
 	edited              map[string]signing.UnitReview
 	oldIngress, ingress *desired.Ingress // either may be nil
+	oldBackup, backup   *desired.Backup  // either may be nil
 	pool                netip.Prefix     // the addresses of containers
 	rules               signing.Rules
 }
@@ -72,15 +73,18 @@ func newFleetChange(p *planner) fleetChange {
 		after:   openPreviews(p.deploymentsAfter()),
 		edited:  p.changed,
 		ingress: p.clusterSettings().Ingress,
+		backup:  p.clusterSettings().Backup,
 		pool:    cluster.DefaultPool(),
 		rules:   p.verifyOptions().Rules,
 	}
 	if view := p.view(); view != nil {
 		c.oldIngress = view.Cluster.Ingress
+		c.oldBackup = view.Cluster.Backup
 		c.pool = cmp.Or(p.State.Pool, c.pool)
 	} else if data, err := signing.ReadObject(p.source, p.Units[signing.ClusterUnit].Tree, signing.BlobObject); err == nil {
 		if settings, err := p.parseCluster(data); err == nil {
 			c.oldIngress = settings.Ingress
+			c.oldBackup = settings.Backup
 		}
 	}
 	return c
@@ -91,6 +95,10 @@ func (c fleetChange) addWarnings(plan *Plan) {
 	risks := slices.Concat(bypassRisks(c.after), sharedPortRisks(c.after), ingressRisks(c.after, c.ingress, c.pool))
 	plan.Warn(status.CodeRouteRisk, riskWarnings(risks, known)...)
 	plan.Warn(status.CodeRouteRisk, DomainClashes(c.after, slices.Collect(maps.Keys(c.edited)))...)
+	if hasRecoveryKeys(c.oldBackup) && !hasRecoveryKeys(c.backup) {
+		plan.Warn(status.CodeNoRecoveryKeys, "this change removes the last recovery key, so a lost cluster can be restored only with the backups' passwords\n"+
+			"List another key in backup.recovery_keys, or first store the passwords (docs/data/backup-targets.md#store-the-password).")
+	}
 
 	var settings []risk
 	for name := range c.edited {
@@ -111,6 +119,8 @@ func (c fleetChange) addWarnings(plan *Plan) {
 		plan.Warn(status.CodeCostlyHealthcheck, nodeCheckSuggestions(c.before, c.after)...)
 	}
 }
+
+func hasRecoveryKeys(b *desired.Backup) bool { return b != nil && len(b.RecoveryKeys) > 0 }
 
 // unlimitedServiceRisks finds the new services of a preview that lack the limits that "jaco bootstrap environment" has
 // given to its other services.

@@ -101,6 +101,14 @@ func TestRevertedConversionIsHeld(t *testing.T) {
 	revert()
 	f.edit(file, "replicas: 0, ", "")
 	deploy()
+	for _, content := range []cluster.PathContent{cluster.PathEmpty, cluster.PathFilled} {
+		if len(f.running()) > 0 {
+			t.Fatalf("these replicas run before the node has found content: %+v", f.running())
+		}
+		report := cluster.PathReport{Path: "/srv/db", Content: content, Claim: f.verifier.View().Claim}
+		f.apply(&cluster.ReportVolumes{Node: "node-2", Paths: []cluster.PathReport{report}})
+		f.settle()
+	}
 	if r, runs := f.running()["blog/db.1"]; !runs || len(f.verifier.View().EngineVolumes(&r)) > 0 {
 		t.Errorf("after the remedy, these replicas run: %+v", f.running())
 	}

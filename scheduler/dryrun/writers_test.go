@@ -36,7 +36,7 @@ func newWriterFleetAt(t *testing.T, format uint32, files composeFiles) *fleet {
 	f.apply(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "old"}}})
 	policy := fmt.Sprintf(fleetFile, 2)
 	for _, folder := range []string{"blog", "wiki"} {
-		policy += "  - {deployment: " + folder + ", privileges: ['bind:/srv/a', 'bind:/srv/b', 'volume:old']}\n"
+		policy += "  - {deployment: " + folder + ", privileges: ['bind:/srv/a', 'bind:/srv/b', 'volume:old', 'volume:new']}\n"
 	}
 	f.write("trust.yaml", policy)
 	f.push()
@@ -125,6 +125,7 @@ const (
 	onVolume    = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {}}"
 	onHostPath  = "services: {db: {image: pg:1, volumes: ['/srv/a:/pg/data']}}"
 	onDevice    = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {driver_opts: {type: none, o: bind, device: /srv/a}}}"
+	named       = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}}\nvolumes: {data: {name: new}}"
 	withWorker  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, worker: {image: pg:1, volumes: [%s]}}\nvolumes: {data: {}}"
 	sideBySide  = "services: {db: {image: pg:1, volumes: ['data:/pg/data']}, db2: {image: pg:2, volumes: ['new:/pg/data']}}\nvolumes: {data: {}, new: {}}"
 	onNewVolume = "services: {db: {image: pg:2, volumes: ['new:/pg/data']}}\nvolumes: {new: {}}"
@@ -282,6 +283,16 @@ func TestCombinedChangesAreHeld(t *testing.T) {
 			between: composeFiles{"blog": leaving(onHostPath)}, change: composeFiles{"blog": onVolume}, fixed: composeFiles{"blog": onHostPath},
 			held: "blog", code: verified.WouldUseOldData, advice: "revert the whole change",
 		},
+		"one of two writers drops its mount": {
+			before: fmt.Sprintf(withWorker, "data:/pg/data"),
+			change: composeFiles{"blog": fmt.Sprintf(withWorker, "")},
+			fixed:  composeFiles{"blog": fmt.Sprintf(withWorker, "], x-jaco-leave-data: [/pg/data")},
+			held:   "blog", code: verified.WouldStartEmpty, advice: "x-jaco-leave-data: [/pg/data]` under services.worker",
+		},
+		"the volume gets a name": {
+			before: onVolume, change: composeFiles{"blog": named}, fixed: composeFiles{"blog": leaving(named)},
+			held: "blog", code: verified.WouldStartEmpty, advice: leaveAdvice,
+		},
 		"only a helper keeps the mount": {
 			before: fmt.Sprintf(withHelper, "data:/pg/data"),
 			change: composeFiles{"blog": fmt.Sprintf(withHelper, "")},
@@ -302,7 +313,6 @@ func TestHarmlessChangesDoNotWait(t *testing.T) {
 		"another program replaces a service on a host path": {{"wiki": onHostPath}, {"wiki": "services: {api: {image: billing, volumes: ['/srv/b:/var/billing']}}"}},
 		"a folder is renamed after a removal":               {{"blog": onHostPath, "shop": onVolume}, {"shop": ""}, {"blog": "", "wiki": onHostPath}},
 		"a folder is renamed during another hold":           {{"blog": onHostPath, "shop": onVolume}, {"shop": "", "store": onVolume}, {"blog": "", "wiki": onHostPath}},
-		"one of two writers drops its mount":                {{"wiki": fmt.Sprintf(withWorker, "data:/pg/data")}, {"wiki": fmt.Sprintf(withWorker, "")}},
 		"the new server gets the name of the removed server": {
 			{"wiki": sideBySide}, {"wiki": strings.Replace(onNewVolume, "{db:", "{db2:", 1)}, {"wiki": onNewVolume},
 		},
@@ -466,4 +476,46 @@ func TestOldRestoreNeedsConfirmation(t *testing.T) {
 	f.wantHeld("blog", verified.RestoreUnconfirmed, "")
 	f.deploy(withRestore("pg:2", "03:16"))
 	f.wantSynced("blog")
+}
+
+// TestEmptyDestinationIsHeld selects a volume that the user has created, but has not filled yet.
+func TestEmptyDestinationIsHeld(t *testing.T) {
+	f := newWriterFleet(t, composeFiles{"blog": onVolume})
+	report := func(content cluster.PathContent) {
+		f.apply(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "new", Content: content}}})
+	}
+	report(cluster.PathEmpty)
+	f.deploy(composeFiles{"blog": strings.Replace(named, "name:", "external: true, name:", 1)})
+	f.wantHeld("blog", verified.WouldStartEmpty, leaveAdvice)
+	if reason := f.statusOf("blog").Reason; !strings.Contains(reason, "new on node node-1 (which is empty)") {
+		t.Errorf("the reason is %s", reason)
+	}
+	report(cluster.PathFilled)
+	f.settleDisks()
+	if d := f.statusOf("blog"); d.Sync != status.AxisHeld {
+		t.Errorf("blog is %s, although the copy may be unfinished", d.Sync)
+	}
+	f.deploy(composeFiles{"blog": named})
+	f.wantSynced("blog")
+}
+
+// Nodes report a volume that JACO did not create only after the push.
+func TestFilledDestinationNeedsNoLine(t *testing.T) {
+	f := newWriterFleet(t, composeFiles{"blog": onVolume})
+	f.deploy(composeFiles{"blog": named})
+	f.wantHeld("blog", verified.WouldStartEmpty, "exists on no node")
+	f.apply(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "new"}}})
+	f.settleDisks()
+	f.wantSynced("blog")
+}
+
+func TestAdviceOffersNoEmptyVolume(t *testing.T) {
+	f := newWriterFleet(t, composeFiles{"blog": onVolume})
+	empty := cluster.VolumeReport{DockerName: "jaco_blog_data", Deployment: "blog", Name: "data", Content: cluster.PathEmpty}
+	f.apply(&cluster.ReportVolumes{Node: f.running()["blog/db.1"].Node, Volumes: []cluster.VolumeReport{empty}})
+	f.deploy(composeFiles{"blog": strings.ReplaceAll(onNewVolume, "pg:2", "pg:1")})
+	f.wantHeld("blog", verified.WouldStartEmpty, "x-jaco-from: none") // the report may be out of date
+	if reason := f.statusOf("blog").Reason; strings.Contains(reason, "x-jaco-from: blog/data") {
+		t.Errorf("status offers the empty volume: %s", reason)
+	}
 }

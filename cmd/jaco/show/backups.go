@@ -256,9 +256,7 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if len(unprotected) > 0 {
-		fmt.Fprintln(out, "To back up a volume or host path, add `x-jaco-backup` to it (docs/data/backups.md).")
-	}
+	printBackupAdvice(out, c, unprotected)
 	for i := range volumes {
 		b := &volumes[i]
 		for _, w := range b.OtherWarnings() {

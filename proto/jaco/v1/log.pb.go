@@ -1533,7 +1533,9 @@ type PathReport struct {
 	// Empty if the node no longer checks the path.
 	Content string `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
 	// The number of the newest claim that the node has verified.
-	Claim         uint64 `protobuf:"varint,3,opt,name=claim,proto3" json:"claim,omitempty"`
+	Claim uint64 `protobuf:"varint,3,opt,name=claim,proto3" json:"claim,omitempty"`
+	// From format 18 on: the path is a regular file.
+	IsFile        bool `protobuf:"varint,4,opt,name=is_file,json=isFile,proto3" json:"is_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1589,6 +1591,13 @@ func (x *PathReport) GetClaim() uint64 {
 	return 0
 }
 
+func (x *PathReport) GetIsFile() bool {
+	if x != nil {
+		return x.IsFile
+	}
+	return false
+}
+
 type VolumeReport struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Engine     string                 `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"`
@@ -1607,7 +1616,9 @@ type VolumeReport struct {
 	Parent string                 `protobuf:"bytes,11,opt,name=parent,proto3" json:"parent,omitempty"`
 	AsOf   *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	// From format 16 on.
-	Backing       *VolumeBacking `protobuf:"bytes,13,opt,name=backing,proto3" json:"backing,omitempty"`
+	Backing *VolumeBacking `protobuf:"bytes,13,opt,name=backing,proto3" json:"backing,omitempty"`
+	// From format 18 on: "empty" or "filled". If it is absent, the record is unchanged.
+	Content       string `protobuf:"bytes,14,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1731,6 +1742,13 @@ func (x *VolumeReport) GetBacking() *VolumeBacking {
 		return x.Backing
 	}
 	return nil
+}
+
+func (x *VolumeReport) GetContent() string {
+	if x != nil {
+		return x.Content
+	}
+	return ""
 }
 
 // ReportCopy reports the progress of a volume copy. From format 7 on.
@@ -4402,7 +4420,9 @@ type Volume struct {
 	// From format 15 on.
 	Binding *VolumeBinding `protobuf:"bytes,32,opt,name=binding,proto3" json:"binding,omitempty"`
 	// From format 16 on.
-	Backing       *VolumeBacking `protobuf:"bytes,33,opt,name=backing,proto3" json:"backing,omitempty"`
+	Backing *VolumeBacking `protobuf:"bytes,33,opt,name=backing,proto3" json:"backing,omitempty"`
+	// From format 18 on: the node has found no file in the volume.
+	Empty         bool `protobuf:"varint,34,opt,name=empty,proto3" json:"empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4666,6 +4686,13 @@ func (x *Volume) GetBacking() *VolumeBacking {
 		return x.Backing
 	}
 	return nil
+}
+
+func (x *Volume) GetEmpty() bool {
+	if x != nil {
+		return x.Empty
+	}
+	return false
 }
 
 // VolumeBinding records whether a volume has its deployment's current data.
@@ -9170,11 +9197,13 @@ type HostPath struct {
 	Path    string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Content string                 `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
 	// The node's newest claim and the start of the cluster's era, when the node checked the path.
-	Claim         uint64                 `protobuf:"varint,4,opt,name=claim,proto3" json:"claim,omitempty"`
-	Era           *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=era,proto3" json:"era,omitempty"`
-	Missing       bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"`
-	Writers       []*PathWriter          `protobuf:"bytes,7,rep,name=writers,proto3" json:"writers,omitempty"`
-	ModifyIndex   uint64                 `protobuf:"varint,8,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	Claim       uint64                 `protobuf:"varint,4,opt,name=claim,proto3" json:"claim,omitempty"`
+	Era         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=era,proto3" json:"era,omitempty"`
+	Missing     bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"`
+	Writers     []*PathWriter          `protobuf:"bytes,7,rep,name=writers,proto3" json:"writers,omitempty"`
+	ModifyIndex uint64                 `protobuf:"varint,8,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	// From format 18 on: the path is a regular file.
+	IsFile        bool `protobuf:"varint,9,opt,name=is_file,json=isFile,proto3" json:"is_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9263,6 +9292,13 @@ func (x *HostPath) GetModifyIndex() uint64 {
 		return x.ModifyIndex
 	}
 	return 0
+}
+
+func (x *HostPath) GetIsFile() bool {
+	if x != nil {
+		return x.IsFile
+	}
+	return false
 }
 
 // PathWriter is a slot whose data is in a host path.
@@ -9616,12 +9652,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\avolumes\x18\x02 \x03(\v2\x15.jaco.v1.VolumeReportR\avolumes\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
 	"\aremoved\x18\x04 \x03(\tR\aremoved\x12)\n" +
-	"\x05paths\x18\x05 \x03(\v2\x13.jaco.v1.PathReportR\x05paths\"P\n" +
+	"\x05paths\x18\x05 \x03(\v2\x13.jaco.v1.PathReportR\x05paths\"i\n" +
 	"\n" +
 	"PathReport\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12\x14\n" +
-	"\x05claim\x18\x03 \x01(\x04R\x05claim\"\xa1\x03\n" +
+	"\x05claim\x18\x03 \x01(\x04R\x05claim\x12\x17\n" +
+	"\ais_file\x18\x04 \x01(\bR\x06isFile\"\xbb\x03\n" +
 	"\fVolumeReport\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x1e\n" +
 	"\n" +
@@ -9640,7 +9677,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\brestored\x12\x16\n" +
 	"\x06parent\x18\v \x01(\tR\x06parent\x12/\n" +
 	"\x05as_of\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x120\n" +
-	"\abacking\x18\r \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\"\xb2\x01\n" +
+	"\abacking\x18\r \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\x12\x18\n" +
+	"\acontent\x18\x0e \x01(\tR\acontent\"\xb2\x01\n" +
 	"\n" +
 	"ReportCopy\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
@@ -9865,7 +9903,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06serial\x18\x03 \x01(\x03R\x06serial\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12!\n" +
 	"\fcreate_index\x18\x05 \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\x9b\b\n" +
+	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xb1\b\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x1e\n" +
@@ -9906,7 +9944,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\awritten\x18\x1e \x01(\bR\awritten\x12\x12\n" +
 	"\x04path\x18\x1f \x01(\tR\x04path\x120\n" +
 	"\abinding\x18  \x01(\v2\x16.jaco.v1.VolumeBindingR\abinding\x120\n" +
-	"\abacking\x18! \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\"\xf8\x01\n" +
+	"\abacking\x18! \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\x12\x14\n" +
+	"\x05empty\x18\" \x01(\bR\x05empty\"\xf8\x01\n" +
 	"\rVolumeBinding\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
@@ -10368,7 +10407,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\tInventory\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12!\n" +
-	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xfc\x01\n" +
+	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\x95\x02\n" +
 	"\bHostPath\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
@@ -10377,7 +10416,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x03era\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x03era\x12\x18\n" +
 	"\amissing\x18\x06 \x01(\bR\amissing\x12-\n" +
 	"\awriters\x18\a \x03(\v2\x13.jaco.v1.PathWriterR\awriters\x12!\n" +
-	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\"\xda\x01\n" +
+	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\x12\x17\n" +
+	"\ais_file\x18\t \x01(\bR\x06isFile\"\xda\x01\n" +
 	"\n" +
 	"PathWriter\x12\x1e\n" +
 	"\n" +

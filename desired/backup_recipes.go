@@ -1,0 +1,59 @@
+package desired
+
+import "strings"
+
+// Database is a database server for which the manual has a backup recipe.
+type Database string
+
+// The databases with a recipe.
+const (
+	PostgreSQL Database = "PostgreSQL"
+	MariaDB    Database = "MariaDB"
+)
+
+// The recipes read the variables of the official images, so they need no edit. They drop owners, grants and definers, so that a
+// backup can be restored after the user has changed.
+const (
+	postgresRecipe = `x-jaco-backup:
+  schedule: "15 3 * * *"
+  dump: {command: "pg_dump -Fc -U $${POSTGRES_USER:-postgres} $$POSTGRES_DB"}
+  verify:
+    restore: "pg_restore --clean --if-exists --no-owner --no-acl -U $${POSTGRES_USER:-postgres} -d $${POSTGRES_DB:-$${POSTGRES_USER:-postgres}}"
+`
+	mariaDBRecipe = `x-jaco-backup:
+  schedule: "15 3 * * *"
+  dump:
+    command: >-
+      MYSQL_PWD=$${MARIADB_PASSWORD:-$${MYSQL_PASSWORD:-$$(cat $${MARIADB_PASSWORD_FILE:-$$MYSQL_PASSWORD_FILE})}}
+      mariadb-dump --single-transaction --no-tablespaces --routines --events
+      -u $${MARIADB_USER:-$$MYSQL_USER} $${MARIADB_DATABASE:-$$MYSQL_DATABASE}
+  verify:
+    restore: >-
+      sed -E '/^(.[*]!|CREATE)/s/DEFINER=[^ *]+//' |
+      MYSQL_PWD=$${MARIADB_PASSWORD:-$${MYSQL_PASSWORD:-$$(cat $${MARIADB_PASSWORD_FILE:-$$MYSQL_PASSWORD_FILE})}}
+      mariadb -u $${MARIADB_USER:-$$MYSQL_USER} $${MARIADB_DATABASE:-$$MYSQL_DATABASE}
+`
+)
+
+// BackupRecipe returns the lines that back up the database, for its volume in a compose file. It returns "" for an unknown value.
+func (d Database) BackupRecipe() string {
+	switch d {
+	case PostgreSQL:
+		return postgresRecipe
+	case MariaDB:
+		return mariaDBRecipe
+	}
+	return ""
+}
+
+// DatabaseAt returns the database whose files the service keeps in a mount, or "". It recognizes the paths of the official images.
+func (s *Service) DatabaseAt(m *Mount) Database {
+	switch {
+	case m.ReadOnly || s.Job:
+	case PathWithin(m.Target, "/var/lib/postgresql"):
+		return PostgreSQL
+	case m.Target == "/var/lib/mysql" && strings.Contains(s.Container.Image, "mariadb"):
+		return MariaDB
+	}
+	return ""
+}
