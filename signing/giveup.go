@@ -37,9 +37,9 @@ const (
 	// literalNamePrefix marks a Docker volume name that must not be expanded, as in the privilege
 	// "volume:NAME".
 	literalNamePrefix = "volume:"
-	// maxGiveUps limits the number of volume copies that one commit can discard. It also limits the
+	// MaxGiveUps limits the number of volume copies that one commit can discard. It also limits the
 	// number of invalid Give-Up trailers that are reported.
-	maxGiveUps = 100
+	MaxGiveUps = 100
 )
 
 // recordGiveUps records the Give-Up trailers of a verified commit. The trailers take effect only if
@@ -48,7 +48,7 @@ const (
 func (s *step) recordGiveUps(c *Commit, who Approval) {
 	found := &s.verifier.giveUps
 	problem := func(format string, args ...any) {
-		if len(found.problems) < maxGiveUps {
+		if len(found.problems) < MaxGiveUps {
 			found.problems = append(found.problems, GiveUpProblem{Commit: c.ID, Reason: fmt.Sprintf(format, args...)})
 		}
 	}
@@ -71,8 +71,8 @@ func (s *step) recordGiveUps(c *Commit, who Approval) {
 	for _, text := range wrong {
 		problem("expected NODE/VOLUME, such as node-3/jaco_shop_data, got %s", text)
 	}
-	if len(given) > maxGiveUps {
-		problem("the commit lists %d volumes, the limit is %d", len(given), maxGiveUps)
+	if len(given) > MaxGiveUps {
+		problem("the commit lists %d volumes, the limit is %d", len(given), MaxGiveUps)
 		return
 	}
 	for _, g := range given {
@@ -142,7 +142,7 @@ func parseGiveUps(values []string) (given []GiveUp, wrong []string) {
 			}
 		}
 	}
-	return given, wrong[:min(len(wrong), maxGiveUps)]
+	return given, wrong[:min(len(wrong), MaxGiveUps)]
 }
 
 // giveUpName expands a volume name from a trailer to its Docker name. For example, shop_data is

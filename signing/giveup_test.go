@@ -84,7 +84,7 @@ func TestGiveUpsOfARange(t *testing.T) {
 func TestTooManyGiveUps(t *testing.T) {
 	r, from := rooted(t)
 	message := "Many\n\n"
-	for i := range maxGiveUps + 1 {
+	for i := range MaxGiveUps + 1 {
 		message += fmt.Sprintf("Give-Up: n1/shop_v%d\n", i)
 	}
 	v := r.verify(from, r.commit("alice", message, edits{"README.md": "2"}, from.Commit))

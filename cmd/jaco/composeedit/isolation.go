@@ -22,6 +22,8 @@ type Isolation struct {
 	Differences []string
 	// Replaced names the variables that get the environment's domain.
 	Replaced []string
+	// Copies lists the files of the nodes of which the environment mounts a copy. Each copy has the file's base name.
+	Copies []string
 }
 
 // IsolationOptions holds the options of Isolate.
@@ -29,6 +31,7 @@ type IsolationOptions struct {
 	HasLabelFile bool // the shared files use label_file
 	Preview      bool
 	Hosts        Hosts
+	HostFiles    []string // the host paths that are regular files
 	// WithOwnVariables is the deployment once the environment's env files have Hosts.Assignments.
 	WithOwnVariables *desired.Deployment
 }
@@ -38,14 +41,16 @@ type isolator struct {
 	*document
 	deployment   *desired.Deployment
 	hasLabelFile bool
-	written      []string          // the host paths with data to which a service writes
+	written      []string // the host paths with data to which a service writes
+	hostFiles    []string
+	copies       []string          // the hostFiles that are mounted
 	volumes      map[string]string // the new relative path for each host path or volume
 	differences  []string
 }
 
 // Isolate returns the override file for a deployment that was compiled from the shared files, with desired.Options.KeepProxyLabels.
 func Isolate(d *desired.Deployment, options IsolationOptions) (result Isolation, err error) {
-	i := &isolator{deployment: d, hasLabelFile: options.HasLabelFile, volumes: map[string]string{}}
+	i := &isolator{deployment: d, hasLabelFile: options.HasLabelFile, hostFiles: options.HostFiles, volumes: map[string]string{}}
 	for _, s := range d.Services {
 		for _, m := range s.Container.Mounts {
 			if m.Kind == desired.BindMount && !m.ReadOnly && !isSystemPath(m.Source) {
@@ -70,6 +75,7 @@ func Isolate(d *desired.Deployment, options IsolationOptions) (result Isolation,
 		i.resetNetworks()
 	})
 	result.Differences = i.differences
+	result.Copies = slices.Compact(slices.Sorted(slices.Values(i.copies)))
 	return result, err
 }
 
@@ -183,24 +189,30 @@ func flowMapping(content ...*yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: content}
 }
 
-// replaceMounts mounts a volume in place of each host path that holds production's data. It also removes x-jaco-backup from mounts.
+// replaceMounts mounts a volume in place of each host path that holds production's data, and a copy in place of such a file. It also removes x-jaco-backup from mounts.
 // It writes relative paths, because only their volumes are given to the service's user.
 func (i *isolator) replaceMounts(s *desired.Service) {
 	mounts := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, m := range s.Container.Mounts {
-		var folder string
+		var source string
 		holdsData := slices.ContainsFunc(i.written, func(written string) bool { return desired.PathsOverlap(written, m.Source) })
+		isHostData := m.Kind == desired.BindMount && holdsData && !isSystemPath(m.Source)
+		isFile := slices.Contains(i.hostFiles, m.Source)
 		switch declared := i.deployment.Volume(m.Volume); {
-		case m.Kind == desired.BindMount && holdsData && !isSystemPath(m.Source):
-			folder = i.folderFor(m.Source)
-			i.notef("%s has the volume %s in place of %s", s.Name, folderPrefix+folder, m.Source)
+		case isHostData && isFile:
+			source = path.Base(m.Source)
+			i.copies = append(i.copies, m.Source)
+			i.notef("%s has its own copy of %s", s.Name, m.Source)
+		case isHostData:
+			source = i.folderFor(m.Source)
+			i.notef("%s has the volume %s in place of %s", s.Name, folderPrefix+source, m.Source)
 		case m.Kind == desired.VolumeMount && declared != nil && declared.Folder && declared.Backup != nil:
-			folder = i.folderFor(strings.TrimPrefix(m.Volume, folderPrefix))
+			source = i.folderFor(strings.TrimPrefix(m.Volume, folderPrefix))
 		default:
 			continue
 		}
 		mount := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{
-			scalar("type"), scalar("bind"), scalar("source"), word("./" + folder), scalar("target"), verbatim(m.Target),
+			scalar("type"), scalar("bind"), scalar("source"), word("./" + source), scalar("target"), verbatim(m.Target),
 		}}
 		if m.ReadOnly {
 			i.set(mount, "read_only", scalar("true"))

@@ -23,6 +23,8 @@ type request struct {
 	first            string // the name for the cluster's first environment, if it has none yet
 	preview          bool
 	domains          []string
+
+	hostFiles []string // the host paths that are regular files, as the nodes report them
 }
 
 // Command returns the command "bootstrap environment".
@@ -92,7 +94,10 @@ func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) err
 	}
 	var node *rpc.Position
 	err = cli.WithClient(global, func(client *rpc.Client) (err error) {
-		node, err = client.Position(ctx)
+		if node, err = client.Position(ctx); err != nil {
+			return err
+		}
+		r.hostFiles, err = readHostFiles(ctx, client)
 		return err
 	})
 	if err != nil {
@@ -108,4 +113,18 @@ func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) err
 	}
 	p.print(out, result)
 	return nil
+}
+
+// readHostFiles returns the host paths at which a node has found a regular file.
+func readHostFiles(ctx context.Context, client *rpc.Client) (files []string, _ error) {
+	st, err := client.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range st.HostPaths {
+		if h.File {
+			files = append(files, h.Path)
+		}
+	}
+	return files, nil
 }

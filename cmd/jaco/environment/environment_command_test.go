@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
@@ -77,6 +78,23 @@ func TestEnvironmentAdd(t *testing.T) {
 		if out := m.Run("x", command); strings.Contains(out, "is invalid") || strings.Contains(out, "first environment") {
 			t.Errorf("%s takes a preview for a first environment:\n%s", command, out)
 		}
+	}
+}
+
+func TestEnvironmentAddAsksForACopyOfAFile(t *testing.T) {
+	m := clitest.NewImportedTeam(t)
+	m.Node.HostPaths = []status.HostPath{{Path: "/srv/uploads", File: true}}
+	const command, copied = "bootstrap environment add shop staging", "deployments/shop/env/staging/uploads"
+	wantParts(t, m.Run("", command), "error: ", copied+" in place of /srv/uploads")
+	m.WantClean()
+
+	check(t, m.Write(map[string]string{copied: "for staging\n"}))
+	m.FollowSteps(m.Run("", command))
+	m.WantWaiting()
+	m.WantClean()
+	mount := m.MustBeApproved("shop--staging", true).Service("files").Container.Mounts[0]
+	if mount.Kind != desired.FilesMount {
+		t.Errorf("staging mounts %+v, want the file of the repository", mount)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
@@ -25,6 +26,7 @@ type folderEdit struct {
 	first           string // production's environment
 	original, files composeedit.Files
 	listed          []string // production's compose files
+	hostFiles       []string // the host paths that are regular files
 	override        string   // the name of each environment's override file
 	// successors maps a path in production's folder to the shared file whose role it takes. Both are paths in the repository.
 	successors map[string]string
@@ -166,11 +168,15 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 	}
 	variables := f.overrideVariables(name, overlay.Hosts)
 	options := composeedit.IsolationOptions{HasLabelFile: f.mentions("label_file"), Preview: isPreview, Hosts: overlay.Hosts}
+	options.HostFiles = f.hostFiles
 	if options.WithOwnVariables, err = f.compileTrial(name, fleet.Draft.CompileWithProxyLabels); err != nil {
 		return nil, err
 	}
 	isolation, err := composeedit.Isolate(inherited, options)
 	if err != nil {
+		return nil, err
+	}
+	if err := f.checkCopies(name, isolation.Copies); err != nil {
 		return nil, err
 	}
 	f.files[overrideFile] = isolation.Text
@@ -191,6 +197,22 @@ func (f *folderEdit) addEnvironment(name string, isPreview bool, domains domainM
 		f.files[ownTags] = f.files[tags]
 	}
 	return a, err
+}
+
+// checkCopies returns an error unless an environment's folder has a copy of each of the given files of the nodes.
+func (f *folderEdit) checkCopies(environment string, hostFiles []string) error {
+	var missing []string
+	for _, file := range hostFiles {
+		if name := path.Base(file); !f.has(desired.EnvironmentPath(environment, name)) {
+			missing = append(missing, "\n  "+terminal.Sanitize(f.path(environment, name)+" in place of "+file))
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return policyedit.Refuse(signing.QualifiedName(f.production.Name, environment)+" needs its own copy of each file that production mounts from its node",
+		"Create these files without production's secrets, and run the command again:"+strings.Join(missing, "")+
+			"\nIf a file needs a secret, first move production's file into the repository; see docs/data/host-paths.md#mounted-files.")
 }
 
 // overrideVariables gives an environment its own domain in the shared files' values for ${VAR}, and lists those variables.

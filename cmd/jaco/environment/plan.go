@@ -85,6 +85,7 @@ func (p *plan) editFolder(drafts map[string]fleet.Draft) error {
 	if err := p.folder.separateProduction(secretsOfOthers(drafts, p.deployment), len(p.node.Environments) == 0); err != nil {
 		return policyedit.Refuse(err.Error(), "Move production's routes to "+p.folder.path(p.first, desired.OverlayFile)+", and run the command again.")
 	}
+	p.folder.hostFiles = p.hostFiles
 	for _, name := range p.names {
 		added, err := p.folder.addEnvironment(name, p.preview, domains, p.node.Rules)
 		if err != nil {

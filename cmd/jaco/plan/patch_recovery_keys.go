@@ -5,22 +5,21 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
-	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/recoverykeys"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/desired/recovery"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// RunClusterPatch runs "jaco status cluster --patch", which lists the root signers' keys in backup.recovery_keys. No other
-// patch includes this edit, because it grants access to all secrets.
+// RunClusterPatch runs "jaco status cluster --patch", which takes former keys out of backup.recovery_keys, or else adds the
+// root signers' keys. No other patch includes this edit, because it grants access to all secrets.
 func RunClusterPatch(cmd *cobra.Command, client *rpc.Client, flags PatchFlags) error {
 	if err := flags.check(cmd); err != nil {
 		return err
@@ -42,62 +41,68 @@ func RunClusterPatch(cmd *cobra.Command, client *rpc.Client, flags PatchFlags) e
 	if err := tree.requireCommits(ctx, []string{node.Commit.String()}); err != nil {
 		return err
 	}
-	head, err := localgit.OpenHead(ctx, tree.dir)
+	repo, err := cli.OpenClone(ctx, tree.dir, nil)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = head.Close() }() // it is only read
+	defer func() { _ = repo.Close() }() // it is only read
 	// The keys come from the policy in force, because the clone's trust.yaml may have unapproved changes.
-	trust, err := node.Trust(head)
+	inForce, err := secretfile.OpenCluster(ctx, client, repo)
 	if err != nil {
 		return err
 	}
 	path := signing.ClusterFilePath(node.Units[signing.ClusterUnit].Environment)
-	if err := patchRecoveryKeys(tree, path, trust, cmd.ErrOrStderr()); err != nil {
+	current, err := inForce.WithoutFormerSigners(ctx, recoverykeys.Listed(tree.files[path].Data))
+	if err != nil {
+		return err
+	}
+	if err := patchRecoveryKeys(tree, path, inForce.Trust, current, cmd.ErrOrStderr()); err != nil {
 		return err
 	}
 	_, err = cmd.OutOrStdout().Write(tree.diff(ctx))
 	return err
 }
 
-// patchRecoveryKeys adds the root signers' keys to the cluster file at path, and explains the edit in notes.
-func patchRecoveryKeys(tree *patchTree, path string, trust *signing.Trust, notes io.Writer) error {
-	settings, err := desired.ParseCluster(tree.files[path].Data)
+// patchRecoveryKeys edits the cluster file at path, and explains the edit in notes. The parameter current lists the file's keys that
+// may stay.
+func patchRecoveryKeys(tree *patchTree, path string, trust *signing.Trust, current []string, notes io.Writer) error {
+	text := tree.files[path].Data
+	settings, err := desired.ParseCluster(text)
 	switch {
 	case err != nil:
 		return err
 	case settings.Backup == nil || settings.Backup.Cluster == nil:
 		return fmt.Errorf("no patch: recovery keys need backup.cluster in %s; see docs/data/backups.md", path)
-	case settings.Backup.RecoveryKeys != nil:
+	case settings.Backup.RecoveryKeys != nil && len(settings.Backup.RecoveryKeys) == 0:
+		return fmt.Errorf("no patch: %s has `recovery_keys: []`; to use recovery keys, remove that line first", path)
+	}
+	former := slices.DeleteFunc(recoverykeys.Listed(text), func(key string) bool { return slices.Contains(current, key) })
+	hasFormerKeys := len(former) > 0
+	edit, err := recoverykeys.AddRoots(text, trust, time.Now())
+	if hasFormerKeys {
+		edit, err = recoverykeys.Remove(text, func(key string) bool { return slices.Contains(former, key) }, trust, time.Now())
+	}
+	for _, name := range edit.Unable {
+		fmt.Fprintf(notes, "Left out %s, who has no valid key that can be a recovery key.\n", name)
+	}
+	switch {
+	case errors.Is(err, recoverykeys.ErrNoKey):
+		return cli.WithHint(fmt.Errorf("no patch: %w", err),
+			"Run `age-keygen -o ~/recovery.key`, and list the public key under backup.recovery_keys in "+path+".")
+	case err != nil:
+		return fmt.Errorf("edit %s: %w", path, err)
+	case !hasFormerKeys && len(edit.Added) == 0:
 		return fmt.Errorf("no patch: %s already has backup.recovery_keys; if you have applied a patch, commit and push it", path)
 	}
-	var keys []composeedit.RecoveryKey
-	for i := range trust.Signers {
-		signer := &trust.Signers[i]
-		if !slices.Contains(trust.Root, signer.Name) {
-			continue
-		}
-		before := len(keys)
-		for _, key := range readers.RecipientsOf(trust, signer, time.Now()) {
-			if recovery.CheckKey(key) == nil {
-				keys = append(keys, composeedit.RecoveryKey{Key: key, Owner: signer.Name})
-			}
-		}
-		if len(keys) == before {
-			fmt.Fprintf(notes, "Left out %s, who has no valid key that can be a recovery key.\n", signer.Name)
-		}
+	tree.write(path, edit.Text)
+	if hasFormerKeys {
+		printWrapped(notes, "", "Takes the removed, replaced and revoked keys out of "+path+". If their owners could read the target, "+
+			"see docs/data/backup-targets.md#remove-a-recovery-key.")
 	}
-	if len(keys) == 0 {
-		return cli.WithHint(errors.New("no patch: OpenPGP keys, security keys and age plugins cannot be recovery keys"),
-			"Run `age-keygen -o ~/recovery.key`, and list the public key under backup.recovery_keys in "+path+".")
+	if len(edit.Added) > 0 {
+		printWrapped(notes, "", "Lists the keys of "+strings.Join(edit.Added, ", ")+" in "+path+". With access to the target, any one of them "+
+			"opens all backups and secrets. A restore needs the private key's file, because an SSH agent cannot decrypt.")
 	}
-	text, err := composeedit.SetRecoveryKeys(tree.files[path].Data, keys)
-	if err != nil {
-		return fmt.Errorf("edit %s: %w", path, err)
-	}
-	tree.write(path, text)
-	printWrapped(notes, "", "Lists the root signers' keys in "+path+". With access to the target, any one of them opens all backups "+
-		"and secrets. A restore needs the private key's file, because an SSH agent cannot decrypt. "+
-		"Apply the patch in the clone's top folder, then commit and push it.")
+	fmt.Fprintln(notes, "Apply the patch in the clone's top folder, then commit and push it.")
 	return nil
 }

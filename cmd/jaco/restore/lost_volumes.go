@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // lostVolume is a volume whose data no node of the cluster has.
@@ -23,8 +24,9 @@ type lostVolume struct {
 	edit       composeedit.Volume
 	backup     time.Time
 	note       string
-	steps      string // status.Backup.RestoreSteps of a host path
-	problem    string // why the volume is left out, or ""
+	steps      string   // status.Backup.RestoreSteps of a host path
+	giveUps    []string // the trailers that discard the copies of a volume without backups
+	problem    string   // why the volume is left out, or ""
 }
 
 // findLostVolumes returns the lost volumes of the cluster's deployments.
@@ -40,9 +42,9 @@ func findLostVolumes(st *status.Status) []lostVolume {
 				}
 			}
 		}
-		for name, reason := range missingVolumes(st, d.Name) {
+		for name, copies := range missingVolumes(st, d.Name) {
 			if !backedUp[name] {
-				all = append(all, lostVolume{label: d.DisplayName() + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", reason)})
+				all = append(all, withoutBackup(st, d, name, copies))
 			}
 		}
 		all = append(all, lostPathsWithoutBackup(st, d)...)
@@ -74,21 +76,38 @@ func lostPathsWithoutBackup(st *status.Status, d *status.Deployment) (lost []los
 	return lost
 }
 
-// missingVolumes returns the volumes of a deployment that have a lost copy and no copy in use. It maps each
-// name to the reason that status shows.
-func missingVolumes(st *status.Status, deployment string) map[string]string {
-	missing, present := map[string]string{}, map[string]bool{}
+// missingVolumes returns the lost copies of a deployment's volumes that have no copy in use. The key is a volume's name, or the Docker
+// name of an unnamed volume.
+func missingVolumes(st *status.Status, deployment string) map[string][]*status.Volume {
+	missing, present := map[string][]*status.Volume{}, map[string]bool{}
 	for i := range st.Volumes {
-		switch v := &st.Volumes[i]; {
-		case v.Deployment != deployment || v.Name == "" || v.Orphan || v.GivenUp != "":
+		v := &st.Volumes[i]
+		name := cmp.Or(v.Name, v.Engine)
+		switch {
+		case v.Deployment != deployment || v.Orphan || v.GivenUp != "":
 		case v.State == cluster.VolumeMissing || !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == v.Node }):
-			missing[v.Name] = v.Reason
+			missing[name] = append(missing[name], v)
 		case v.Live:
-			present[v.Name] = true
+			present[name] = true
 		}
 	}
-	maps.DeleteFunc(missing, func(name, _ string) bool { return present[name] })
+	maps.DeleteFunc(missing, func(name string, _ []*status.Volume) bool { return present[name] })
 	return missing
+}
+
+// withoutBackup describes a lost volume that has no backups, given its name and its copies.
+func withoutBackup(st *status.Status, d *status.Deployment, name string, copies []*status.Volume) lostVolume {
+	last := copies[len(copies)-1]
+	v := lostVolume{label: d.DisplayName() + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", last.Reason)}
+	if last.Name == "" {
+		v.label = fmt.Sprintf("%s/%s.%d:%s", d.DisplayName(), last.Service, last.Slot, last.Path)
+		v.problem = "the volume has no name, and so no backup"
+	}
+	_, environment := signing.SplitUnitName(st.Cluster.Environments, d.Name)
+	for _, c := range copies {
+		v.giveUps = append(v.giveUps, "Give-Up: "+signing.QualifiedName(signing.GiveUp{Node: c.Node, Volume: c.Engine}.String(), environment))
+	}
+	return v
 }
 
 // chooseRestore follows the cluster's advice for a lost volume, unless the operator has to decide.

@@ -2,6 +2,7 @@ package restore_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"filippo.io/age"
@@ -54,11 +55,53 @@ func TestPatchForRootKeyThatCannotDecrypt(t *testing.T) {
 	wantParts(t, m.Sh("cat cluster.yaml"), key+" # dave")
 }
 
-func TestSignerRemoveNamesRecoveryKeys(t *testing.T) {
+// teamWithRecoveryKeys returns a team whose cluster lists the keys of the named signers.
+func teamWithRecoveryKeys(t *testing.T, names ...string) *clitest.Team {
 	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
 	m.Serve()
-	keys := fmt.Sprintf("  recovery_keys: [%q, %q]\n", m.Keys["root"].Public, m.Keys["bob"].Public)
-	check(t, m.Write(map[string]string{"cluster.yaml": stateBackupSettings + keys}))
+	text := stateBackupSettings + "  recovery_keys:\n"
+	for _, name := range names {
+		text += fmt.Sprintf("    - %s # %s\n", clitest.SSHRecipient(m.Keys[name].Public), name)
+	}
+	check(t, m.Write(map[string]string{"cluster.yaml": text}))
 	m.PushAll("root")
-	wantParts(t, m.As("root").Run("", "bootstrap signer remove bob"), "cluster.yaml: backup.recovery_keys[1]", "!recovery_keys[0]")
+	return m.As("root")
+}
+
+func TestSignerRemoveTakesOutRecoveryKey(t *testing.T) {
+	for want, listed := range map[string][]string{"# alice": {"alice", "bob"}, "# root": {"bob"}} {
+		m := teamWithRecoveryKeys(t, listed...)
+		out := m.Run("", "bootstrap signer remove bob")
+		m.RunGitStep(out, 0)
+		m.RunGitStep(out, 1)
+		m.WantClean()
+		m.WantWaiting()
+		if got := m.Sh("grep ssh- cluster.yaml"); strings.Count(got, "ssh-") != 1 || !strings.Contains(got, want) {
+			t.Errorf("the recovery keys of %v became:\n%s", listed, got)
+		}
+	}
+}
+
+func TestPatchReplacesKeyOfFormerSigner(t *testing.T) {
+	m := teamWithRecoveryKeys(t, "bob")
+	m.RunGitStep(m.Run("", "bootstrap signer remove bob"), 0)
+	m.Sh("git checkout -q cluster.yaml")
+	m.ApplyPatch("status cluster --patch")
+	m.PushAll("root")
+	wantParts(t, m.Sh("cat cluster.yaml"), "# root", "!# bob")
+}
+
+func TestSignerAddOffersRecoveryKey(t *testing.T) {
+	m := teamWithRecoveryKeys(t, "root")
+	out := m.Run("", "bootstrap signer add bob "+m.PublicKeyFile("bob")+" --root")
+	wantParts(t, out, "jaco status cluster --patch")
+	m.RunGitStep(out, 0)
+	m.ApplyPatch("status cluster --patch")
+	wantParts(t, m.Sh("cat cluster.yaml"), "# root", "# bob")
+}
+
+func TestPlanWarnsAboutLastRecoveryKey(t *testing.T) {
+	m := teamWithRecoveryKeys(t, "root")
+	check(t, m.Write(map[string]string{"cluster.yaml": stateBackupSettings + "  recovery_keys: []\n"}))
+	wantParts(t, fmt.Sprint(m.OfflinePlan("").Warnings), "removes the last recovery key")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 func newRestoreVolumes(global *cli.Flags) *cobra.Command {
@@ -36,6 +38,9 @@ The command first waits until the cluster has fetched the branch and has read th
 backup targets. It sets x-jaco-restore, and removes the settings that tie the
 volume and its services to a lost node. With environments, it edits only the
 environment's files.
+
+For lost volumes without a backup, including unnamed volumes, it prints a commit
+that gives them up.
 
 The exit code is 1 if a lost volume is left out. The edits for the other volumes
 are still written.`,
@@ -216,8 +221,26 @@ Writes after these backups will not be restored. Review, sign and push the edits
   jaco status --wait
 `, worktree.Push("git"))
 	}
+	printGiveUp(out, volumes)
 	if left > 0 {
 		return fmt.Errorf("%d of %d lost volumes %s left out", left, len(volumes), cluster.OneOrMany(left, "was", "were"))
 	}
 	return nil
+}
+
+// printGiveUp prints the step that gives up the lost volumes without backups, if there are any.
+func printGiveUp(out io.Writer, volumes []lostVolume) {
+	var trailers []string
+	for i := range volumes {
+		for _, line := range volumes[i].giveUps {
+			trailers = append(trailers, " \\\n    --trailer "+status.ShellQuote(terminal.Sanitize(line)))
+		}
+	}
+	if len(trailers) == 0 {
+		return
+	}
+	fmt.Fprintln(out, "\nServices wait for their volumes that have no backup. To give up that data, and start them empty,\na root signer runs:")
+	for some := range slices.Chunk(trailers, signing.MaxGiveUps) {
+		fmt.Fprintf(out, "  git commit -S --allow-empty --only -m \"Give up the lost volumes\"%s &&\n    %s\n", strings.Join(some, ""), worktree.Push("git"))
+	}
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// rotate replaces the data key of an approved file. During a rotation of the cluster secret, it also replaces the deployments'
+// rotate replaces the data key of an approved file, and drops the readers who may not approve it. During a rotation of the cluster secret, it also replaces the deployments'
 // earlier recipients, and skips a file that has none.
 func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) error {
 	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
@@ -29,11 +30,14 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 	l := &readerList{cluster: cluster, at: secretfile.Locate(cluster.Trust, f.path), others: map[string]string{}}
 	listed := readers.Listed(parsed)
 	isRotating := false
+	users := &readerList{cluster: cluster, at: l.at} // unlike l, it has every deployment that reads the file
 	for _, unit := range cluster.Users(l.at) {
 		d := deployment{name: cluster.DisplayName(unit)}
 		if d.key, err = client.QueryRecipient(ctx, rpc.RecipientQuery{Unit: unit}); err != nil {
 			return err
 		}
+		_, d.environment = signing.SplitUnitName(cluster.Position.Environments, unit)
+		users.deployments = append(users.deployments, d)
 		l.others[d.key.Key] = d.name
 		isRotating = isRotating || len(d.key.Earlier) > 0
 		if slices.ContainsFunc(d.key.Earlier, func(key string) bool { return slices.Contains(listed, key) }) {
@@ -53,6 +57,8 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 	if l.keys, err = cluster.WithoutFormerSigners(ctx, slices.DeleteFunc(secretfile.Holders(parsed), l.isOwn)); err != nil {
 		return err
 	}
+	dropped := slices.DeleteFunc(slices.Clone(l.keys), func(key string) bool { return !users.isOfNonApprover(key) })
+	l.keys = slices.DeleteFunc(l.keys, users.isOfNonApprover)
 	l.deployments = slices.DeleteFunc(l.deployments, func(d deployment) bool { return !slices.Contains(opening, d.key.Key) })
 	rewrite := secretfile.Rewrite{Clone: f.root, Identities: f.identities(), Path: f.path, Data: f.data, File: parsed, Recipients: l.recipients()}
 	data, err := rewrite.Rotate(ctx)
@@ -69,6 +75,12 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 		return err
 	}
 	fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(f.path), joinReaders(l.names()))
+	if len(dropped) > 0 {
+		fmt.Fprintf(out, "No longer listed, because they may not approve this file: %s\n", joinReaders(l.namesOf(dropped)))
+	}
 	result.Print(out)
+	if st, err := client.Status(ctx); err == nil {
+		result.PrintRollbacks(out, st)
+	}
 	return nil
 }

@@ -142,6 +142,18 @@ func TestSecretDropsAReaderWhoMayNotApprove(t *testing.T) {
 	}
 }
 
+func TestRotationDropsAReaderWhoMayNotApprove(t *testing.T) {
+	m := withSOPS(clitest.NewStagingTeam(t))
+	const file = clitest.ProdFolder + "a.sops.env"
+	m.SetSecret("value", file+" A")
+	m.PushAll("alice")
+	m.As("root").Edit("trust.yaml", `s/^version: .*/version: 2/; s/, carol//`).Push()
+	out := m.As("alice").Run("", "bootstrap secret "+file+" --rotate")
+	wantParts(t, out, "Readers: shop@prod, alice, bob\n", "may not approve this file: carol")
+	wantParts(t, m.SOPSDecrypt("carol", file), "!A=value")
+	wantParts(t, m.SOPSDecrypt("bob", file), "A=value")
+}
+
 func TestSecretKeepsTheDataKeyOfASquashedPullRequest(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	const file = "deployments/shop/a.sops.env"

@@ -42,18 +42,15 @@ func readClusterFacts(ctx context.Context, global *cli.Flags) (facts clusterFact
 	return facts
 }
 
-func (r *signerReport) printRemoval(keys readingKeys, facts clusterFacts) {
-	r.PrintChanges(r.secrets.changes)
+func (r *signerReport) printRemoval(keys readingKeys, recovery *recoveryEdit, facts clusterFacts) {
+	r.PrintChanges(slices.Concat(recovery.changes, r.secrets.changes))
 	r.printReaders()
 	r.printSkipped("Not changed")
 	r.PrintPolicySteps("Remove signer " + r.name)
+	recovery.printSteps(&r.Report, r.name)
 	r.printSecretsToChange(keys)
 	r.printSecretsStep("Remove "+r.name+" from the secrets", "run: "+strings.Join(r.cleanupCommands(keys), " && "))
 	r.printRemainingAccess(keys)
-	if fields := recoveryKeysOf(os.DirFS(r.Policy.Dir), keys); len(fields) > 0 {
-		r.Step("Remove " + r.name + "'s recovery keys; see docs/data/backup-targets.md#remove-a-recovery-key.")
-		r.List("   These open all backups and secrets:", fields)
-	}
 	if len(r.Policy.Changes) > 0 {
 		r.printOutdated(facts)
 	}
@@ -209,23 +206,6 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 func clusterFiles(clone fs.FS) []string {
 	names, _ := fs.Glob(clone, "clusters/*.yaml") // the pattern is valid
 	return append([]string{desired.ClusterFile}, names...)
-}
-
-// recoveryKeysOf lists the entries of backup.recovery_keys that belong to a person.
-func recoveryKeysOf(clone fs.FS, keys readingKeys) (fields []string) {
-	for _, name := range clusterFiles(clone) {
-		data, _ := fs.ReadFile(clone, name) // the file is optional
-		settings, err := desired.ParseCluster(data)
-		if err != nil || settings.Backup == nil {
-			continue
-		}
-		for i, key := range settings.Backup.RecoveryKeys {
-			if keys.has(readers.Normalize(key)) {
-				fields = append(fields, fmt.Sprintf("%s: backup.recovery_keys[%d]", name, i))
-			}
-		}
-	}
-	return fields
 }
 
 // clusterSecrets lists the encrypted values of cluster.yaml and clusters/, split by whether the person may be a recipient.

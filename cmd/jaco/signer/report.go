@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/readers"
@@ -73,6 +74,7 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 	names := cmp.Or(strings.Join(added, ", "), name)
 	r.PrintPolicySteps("Add signer " + names)
 	r.printSecretsStep("Let "+names+" read secrets", "repeat `jaco bootstrap signer add`.")
+	offerRecoveryKey(&r.Report, name, time.Now())
 	if len(tokens) > 0 {
 		r.Step("Once the policy is in force, issue a read token for "+names+" on a node:", tokens...)
 	}

@@ -67,9 +67,10 @@ bot, the command adds the deployments to its grant.`,
 	remove := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Write the edits that remove a colleague",
-		Long: `Remove a signer from keys/, trust.yaml and .sops.yaml in your clone, and encrypt
-their approved secrets with new data keys. This needs a node and your private
-key. If a file still lists the person, the command writes the rest, and fails.
+		Long: `Remove a signer from keys/, trust.yaml, .sops.yaml and the recovery keys in your
+clone, and encrypt their approved secrets with new data keys. This needs a node
+and your private key. If a file still lists the person, the command writes the
+rest, and fails. The root signers' keys replace the last recovery key.
 
 The command prints how to commit the edits, the services that restart, the
 tokens to revoke and the secrets to change.`,
@@ -169,16 +170,17 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 	if err != nil {
 		return err
 	}
-	report, err := applySignerEdits(ctx, out, name, policy, secrets)
+	recovery := newRecoveryEdit(policy.Edit, keys, time.Now())
+	report, err := applySignerEdits(ctx, out, name, policy, secrets, recovery.changes...)
 	if err != nil && len(secrets.changes) > 0 { // anyone can push files that break this edit, which must not delay the removal
 		secrets.failures = append(secrets.failures, fmt.Errorf("in the encrypted files and .sops.yaml, %w", err))
 		secrets.changes, secrets.edited = nil, nil
-		report, err = applySignerEdits(ctx, out, name, policy, secrets)
+		report, err = applySignerEdits(ctx, out, name, policy, secrets, recovery.changes...)
 	}
 	if err != nil {
 		return err
 	}
-	report.printRemoval(keys, readClusterFacts(ctx, global))
+	report.printRemoval(keys, recovery, readClusterFacts(ctx, global))
 	if left := secrets.stillListing(keys); len(left) > 0 && !flags.noSecrets {
 		secrets.failures = append(secrets.failures, fmt.Errorf("%s is still a reader of %s", name, terminal.Sanitize(strings.Join(left, ", "))))
 	}
@@ -212,9 +214,10 @@ func withCluster(ctx context.Context, global *cli.Flags, dir string, edit func(*
 }
 
 // applySignerEdits writes all files or none, and returns the report about them.
-func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit) (*signerReport, error) {
+func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit,
+	others ...cli.FileChange) (*signerReport, error) {
 	result, err := policy.Apply(ctx, worktree.Edit{
-		Changes: slices.Concat(policy.Changes, secrets.changes),
+		Changes: slices.Concat(policy.Changes, secrets.changes, others),
 		Allows:  secrets.allows,
 		Advice:  noSecretsHint,
 		Cluster: secrets.cluster,

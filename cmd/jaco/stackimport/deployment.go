@@ -18,28 +18,37 @@ import (
 // deployment is the folder that one attempt writes for a stack.
 type deployment struct {
 	*stack
-	options    *Options
-	out        map[string]File     // by path in the folder
-	secrets    map[string][]byte   // the plaintext of the files to encrypt, by path in the folder
-	converted  map[string][]string // the files that replace each env file, by its absolute path
-	override   override
-	settings   settings
-	replaced   []string            // the services whose work the ingress takes over
-	compiled   *desired.Deployment // nil unless the folder compiles
-	privileges []string
-	losses     []Loss
-	todo       []string
+	options     *Options
+	out         map[string]File     // by path in the folder
+	secrets     map[string][]byte   // the plaintext of the files to encrypt, by path in the folder
+	fileSecrets map[string]string   // the secret that replaces each mounted file, by its path in the folder
+	converted   map[string][]string // the files that replace each env file, by its absolute path
+	override    override
+	settings    settings
+	replaced    []string            // the services whose work the ingress takes over
+	compiled    *desired.Deployment // nil unless the folder compiles
+	privileges  []string
+	losses      []Loss
+	todo        []string
 }
 
 func newDeployment(s *stack, o *Options) *deployment {
 	return &deployment{
 		stack: s, options: o, out: map[string]File{}, secrets: map[string][]byte{}, converted: map[string][]string{},
-		override: newOverride(), settings: settings{Replaces: s.projects(), Profiles: s.profiles},
+		fileSecrets: map[string]string{},
+		override:    newOverride(), settings: settings{Replaces: s.projects(), Profiles: s.profiles},
 	}
 }
 
 func (d *deployment) todof(format string, args ...any) {
 	d.todo = append(d.todo, fmt.Sprintf(format, args...))
+}
+
+// todoOncef is like todof, but skips a line that is already listed.
+func (d *deployment) todoOncef(format string, args ...any) {
+	if line := fmt.Sprintf(format, args...); !slices.Contains(d.todo, line) {
+		d.todo = append(d.todo, line)
+	}
 }
 
 // lossf records something that stops working with the cutover.

@@ -41,11 +41,25 @@ func routed(middlewares string) string {
 		"      traefik.http.services.shop.loadbalancer.server.port: 8080\n"
 }
 
+// encrypter returns a value for Options.Encrypt that runs sops with a new key.
+func encrypter(t *testing.T) func(context.Context, string, string, []byte) ([]byte, error) {
+	sops := rig.Tool(t, "sops")
+	recipient := rig.Must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String()
+	return func(ctx context.Context, _, file string, plaintext []byte) ([]byte, error) {
+		types := []string{"--input-type=binary", "--output-type=binary", "/dev/stdin"}
+		if output := map[string]string{".env": "dotenv", ".yaml": "yaml", ".json": "json"}[filepath.Ext(file)]; output != "" {
+			types[0], types[1] = "--input-type=json", "--output-type="+output
+		}
+		cmd := exec.CommandContext(ctx, sops, append([]string{"--encrypt", "--age", recipient}, types...)...)
+		cmd.Stdin = bytes.NewReader(plaintext)
+		return cmd.Output()
+	}
+}
+
 // importFiles imports the stacks in the given files. It returns the written files and all messages as one text.
 func importFiles(t *testing.T, files map[string]string) (*Result, string) {
 	t.Helper()
-	sops, dir := rig.Tool(t, "sops"), t.TempDir()
-	recipient := rig.Must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String()
+	dir := t.TempDir()
 	for name, content := range files {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -57,16 +71,8 @@ func importFiles(t *testing.T, files map[string]string) (*Result, string) {
 	}
 	result := rig.Must[*Result](t)(Import(t.Context(), Options{
 		Paths: []string{dir}, Fleet: fstest.MapFS{TrustFile: {Data: []byte("version: 1\n")}},
-		Getenv: func(string) (string, bool) { return "", false },
-		Encrypt: func(ctx context.Context, _, file string, plaintext []byte) ([]byte, error) {
-			types := []string{"--input-type=binary", "--output-type=binary", "/dev/stdin"}
-			if output := map[string]string{".env": "dotenv", ".yaml": "yaml", ".json": "json"}[filepath.Ext(file)]; output != "" {
-				types[0], types[1] = "--input-type=json", "--output-type="+output
-			}
-			cmd := exec.CommandContext(ctx, sops, append([]string{"--encrypt", "--age", recipient}, types...)...)
-			cmd.Stdin = bytes.NewReader(plaintext)
-			return cmd.Output()
-		},
+		Getenv:  func(string) (string, bool) { return "", false },
+		Encrypt: encrypter(t),
 	}))
 	text := fmt.Sprintln(result.Stacks, result.Grants, result.Todo, result.Losses)
 	for name, file := range result.Files {

@@ -80,14 +80,16 @@ func (d *deployment) keepPath(service string, v *types.ServiceVolumeConfig, actu
 		d.todof("%s does not exist on this machine, so service %s gets an empty volume in its place", source, service)
 		return
 	}
-	if !d.isWritten(v.Source) && sameFile(source, v.Source) {
-		err := d.copyMounted(v.Source)
-		if err == nil {
-			return
-		}
-		if line := fmt.Sprintf("%s stays on this node, because %v; copy it to any node that you move its services to", source, err); !slices.Contains(d.todo, line) {
-			d.todo = append(d.todo, line)
-		}
+	notCopied := errMayChange
+	isReadOnly := !d.isWritten(v.Source) && sameFile(source, v.Source)
+	if isReadOnly {
+		notCopied = d.copyMounted(v.Source)
+	}
+	if notCopied == nil || sameFile(source, v.Source) && d.moveFile(service, v) {
+		return
+	}
+	if isReadOnly {
+		d.todoOncef("%s stays on this node, because %v; copy it to any node that you move its services to", source, notCopied)
 	}
 	options := &bindOptions{}
 	if v.Bind != nil { // Docker relabels only a path that it may create

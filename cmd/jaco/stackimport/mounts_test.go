@@ -1,6 +1,8 @@
 package stackimport
 
 import (
+	"context"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -150,5 +152,51 @@ func TestSmallReadOnlyFilesAreCopied(t *testing.T) {
 	script := result.Files["deployments/shop/run.sh"]
 	if original, _ := os.ReadFile(filepath.Join(dir, "shop/run.sh")); !script.Private || !script.Executable || string(script.Data) != string(original) {
 		t.Errorf("the copy of run.sh is %+v", script)
+	}
+}
+
+func TestMoveFiles(t *testing.T) {
+	dir := t.TempDir()
+	result, _ := importShop(t, dir, `echo 'title = Our wiki' > theme.conf; echo 'db_password = "Xk3v9QwLp2Zr";' > settings.php; printf 'SQLite\0' > wiki.db
+cat > compose.yaml <<END
+services:
+  web:
+    image: wiki
+    volumes:
+      - ./theme.conf:/theme.conf
+      - ./settings.php:/settings.php # edited by the admin
+      - ./wiki.db:/wiki.db
+END`, &Host{})
+	if notes := fmt.Sprint(result.Stacks, result.Todo); strings.Count(notes, "--move-files") != 2 {
+		t.Errorf("the import must offer to move two files: %s", notes)
+	}
+
+	var encrypted string
+	encrypt := encrypter(t)
+	result = rig.Must[*Result](t)(Import(t.Context(), Options{
+		Paths: []string{dir}, Host: &Host{}, Node: "node-1", Fleet: fstest.MapFS{TrustFile: {Data: []byte("version: 1\n")}},
+		Getenv: func(string) (string, bool) { return "", false }, MoveFiles: true,
+		Encrypt: func(ctx context.Context, deployment, file string, plaintext []byte) ([]byte, error) {
+			encrypted = string(plaintext)
+			return encrypt(ctx, deployment, file, plaintext)
+		},
+	}))
+	folder := fstest.MapFS{}
+	for name, file := range result.Files {
+		if strings.Contains(string(file.Data), "Xk3v9QwLp2Zr") {
+			t.Errorf("%s has the password", name)
+		}
+		folder[strings.TrimPrefix(name, "deployments/shop/")] = &fstest.MapFile{Data: file.Data}
+	}
+	web := rig.Must[*desired.Deployment](t)(compileShop(folder)).Service("web").Container
+	kinds := map[string]desired.MountKind{}
+	for _, m := range web.Mounts {
+		kinds[m.Target] = m.Kind
+	}
+	if want := (map[string]desired.MountKind{"/theme.conf": desired.FilesMount, "/wiki.db": desired.BindMount}); !maps.Equal(kinds, want) {
+		t.Errorf("the mounts are %v, want %v", kinds, want)
+	}
+	if len(web.Secrets) != 1 || web.Secrets[0].Target != "/settings.php" || !strings.Contains(encrypted, "db_password") {
+		t.Errorf("the secrets are %+v, with %q", web.Secrets, encrypted)
 	}
 }

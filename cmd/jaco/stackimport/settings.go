@@ -45,6 +45,7 @@ type serviceOverride struct {
 	networkOverride   `yaml:",inline"`
 	DependsOn         map[string]dependency `yaml:"depends_on,omitempty"`
 	Volumes           []mountOverride       `yaml:"volumes,omitempty"`
+	Secrets           []secretOverride      `yaml:"secrets,omitempty"`
 }
 
 type dependency struct {

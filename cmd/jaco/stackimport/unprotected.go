@@ -2,6 +2,7 @@ package stackimport
 
 import (
 	"maps"
+	"os"
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -28,7 +29,9 @@ func dataWithoutBackup(d *deployment) []string {
 			case v.Type == types.VolumeTypeVolume && d.model.Volumes[v.Source].Extensions[backupKey] == nil:
 				places[v.Source] = true
 			case v.Type == types.VolumeTypeBind && v.Extensions[backupKey] == nil && noSharedPaths.MayHoldData(v.Source):
-				places[v.Source] = true
+				if info, err := os.Stat(v.Source); err != nil || info.IsDir() { // a single file cannot be backed up
+					places[v.Source] = true
+				}
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func renewExpiringSigner(m *month) {
 
 // loseRecoveryKey removes a key of bob's that is also a recovery key. alice then follows the warning.
 func loseRecoveryKey(m *month) {
-	const remedy = "Replace that entry in cluster.yaml with a current public key"
+	const remedy = "jaco status cluster --patch"
 	setSigningKeys := func(keys string) {
 		m.alice.Run("git pull -q --ff-only")
 		m.openYAML("trust.yaml").set("signers.bob.keys", keys)
@@ -126,8 +126,9 @@ func loseRecoveryKey(m *month) {
 	setSigningKeys(fmt.Sprintf("[keys/bob.pub, %q]", strings.TrimSpace(laptop)))
 	setRecoveryKey(laptop)
 	setSigningKeys("[keys/bob.pub]")
-	m.waitUntilPrinted("jaco status", `backup\.recovery_keys\[0\] is a replaced .*\s+`+remedy)
-	setRecoveryKey(m.Alice.Public)
+	m.alice.Run(m.waitUntilPrinted("jaco status", `backup\.recovery_keys\[0\] is a removed, replaced (?s:.*?)(`+remedy+`.*)`)[1])
+	m.pushAllApproved("Replace the recovery key")
+	m.alice.Run("jaco status --wait")
 	if out := m.alice.Run("jaco status"); strings.Contains(out, remedy) {
 		m.t.Errorf("status still warns:\n%s", out)
 	}

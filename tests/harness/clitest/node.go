@@ -49,6 +49,7 @@ type VerifyingNode struct {
 	runsApproved bool              // each deployment reports that it runs its approved revision
 	Held         map[string]string // the revisions to which deployments were rolled back
 	Warnings     []status.Warning
+	HostPaths    []status.HostPath
 	Services     []status.Service // of every deployment
 }
 
@@ -112,6 +113,7 @@ func (n *VerifyingNode) Status() *status.Status {
 		Cluster: status.Cluster{Environments: n.At.Environments, WarningDetails: n.Warnings},
 		Sync:    status.Sync{Branch: "main", Head: n.Tip.String(), Accepted: n.At.Commit.String(), Signers: []string{"alice"}},
 	}
+	st.HostPaths = n.HostPaths
 	for name, u := range n.At.Units {
 		d := status.Deployment{Name: name, Folder: u.Folder, Environment: u.Environment, Actions: n.Actions[name],
 			Services: n.Services}
