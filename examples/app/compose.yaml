@@ -67,10 +67,9 @@ volumes:
   db:
     x-jaco-backup:
       schedule: "15 3 * * *"
-      dump: {command: [pg_dump, -Fc, -U, "${DB_USER}", app]}
+      dump: {command: "pg_dump -Fc -U $${POSTGRES_USER:-postgres} $$POSTGRES_DB"}
       verify:
-        # Without owners and grants, a backup can be restored after DB_USER has changed.
-        restore: [pg_restore, --clean, --if-exists, --no-owner, --no-acl, -U, "${DB_USER}", -d, app]
+        restore: "pg_restore --clean --if-exists --no-owner --no-acl -U $${POSTGRES_USER:-postgres} -d $${POSTGRES_DB:-$${POSTGRES_USER:-postgres}}"
         check: [psql, -At, -U, "${DB_USER}", -d, app, -c, "select count(*) > 0 from pg_stat_user_tables"]
 
 secrets:

@@ -46,9 +46,15 @@ volumes:
     x-jaco-backup:
       schedule: "15 3 * * *"
       dump:
-        command: MYSQL_PWD=$$(cat /run/secrets/db_password) mariadb-dump --single-transaction --no-tablespaces -u wordpress wordpress
+        command: >-
+          MYSQL_PWD=$${MARIADB_PASSWORD:-$${MYSQL_PASSWORD:-$$(cat $${MARIADB_PASSWORD_FILE:-$$MYSQL_PASSWORD_FILE})}}
+          mariadb-dump --single-transaction --no-tablespaces --routines --events
+          -u $${MARIADB_USER:-$$MYSQL_USER} $${MARIADB_DATABASE:-$$MYSQL_DATABASE}
       verify:
-        restore: MYSQL_PWD=$$(cat /run/secrets/db_password) mariadb -u wordpress wordpress
+        restore: >-
+          sed -E '/^(.[*]!|CREATE)/s/DEFINER=[^ *]+//' |
+          MYSQL_PWD=$${MARIADB_PASSWORD:-$${MYSQL_PASSWORD:-$$(cat $${MARIADB_PASSWORD_FILE:-$$MYSQL_PASSWORD_FILE})}}
+          mariadb -u $${MARIADB_USER:-$$MYSQL_USER} $${MARIADB_DATABASE:-$$MYSQL_DATABASE}
         # The check fails until you have installed WordPress.
         check: MYSQL_PWD=$$(cat /run/secrets/db_password) mariadb -N -u wordpress -e 'select count(*) from wp_users' wordpress
 

@@ -142,7 +142,7 @@ func TestVerification(t *testing.T) {
 }
 
 // documentedBackup matches the settings of the database in "Set up backups".
-var documentedBackup = regexp.MustCompile(`(?s) +dump: \{command: \[pg_dump.*?check: [^\n]*\n`)
+var documentedBackup = regexp.MustCompile(`(?s) +dump: \{command: "pg_dump.*?restore: [^\n]*\n`)
 
 // TestDocumentedVerification uses the example in docs/data/backups.md for a database whose init.sql creates its table.
 // A second volume omits the example's --clean, and status must show why its verification fails.
@@ -155,6 +155,7 @@ func TestDocumentedVerification(t *testing.T) {
     image: postgres:init
     pull_policy: never
     stop_signal: SIGINT
+    environment: {POSTGRES_USER: app}
     volumes: ["data:/data"]
     configs: [{source: init, target: /init.sql}]
     x-jaco-healthcheck: {port: 5432, interval: 2s, start_period: 3m}
@@ -176,11 +177,11 @@ volumes:
 	c.Deploy(map[string]string{
 		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): compose(settings),
-		stage.Path("old"):  compose(strings.Replace(settings, "--clean, --if-exists, ", "", 1)),
+		stage.Path("old"):  compose(strings.Replace(settings, "--clean --if-exists ", "", 1)),
 	})
 	c.EventuallyAny(2*settleTime, "one verification to pass and one to fail with its output", func(st *status.Status) (bool, string) {
 		table := c.Any().Jaco("status", "backups")
-		passed := slices.ContainsFunc(st.Backups, func(b status.Backup) bool { return b.Deployment == "shop" && b.Verification == cluster.VerifiedChecked })
+		passed := slices.ContainsFunc(st.Backups, func(b status.Backup) bool { return b.Deployment == "shop" && b.Verification.Passed() })
 		return passed && strings.Contains(table, `relation "orders" already exists`), table
 	})
 }
