@@ -240,7 +240,7 @@ func TestRecipes(t *testing.T) {
 	clone := d.Clone(bob)
 	d.owner = d.NewShell(t, d.Any(), bob, clone)
 	d.runGitSteps(d.owner.Run("jaco bootstrap signer remove alice"))
-	d.owner.Run("jaco status --wait")
+	d.owner.Run("jaco audit review shop --sign --yes && jaco status --wait")
 	d.insert(25)
 	d.backUp()
 	since := time.Now()
