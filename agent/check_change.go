@@ -30,7 +30,8 @@ type trialResult struct {
 	nodeHealth
 }
 
-// healthOf returns the result of the check of a replica's spec. Just after the replica has got that spec, it is the trial's result.
+// healthOf returns the result of the check of a replica's spec. Just after the replica has got that spec, it is the
+// trial's result.
 func (r checkResult) healthOf(specHash string) nodeHealth {
 	if r.trial.spec == specHash {
 		return r.trial.nodeHealth
@@ -70,8 +71,9 @@ func (d *differ) checkState(r cluster.Replica, c *engine.Container) (state clust
 	return state
 }
 
-// relabelChangedChecks makes the containers whose healthcheck has changed look as if they had been created with their present
-// spec, because Docker cannot change a label. It skips a container whose spec is known to differ in more than the check.
+// relabelChangedChecks makes the containers whose healthcheck has changed look as if they had been created with
+// their present spec, because Docker cannot change a label. It skips a container whose spec is known to differ in
+// more than the check.
 func (in *input) relabelChangedChecks() {
 	for _, r := range in.assigned {
 		c, exists := in.containers[r.ContainerID]

@@ -106,7 +106,8 @@ func (in *input) match() (own map[string]*engine.Container, strays []*engine.Con
 	return own, strays
 }
 
-// runningRevision returns a deployment's newest revision, or the revision that a rollback runs in its place. The view must not be nil.
+// runningRevision returns a deployment's newest revision, or the revision that a rollback runs in its place. The
+// view must not be nil.
 func (in *input) runningRevision(deployment string) *verified.Accepted {
 	a := in.view.Deployments[deployment]
 	isOwn := func(s cluster.DeploymentStatus) bool { return s.Name == deployment }

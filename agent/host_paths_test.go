@@ -186,7 +186,8 @@ func TestReplicaFromBeforeRecoveryWaitsForData(t *testing.T) {
 
 func TestMountedFileIsReported(t *testing.T) {
 	for format, want := range map[uint32]bool{cluster.FormatRelease7: false, cluster.FormatRelease8: true} {
-		records := cluster.Records{Meta: cluster.Meta{ID: "0123456789abcdef", Format: format}, Nodes: []cluster.Node{{Name: "n1"}}}
+		records := cluster.Records{Meta: cluster.Meta{ID: "0123456789abcdef", Format: format},
+			Nodes: []cluster.Node{{Name: "n1"}}}
 		state, err := cluster.NewMemoryState(records, 1, time.Unix(2e9, 0))
 		if err != nil {
 			t.Fatal(err)
@@ -197,8 +198,10 @@ func TestMountedFileIsReported(t *testing.T) {
 		}
 		mounts := []desired.Mount{{Kind: desired.BindMount, Source: "/srv/settings.php"}}
 		wiki := &desired.Deployment{Services: []desired.Service{{Name: "web", Container: desired.Container{Mounts: mounts}}}}
-		c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}}, state.Read())
-		if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != cluster.PathFilled || paths[0].IsFile != want {
+		c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}},
+			state.Read())
+		if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != cluster.PathFilled ||
+			paths[0].IsFile != want {
 			t.Errorf("in format %d, the records are %+v", format, paths)
 		}
 	}

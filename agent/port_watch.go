@@ -170,7 +170,8 @@ func (w *portWatcher) startLocked(ctx context.Context, t portTarget) {
 	}
 }
 
-// endTrialLocked drops the result of a trial that has ended. If the container has got the tried check, the result becomes its health.
+// endTrialLocked drops the result of a trial that has ended. If the container has got the tried check, the result
+// becomes its health.
 func (w *portWatcher) endTrialLocked(t portTarget) {
 	result := w.results[t.container.ID]
 	if result.trial.spec == "" || result.trial.spec == t.trial.spec {
@@ -182,7 +183,8 @@ func (w *portWatcher) endTrialLocked(t portTarget) {
 	w.put(portsChecked{maps.Clone(w.results)})
 }
 
-// newChecker returns a checker without its state and its function publish. The parameter first is the time of its first round.
+// newChecker returns a checker without its state and its function publish. The parameter first is the time of its
+// first round.
 func (w *portWatcher) newChecker(t portTarget, check desired.NodeCheck, first time.Time) *nodeChecker {
 	labels := t.container.Labels
 	service := cluster.ServiceKey{Deployment: labels[engine.LabelDeployment], Service: labels[engine.LabelService]}

@@ -66,8 +66,8 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	return report
 }
 
-// changedContent returns the content to report for a volume, or "" if its record is right. The first report of a volume that JACO did
-// not create already has the content, so that no service starts on it before the check.
+// changedContent returns the content to report for a volume, or "" if its record is right. The first report of a
+// volume that JACO did not create already has the content, so that no service starts on it before the check.
 func (d *differ) changedContent(name string) cluster.PathContent {
 	isEmpty, isMeasured := d.isEmpty[name]
 	record := d.recorded[name]

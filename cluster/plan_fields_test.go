@@ -84,7 +84,8 @@ func TestPlanKeepsEveryField(t *testing.T) {
 		cmpopts.IgnoreFields(Volume{}, "Since"),
 	}
 	setLater := cmpopts.IgnoreFields(Replica{}, "Stop", "StopIndex", "Reason", "ReasonCode", "ExitCode", "Drift",
-		"ContainerID", "ImageDigest", "Address", "Addresses", "StartedAt", "HealthyAt", "Ports", "PortsAt", "StartPeriod", "FinishedAt",
+		"ContainerID", "ImageDigest", "Address", "Addresses", "StartedAt", "HealthyAt", "Ports", "PortsAt", "StartPeriod",
+		"FinishedAt",
 		"Check", "RespondsAt", "FirstSpecHash")
 	if diff := cmp.Diff(plan, got, setByApply, setLater, cmpopts.EquateComparable(netip.Prefix{})); diff != "" {
 		t.Errorf("the state differs from the plan (-plan +state):\n%s", diff)

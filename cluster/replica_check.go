@@ -31,8 +31,8 @@ type CheckChange struct {
 // ContainerSpec returns the hash of the spec with which the replica's container was created.
 func (r *Replica) ContainerSpec() string { return cmp.Or(r.FirstSpecHash, r.SpecHash) }
 
-// RespondsWithErrors reports whether a replica has served, and now responds to its healthcheck with an error. If no replica
-// of its service is ready, the cause is probably a fault that they share, such as a database that is down.
+// RespondsWithErrors reports whether a replica has served, and now responds to its healthcheck with an error. If no
+// replica of its service is ready, the cause is probably a fault that they share, such as a database that is down.
 func (r *Replica) RespondsWithErrors() bool {
 	hasServed := !r.HealthyAt.IsZero()
 	return r.Check.Responds && hasServed && !r.Stop

@@ -35,8 +35,8 @@ type Volume struct {
 	// HasData is true if a replica has run on the volume, or the volume was found on its node.
 	// Otherwise the volume is empty.
 	HasData bool
-	// Empty is true if the node's last check found no file in the volume. It is written from FormatRelease8 on. The check can be
-	// a minute old, so it may hold a change, but must never permit one.
+	// Empty is true if the node's last check found no file in the volume. It is written from FormatRelease8 on. The
+	// check can be a minute old, so it may hold a change, but must never permit one.
 	Empty bool
 	// GivenUp is the commit whose Give-Up trailer discarded the data, or zero. No replica starts on
 	// a discarded copy, and no service waits for it.

@@ -11,8 +11,8 @@ const (
 	MariaDB    Database = "MariaDB"
 )
 
-// The recipes read the variables of the official images, so they need no edit. They drop owners, grants and definers, so that a
-// backup can be restored after the user has changed.
+// The recipes read the variables of the official images, so they need no edit. They drop owners, grants and
+// definers, so that a backup can be restored after the user has changed.
 const (
 	postgresRecipe = `x-jaco-backup:
   schedule: "15 3 * * *"
@@ -35,7 +35,8 @@ const (
 `
 )
 
-// BackupRecipe returns the lines that back up the database, for its volume in a compose file. It returns "" for an unknown value.
+// BackupRecipe returns the lines that back up the database, for its volume in a compose file. It returns "" for an
+// unknown value.
 func (d Database) BackupRecipe() string {
 	switch d {
 	case PostgreSQL:
@@ -46,7 +47,8 @@ func (d Database) BackupRecipe() string {
 	return ""
 }
 
-// DatabaseAt returns the database whose files the service keeps in a mount, or "". It recognizes the paths of the official images.
+// DatabaseAt returns the database whose files the service keeps in a mount, or "". It recognizes the paths of the
+// official images.
 func (s *Service) DatabaseAt(m *Mount) Database {
 	switch {
 	case m.ReadOnly || s.Job:

@@ -26,7 +26,8 @@ const maxCheckPath = 1024
 // NodeCheck is a healthcheck that the node makes itself, over HTTP or TCP. It replaces the engine's healthcheck.
 //
 // The values that come from a route are part of the spec hash too. A route that the application refuses therefore fails
-// a rollout, instead of making all replicas unhealthy at once. Such a rollout replaces no container; see OnlyCheckDiffers.
+// a rollout, instead of making all replicas unhealthy at once. Such a rollout replaces no container; see
+// OnlyCheckDiffers.
 type NodeCheck struct {
 	Path string `json:",omitempty"` // with its query; "" for a TCP check
 	Port uint16

@@ -21,7 +21,9 @@ const (
 // routesTo reports whether a route of the state sends requests to a replica.
 func routesTo(state *edgestate.State, replica string) bool {
 	return slices.ContainsFunc(state.Routes, func(r edgestate.Route) bool {
-		return slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Replica == replica && b.TakesTraffic() })
+		return slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool {
+			return b.Replica == replica && b.TakesTraffic()
+		})
 	})
 }
 

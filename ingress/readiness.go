@@ -122,7 +122,8 @@ func (r *Readiness) MarkStale() {
 // serve answers a request for readyPath and returns true. For any other request it returns false.
 func (r *Readiness) serve(w http.ResponseWriter, request *http.Request) bool {
 	// HAProxy sends OPTIONS unless its check names a method.
-	isCheck := request.Method == http.MethodGet || request.Method == http.MethodHead || request.Method == http.MethodOptions
+	isCheck := request.Method == http.MethodGet || request.Method == http.MethodHead ||
+		request.Method == http.MethodOptions
 	if request.URL.Path != readyPath || !isCheck {
 		return false
 	}

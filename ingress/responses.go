@@ -108,7 +108,8 @@ func (b *backend) count(x *exchange, status int) {
 	}
 }
 
-// redirectsToItself reports whether the response to a forwarded GET or HEAD request redirects to the URL that the client has requested.
+// redirectsToItself reports whether the response to a forwarded GET or HEAD request redirects to the URL that the
+// client has requested.
 func redirectsToItself(r *http.Request, response *http.Response) bool {
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	location := response.Header.Get("Location")

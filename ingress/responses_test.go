@@ -98,7 +98,8 @@ func TestCanaryCountsRedirectsToTheSameURL(t *testing.T) {
 		})
 		sample := w.server.TakeResponses()[0]
 		if got := sample.Canary["old"].Errors + sample.Canary["new"].Errors; got != test.errors || sample.Errors > 0 {
-			t.Errorf("%s with a redirect to %s: got %+v, want %d errors for the canary only", test.method, test.location, sample, test.errors)
+			t.Errorf("%s with a redirect to %s: got %+v, want %d errors for the canary only", test.method, test.location,
+				sample, test.errors)
 		}
 	}
 }

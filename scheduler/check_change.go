@@ -26,11 +26,12 @@ func (c *checkChanger) keepsContainer(s *service, sl *slot) bool {
 		return false
 	}
 	isTried := c.accepted.SpecToTry(r, s.accepted) != nil
-	isUseful := s.healthy(r) || r.RespondsWithErrors()
-	return c.returnsToFirstSpec(s, r) || isTried && (c.trialFailure(s, r) == "" || isUseful)
+	isUseful := c.trialFailure(s, r) == "" || s.healthy(r) || r.RespondsWithErrors()
+	return c.returnsToFirstSpec(s, r) || isTried && isUseful
 }
 
-// returnsToFirstSpec reports whether the container of r was created with the spec of s, which has no check that a node could try.
+// returnsToFirstSpec reports whether the container of r was created with the spec of s, which has no check that a
+// node could try.
 func (*checkChanger) returnsToFirstSpec(s *service, r *cluster.Replica) bool {
 	return r.ContainerSpec() == s.spec.SpecHash && s.spec.Container.NodeCheck == nil
 }

@@ -22,7 +22,8 @@ func nodeCheck(path string) func(*desired.Service) {
 // reportTrial reports the result of another spec's check for the running replica of a slot of web.
 func (m *rollbackSim) reportTrial(t *testing.T, slot int, spec, failure string) {
 	t.Helper()
-	m.sendReport(m.get(t, "shop", "web", slot), cluster.ReplicaReport{Check: cluster.CheckState{Tried: spec, Failure: failure}})
+	m.sendReport(m.get(t, "shop", "web", slot),
+		cluster.ReplicaReport{Check: cluster.CheckState{Tried: spec, Failure: failure}})
 }
 
 // expectReplicas checks the specs that run, and that the replicas are still those with the given IDs.
@@ -50,7 +51,8 @@ func TestChangedCheckKeepsReplicas(t *testing.T) {
 			next := m.commit("", svc("web", "v1", 1, change, nodeCheck("/a")), dependent)
 			m.run()
 			m.expectReplicas(t, ids, "v1-web:1 v1-worker:1")
-			if h := Health(m.input())[0]; h.State != status.HealthProgressing || !strings.Contains(h.Reason, "trying the new healthcheck") {
+			if h := Health(m.input())[0]; h.State != status.HealthProgressing ||
+				!strings.Contains(h.Reason, "trying the new healthcheck") {
 				t.Errorf("during the trial, shop is %s: %s", h.State, h.Reason)
 			}
 
@@ -77,7 +79,8 @@ func TestFailedCheckFailsRevision(t *testing.T) {
 	m.reportTrial(t, 2, "v1-web/a", "GET /a: 403 Forbidden")
 	m.run()
 	m.expectReplicas(t, ids, "v1-web:2")
-	if st := m.statuses["shop"]; st.RolledBack != bad || !strings.HasSuffix(st.Failure, "keeps its old check: GET /a: 403 Forbidden") {
+	if st := m.statuses["shop"]; st.RolledBack != bad ||
+		!strings.HasSuffix(st.Failure, "keeps its old check: GET /a: 403 Forbidden") {
 		t.Errorf("recorded: %+v", st)
 	}
 }

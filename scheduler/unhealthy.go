@@ -150,6 +150,7 @@ func (h *healer) sharedFaultAdvice(s *service) string {
 		}
 	}
 	example := cmp.Or(cluster.ListNames(names), "a database")
-	return "\nNo replica passes the check, but " + s.key.Service + " responds. The cause is probably a service that it uses, such as " +
+	return "\nNo replica passes the check, but " + s.key.Service +
+		" responds. The cause is probably a service that it uses, such as " +
 		example + ".\nTo read the logs, run: jaco status logs " + h.accepted.DisplayName(s.key.Deployment) + " --since 10m"
 }

@@ -128,8 +128,8 @@ func TestUpgradeReplacesNoUnhealthyReplica(t *testing.T) {
 	}
 }
 
-// newSharedFault returns a service with three replicas that all respond to their check with errors. The function counts those
-// that have been stopped since.
+// newSharedFault returns a service with three replicas that all respond to their check with errors. The function
+// counts those that have been stopped since.
 func newSharedFault(t *testing.T) (m *rollbackSim, stopped func() int) {
 	m = newRollbackSim(t, "n1")
 	usesDatabase := func(s *desired.Service) { s.DependsOn = []desired.Dependency{{Service: "db"}} }
@@ -146,7 +146,9 @@ func newSharedFault(t *testing.T) (m *rollbackSim, stopped func() int) {
 		})
 	}
 	return m, func() int {
-		return len(slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return m.replicas[id] != nil && !m.replicas[id].Stop }))
+		return len(slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+			return m.replicas[id] != nil && !m.replicas[id].Stop
+		}))
 	}
 }
 
@@ -186,7 +188,8 @@ func TestReplicasMayRecoverAfterSharedFault(t *testing.T) {
 func TestHungReplicaIsReplacedDuringSharedFault(t *testing.T) {
 	m, stopped := newSharedFault(t)
 	hung := m.get(t, "shop", "web", 3)
-	m.sendReport(hung, cluster.ReplicaReport{Phase: cluster.Unhealthy, Reason: "no answer", ReasonCode: cluster.ReplicaStaysUnhealthy})
+	m.sendReport(hung, cluster.ReplicaReport{Phase: cluster.Unhealthy, Reason: "no answer",
+		ReasonCode: cluster.ReplicaStaysUnhealthy})
 	if m.planAfter(time.Second); stopped() != 1 || !m.replicas[hung.ID].Stop {
 		t.Errorf("%d replicas were stopped, want only the hung replica", stopped())
 	}

@@ -159,7 +159,8 @@ func TestInspectPath(t *testing.T) {
 	}
 	for path, want := range map[string]cluster.PathContent{
 		"absent": cluster.PathEmpty, "new": cluster.PathEmpty, "blank": cluster.PathEmpty, "pipe": cluster.PathSpecial,
-		"db": cluster.PathFilled, "db/file": cluster.PathFile, "link": cluster.PathFilled, "mnt/my disk/pg": cluster.PathFilled,
+		"db": cluster.PathFilled, "db/file": cluster.PathFile, "link": cluster.PathFilled,
+		"mnt/my disk/pg": cluster.PathFilled,
 	} {
 		check(path, want)
 	}

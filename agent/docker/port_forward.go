@@ -34,10 +34,11 @@ const (
 
 // ForwardPorts implements engine.PortForwarder.
 //
-// A program that listens on its host name gets the address of one of its networks at random. Other nodes cannot reach the
-// address in an external network, so routes cannot simply use it. A NAT rule in the container's own network namespace
-// works for every network, and while jacod is not running.
-func (e *Engine) ForwardPorts(ctx context.Context, c engine.Container, address netip.Addr, listeners []netip.AddrPort) error {
+// A program that listens on its host name gets the address of one of its networks at random. Other nodes cannot
+// reach the address in an external network, so routes cannot simply use it. A NAT rule in the container's own
+// network namespace works for every network, and while jacod is not running.
+func (e *Engine) ForwardPorts(ctx context.Context, c engine.Container, address netip.Addr,
+	listeners []netip.AddrPort) error {
 	_, err := inNetworkOf(ctx, c.PID, func() (struct{}, error) {
 		return struct{}{}, cmp.Or(loosenReversePathFilter(), setForwardRules(address, listeners))
 	})
@@ -92,7 +93,8 @@ func setForwardRules(address netip.Addr, listeners []netip.AddrPort) error {
 // requestRule returns the rule "ip daddr ADDRESS tcp dport PORT dnat to LISTENER".
 func requestRule(address netip.Addr, listener netip.AddrPort) []expr.Any {
 	return []expr.Any{
-		&expr.Payload{DestRegister: register, Base: expr.PayloadBaseNetworkHeader, Offset: destinationAddressOffset, Len: net.IPv4len},
+		&expr.Payload{DestRegister: register, Base: expr.PayloadBaseNetworkHeader, Offset: destinationAddressOffset,
+			Len: net.IPv4len},
 		equals(address.AsSlice()),
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register},
 		equals([]byte{unix.IPPROTO_TCP}),

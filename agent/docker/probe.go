@@ -23,8 +23,8 @@ import (
 // maxProbeResponse limits the bytes that a check reads, including headers.
 const maxProbeResponse = 64 << 10
 
-// Probe implements engine.Engine. It uses plain connections instead of an http.Client, so that no redirect or proxy setting can
-// lead it elsewhere.
+// Probe implements engine.Engine. It uses plain connections instead of an http.Client, so that no redirect or proxy
+// setting can lead it elsewhere.
 func (e *Engine) Probe(ctx context.Context, target engine.ProbeTarget, check *desired.NodeCheck) error {
 	ctx, cancel := context.WithTimeout(ctx, check.Timeout)
 	defer cancel()
@@ -83,8 +83,8 @@ func statusText(response *probeResponse) string {
 	return strings.TrimSpace(fmt.Sprintf("%d %s", response.status, http.StatusText(response.status)))
 }
 
-// dial connects to the checked port. If the container refuses that, dial tries the container's other addresses, because a
-// program that listens on its host name can get any of them.
+// dial connects to the checked port. If the container refuses that, dial tries the container's other addresses,
+// because a program that listens on its host name can get any of them.
 func (p *probe) dial(ctx context.Context) (net.Conn, error) {
 	dialer := net.Dialer{KeepAlive: -1}
 	var conn net.Conn

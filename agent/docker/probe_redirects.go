@@ -9,14 +9,17 @@ import (
 )
 
 const (
-	// maxProbeRedirects limits the redirects that a check follows. A longer chain passes, unless it ends by repeating a path.
+	// maxProbeRedirects limits the redirects that a check follows. A longer chain passes, unless it ends by
+	// repeating a path.
 	maxProbeRedirects = 8
-	// maxProbeVisits is how often a check requests one path. An application may redirect to the same path once, to set a cookie.
+	// maxProbeVisits is how often a check requests one path. An application may redirect to the same path once, to
+	// set a cookie.
 	maxProbeVisits = 2
 )
 
 // followRedirects follows the redirects that begin with the check's first response, as a browser would. It returns an
-// error only for a loop or a status from 500. Any other end may be a page that the container rightly refuses to the check.
+// error only for a loop or a status from 500. Any other end may be a page that the container rightly refuses to the
+// check.
 func (p *probe) followRedirects(ctx context.Context, response *probeResponse) error {
 	if !isRedirect(response) || p.target.Serves == nil {
 		return nil
@@ -60,8 +63,9 @@ func isRedirect(response *probeResponse) bool {
 	return response.status/100 == 3 && response.location != ""
 }
 
-// redirectTarget returns the URL to which the response for another URL redirects, if clients get it from the same container.
-// Otherwise it returns nil. The result has the scheme and the host of from, because the ingress redirects HTTP to HTTPS.
+// redirectTarget returns the URL to which the response for another URL redirects, if clients get it from the same
+// container. Otherwise it returns nil. The result has the scheme and the host of from, because the ingress
+// redirects HTTP to HTTPS.
 func (p *probe) redirectTarget(from *url.URL, response *probeResponse) *url.URL {
 	to, err := from.Parse(response.location)
 	if err != nil || !isRedirect(response) {

@@ -66,7 +66,8 @@ func (e *Engine) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
 	out := make([]engine.Volume, 0, len(res.Items))
 	for _, v := range res.Items {
 		isForeign := v.Labels[engine.LabelCluster] != e.cluster // the agent checks its own volumes when it measures them
-		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels, Empty: isForeign && isEmpty(v), Mark: markOf(v)})
+		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels,
+			Empty: isForeign && isEmpty(v), Mark: markOf(v)})
 	}
 	return out, nil
 }

@@ -109,8 +109,9 @@ type Engine interface {
 	// passed. The result does not affect the health status in the engine. It returns false for a
 	// container without a healthcheck.
 	Check(ctx context.Context, id string) (passed bool, err error)
-	// Probe makes one HTTP or TCP check of a container, and returns nil if it passes. It works while the engine is unreachable. The
-	// error contains none of the container's output. It is a ResponseError if the container has responded.
+	// Probe makes one HTTP or TCP check of a container, and returns nil if it passes. It works while the engine is
+	// unreachable. The error contains none of the container's output. It is a ResponseError if the container has
+	// responded.
 	Probe(ctx context.Context, target ProbeTarget, check *desired.NodeCheck) error
 	// Exec runs a command in a container, and returns its exit status and output. It refuses a
 	// command that needs more than the given privileges.
@@ -488,8 +489,8 @@ type PortCheck struct {
 
 // PortForwarder is implemented by a PortChecker whose results can have PortCheck.Elsewhere.
 type PortForwarder interface {
-	// ForwardPorts makes a running container pass the connections to an address on to its listeners on other addresses, with the
-	// same ports. It replaces the effect of earlier calls, and lasts as long as the container.
+	// ForwardPorts makes a running container pass the connections to an address on to its listeners on other
+	// addresses, with the same ports. It replaces the effect of earlier calls, and lasts as long as the container.
 	ForwardPorts(ctx context.Context, c Container, address netip.Addr, listeners []netip.AddrPort) error
 }
 

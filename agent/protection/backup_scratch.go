@@ -162,12 +162,14 @@ func (s *scratch) restore(ctx context.Context, r *restoration, saved *backup.Inf
 		if err := s.restoreFiles(ctx, r, saved); err != nil || !checks {
 			return err
 		}
-		return s.withContainer(ctx, r, false, func(id string, _ []desired.Mount) error { return s.check(ctx, plan.Check, id) })
+		return s.withContainer(ctx, r, false, func(id string, _ []desired.Mount) error {
+			return s.check(ctx, plan.Check, id)
+		})
 	})
 }
 
-// restoreDump loads a dump in a temporary container, and checks that the volume has received it. If checks is set, it also runs
-// verify.check.
+// restoreDump loads a dump in a temporary container, and checks that the volume has received it. If checks is set,
+// it also runs verify.check.
 func (s *scratch) restoreDump(ctx context.Context, r *restoration, saved *backup.Info, checks bool) error {
 	var destination *loadCheck
 	err := s.withContainer(ctx, r, true, func(id string, mounts []desired.Mount) error {

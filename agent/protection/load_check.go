@@ -10,11 +10,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// maxEmptyDump is the size up to which a dump may hold no data, and so write no file. A tar archive has at least 10 KiB.
+// maxEmptyDump is the size up to which a dump may hold no data, and so write no file. A tar archive has at least 10
+// KiB.
 const maxEmptyDump = 16 << 10
 
-// loadCheck finds out where a temporary container has put a dump. Only the restored volume outlives that container, so data
-// in any other place is lost.
+// loadCheck finds out where a temporary container has put a dump. Only the restored volume outlives that container,
+// so data in any other place is lost.
 type loadCheck struct {
 	inspector engine.Inspector
 	container engine.Container
@@ -28,7 +29,8 @@ type loadCheck struct {
 }
 
 // newLoadCheck begins the check. Call it just before the dump is loaded.
-func newLoadCheck(ctx context.Context, inspector engine.Inspector, c engine.Container, mounts []desired.Mount) *loadCheck {
+func newLoadCheck(ctx context.Context, inspector engine.Inspector, c engine.Container,
+	mounts []desired.Mount) *loadCheck {
 	_, layer, _ := inspector.LayerWrites(ctx, c.ID) // after an error, the message may name an earlier file
 	// Some file systems store whole seconds.
 	began := time.Now().Truncate(time.Second)
@@ -57,8 +59,8 @@ func (l *loadCheck) findReceiver(ctx context.Context) {
 	}
 }
 
-// result returns an error if the volume in a directory has not received the dump. Call it after the container has stopped,
-// because some servers write their files only then.
+// result returns an error if the volume in a directory has not received the dump. Call it after the container has
+// stopped, because some servers write their files only then.
 func (l *loadCheck) result(ctx context.Context, volume, directory string, dumpSize int64) error {
 	own, err := l.inspector.ScanFiles(ctx, directory, l.began)
 	if err != nil {

@@ -36,13 +36,15 @@ func TestLoadCheck(t *testing.T) {
 		dumpSize int64
 		want     string
 	}{
-		"in the volume":         {after: loadedFiles{volume: server, unnamed: written, layer: []string{"/app/dump"}}},
-		"a cache elsewhere":     {after: loadedFiles{volume: written, unnamed: engine.FileScan{Written: 1, Database: "SQLite"}}},
+		"in the volume": {after: loadedFiles{volume: server, unnamed: written, layer: []string{"/app/dump"}}},
+		"a cache elsewhere": {after: loadedFiles{volume: written,
+			unnamed: engine.FileScan{Written: 1, Database: "SQLite"}}},
 		"an empty dump":         {after: loadedFiles{layer: []string{"/app/started", "/tmp/dump"}}, dumpSize: maxEmptyDump},
 		"in another volume":     {after: loadedFiles{unnamed: written}, want: "loaded into /unnamed"},
 		"only a log is written": {after: loadedFiles{volume: written, unnamed: server}, want: "loaded into /unnamed"},
-		"in the container":      {after: loadedFiles{layer: []string{"/app/started", "/app/rows"}}, want: "loaded into /app/rows"},
-		"nowhere":               {dumpSize: maxEmptyDump + 1, want: "wrote no file"},
+		"in the container": {after: loadedFiles{layer: []string{"/app/started", "/app/rows"}},
+			want: "loaded into /app/rows"},
+		"nowhere": {dumpSize: maxEmptyDump + 1, want: "wrote no file"},
 	} {
 		files := &loadedFiles{layer: []string{"/app/started"}}
 		mounts := []desired.Mount{{Kind: desired.TmpfsMount, Target: "/unnamed"}}

@@ -253,8 +253,9 @@ func (p *pools) keepEarlierPorts(route *desired.Route, backends []Backend) []Bac
 	return backends
 }
 
-// withLastResort returns the backends of a route that has no ready replica, with Backend.LastResort set for the replicas that
-// still respond. Their pages are better than the ingress's error, unless the route has its own page for that case.
+// withLastResort returns the backends of a route that has no ready replica, with Backend.LastResort set for the
+// replicas that still respond. Their pages are better than the ingress's error, unless the route has its own page
+// for that case.
 func (p *pools) withLastResort(route *desired.Route, backends []Backend) []Backend {
 	hasPage := route.Options != nil && route.Options.UnavailablePage.ContentType != ""
 	if hasPage || slices.ContainsFunc(backends, Backend.TakesTraffic) {

@@ -301,9 +301,12 @@ func TestRespondingReplicasAreLastResort(t *testing.T) {
 		report := cluster.ReplicaReport{ID: id, Phase: cluster.Unhealthy, Check: cluster.CheckState{Responds: responds}}
 		r.Must(&cluster.ReportReplicas{Node: "node-1", Reports: []cluster.ReplicaReport{report}})
 	}
-	first := running(t, r, "shop", "web", 1, "node-1", cluster.ReplicaReport{Phase: cluster.Healthy, Addresses: "front=10.32.0.18"})
-	second := running(t, r, "shop", "web", 2, "node-1", cluster.ReplicaReport{Phase: cluster.Healthy, Addresses: "front=10.32.0.19"})
-	fresh := running(t, r, "shop", "web", 3, "node-1", cluster.ReplicaReport{Phase: cluster.Running, Addresses: "front=10.32.0.20"})
+	first := running(t, r, "shop", "web", 1, "node-1", cluster.ReplicaReport{Phase: cluster.Healthy,
+		Addresses: "front=10.32.0.18"})
+	second := running(t, r, "shop", "web", 2, "node-1", cluster.ReplicaReport{Phase: cluster.Healthy,
+		Addresses: "front=10.32.0.19"})
+	fresh := running(t, r, "shop", "web", 3, "node-1", cluster.ReplicaReport{Phase: cluster.Running,
+		Addresses: "front=10.32.0.20"})
 	fail(fresh, true)
 	fail(first, true)
 	expect("with one healthy replica", 2)

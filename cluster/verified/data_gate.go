@@ -116,8 +116,8 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 	if lacksData {
 		own = nil
 	}
-	startsEmpty := own == nil && v.Engine == "" && v.From == "" || lacksData
-	if path >= 0 && startsEmpty {
+	isNew := own == nil && v.Engine == "" && v.From == ""
+	if path >= 0 && (isNew || lacksData) {
 		cause.Verdict = g.pathVerdict(a, v, &left[path])
 		hold.add(cause, left[path].From.HostPath)
 		return
@@ -142,8 +142,8 @@ func (g *DataGate) checkVolume(hold *DataHold, a *Accepted, v *desired.Volume, m
 	}
 }
 
-// lacksSelectedData reports whether the volume v selects data with name or x-jaco-from, and would start empty without a request.
-// The parameter own is the volume's data, or nil. A missing external volume starts no service.
+// lacksSelectedData reports whether the volume v selects data with name or x-jaco-from, and would start empty
+// without a request. The parameter own is the volume's data, or nil. A missing external volume starts no service.
 func (g *DataGate) lacksSelectedData(a *Accepted, v *desired.Volume, own *boundVolume) bool {
 	if own != nil && (!own.Empty || restoresNone(v)) {
 		return false

@@ -21,7 +21,8 @@ func (g *DataGate) PathSwitches() (all []PathSwitch) {
 	return all
 }
 
-// copiesToPaths returns the switches from a volume that need content in a host path. The volume stands in for PathSwitch.From.
+// copiesToPaths returns the switches from a volume that need content in a host path. The volume stands in for
+// PathSwitch.From.
 func (g *DataGate) copiesToPaths(a *Accepted, switches []Switch) (found []PathSwitch) {
 	for _, s := range switches {
 		volume := g.byName[g.dataName(&s.From)]
@@ -30,7 +31,8 @@ func (g *DataGate) copiesToPaths(a *Accepted, switches []Switch) (found []PathSw
 		}
 		found = append(found, PathSwitch{
 			ServiceKey: s.match.next.ServiceKey, From: &cluster.HostPath{Node: volume.Node, Path: volume.DockerName},
-			Path: s.To.HostPath, Target: s.From.Target, Node: cmp.Or(NamedNode(a.Desired, s.Service), volume.Node), Claim: a.Claim,
+			Path: s.To.HostPath, Target: s.From.Target, Node: cmp.Or(NamedNode(a.Desired, s.Service), volume.Node),
+			Claim: a.Claim,
 		})
 	}
 	return found
@@ -114,11 +116,13 @@ func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
 	verdict.Problem = fmt.Sprintf("service %s would start on the empty host path %s on node %s, but %s", s.Service, s.Path, s.Node, data)
 	transfer := cluster.CopyAdvice(s.Path, s.Node)
 	if s.Path != s.From.Path && desired.PathWithin(s.Path, s.From.Path) { // cp refuses to copy a directory into itself
-		transfer = fmt.Sprintf("copy the data to %[1]s.new on node %[2]s, move the finished copy with `mv -T %[1]s.new %[3]s`", s.From.Path, s.Node, s.Path)
+		transfer = fmt.Sprintf("copy the data to %[1]s.new on node %[2]s, move the copy with `mv -T %[1]s.new %[3]s`",
+			s.From.Path, s.Node, s.Path)
 	}
 	verdict.Remedies = []Remedy{
 		undo,
-		{Purpose: "to move the data, first deploy the earlier files with `replicas: 0`, " + transfer + ", and push the change again"},
+		{Purpose: "to move the data, first deploy the earlier files with `replicas: 0`, " + transfer +
+			", and push the change again"},
 		empty,
 	}
 	return verdict

@@ -132,7 +132,8 @@ func (g *DataGate) startEmpty(a *Accepted, v *desired.Volume) Remedy {
 			return g.leaveData(a, a.Desired.Service(m.service), m.Path, "start empty")
 		}
 	}
-	return Remedy{Purpose: "start empty", HidesWrites: true}.Edit(a.Desired, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nameKeys(v))
+	r := Remedy{Purpose: "start empty", HidesWrites: true}
+	return r.Edit(a.Desired, v.Name, []Setting{{KeyFrom, desired.FromNothing}}, nameKeys(v))
 }
 
 // nameKeys returns the keys that give a volume its own Docker name.

@@ -16,7 +16,8 @@ func TestRoutesTo(t *testing.T) {
 			{Domain: "shop.test", Path: "/v1", Service: "web", Port: 80, StripPath: true},
 			{Domain: "*.shop.test", Path: "/api", Service: "web", Port: 80},
 		}}},
-		"login":  {Desired: &desired.Deployment{Routes: []desired.Route{{Domain: "shop.test", Path: "/login", Service: "web", Port: 80}}}},
+		"login": {Desired: &desired.Deployment{Routes: []desired.Route{{Domain: "shop.test", Path: "/login",
+			Service: "web", Port: 80}}}},
 		"broken": {},
 	}}
 	for _, test := range []struct {
@@ -33,7 +34,8 @@ func TestRoutesTo(t *testing.T) {
 		{"shop.test", "/login", false},
 		{"a.shop.test", "/", false},
 	} {
-		if got := v.RoutesTo(cluster.ServiceKey{Deployment: "shop", Service: "web"}, 80, test.host, test.path); got != test.want {
+		if got := v.RoutesTo(cluster.ServiceKey{Deployment: "shop", Service: "web"}, 80, test.host,
+			test.path); got != test.want {
 			t.Errorf("%s%s: got %t", test.host, test.path, got)
 		}
 	}

@@ -253,8 +253,8 @@ func NamedNode(d *desired.Deployment, s *desired.Service) string {
 	return node
 }
 
-// PathsInPlaceOfVolumes returns the host paths to which the newest revision a may switch a service from a volume. These are its new
-// paths, if the last converged revision has volumes. The receiver may be nil.
+// PathsInPlaceOfVolumes returns the host paths to which the newest revision a may switch a service from a volume.
+// These are its new paths, if the last converged revision has volumes. The receiver may be nil.
 func (a *Accepted) PathsInPlaceOfVolumes(status cluster.DeploymentStatus, c *desired.Cluster) (paths []string) {
 	converged := a.Find(status.Converged)
 	if converged == nil || converged == a || len(converged.Desired.Volumes) == 0 {

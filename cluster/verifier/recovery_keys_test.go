@@ -40,7 +40,8 @@ func TestStaleRecoveryKeys(t *testing.T) {
 func TestRecoveryKeyOfRemovedSigner(t *testing.T) {
 	b, bob := withTeam(t)
 	settings := "backup:\n  targets: {nas: {path: /nas}}\n  cluster: {schedule: '0 * * * *'}\n  recovery_keys: [%q]\n"
-	b.claim(b.commit(b.alice, map[string]string{"cluster.yaml": fmt.Sprintf(settings, strings.TrimSpace(bob.Public))}), nil)
+	b.claim(b.commit(b.alice, map[string]string{"cluster.yaml": fmt.Sprintf(settings, strings.TrimSpace(bob.Public))}),
+		nil)
 	b.claim(b.commitSigners(3, ""), nil)
 	if stale := b.View().StaleRecoveryKeys; !slices.Equal(stale, []int{0}) {
 		t.Errorf("the stale keys are %v, want bob's", stale)

@@ -10,8 +10,9 @@ import (
 // OwnerRecord tracks whether the tokens of a current or former signer are valid.
 type OwnerRecord struct {
 	verified.TokenOwner
-	// Keys holds the fingerprints of the signer's current and former keys, except compromised keys, and the signer's age keys.
-	// Former keys are kept because trust.yaml can still revoke them as compromised, and cluster.yaml may still list them.
+	// Keys holds the fingerprints of the signer's current and former keys, except compromised keys, and the
+	// signer's age keys. Former keys are kept because trust.yaml can still revoke them as compromised, and
+	// cluster.yaml may still list them.
 	Keys []string `json:"keys,omitempty"`
 }
 

@@ -31,14 +31,15 @@ func (e *explorer) countNeedlessHold(b *branch) {
 }
 
 // isUnrecognizable reports whether the files no longer show that the database is the same application. It has another folder,
-// name, image, mount path and host path. Or it has another name and no mount, while a new worker looks exactly as it did. The
-// manual lists these limits.
+// name, image, mount path and host path. Or it has another name and no mount, while a new worker looks exactly as
+// it did. The manual lists these limits.
 func (b *branch) isUnrecognizable() bool {
 	db, was := b.layout[appDB], b.deployed[appDB]
 	isOtherProgram := db.vendor != was.vendor && db.target != was.target
 	hasOtherNames := db.service != was.service && db.hostPath != was.hostPath
 	isWorker := db.service != was.service && db.target == "" && db.hasWorker
-	return isWorker && !was.hasWorker || isOtherProgram && db.folder != was.folder && hasOtherNames
+	isOtherApp := isOtherProgram && db.folder != was.folder && hasOtherNames
+	return isWorker && !was.hasWorker || isOtherApp
 }
 
 // mountAdvice matches the advice to mount storage at a path.

@@ -36,7 +36,8 @@ type app struct {
 
 // usesVolume reports whether the compose file declares the app's volume.
 func (a *app) usesVolume() bool {
-	return (a.hostPath == "" || a.driverOpts) && (a.target != "" || a.hasReader || a.hasWorker)
+	isMounted := a.target != "" || a.hasReader || a.hasWorker
+	return (a.hostPath == "" || a.driverOpts) && isMounted
 }
 
 // The apps of a layout.

@@ -96,8 +96,9 @@ func (c fleetChange) addWarnings(plan *Plan) {
 	plan.Warn(status.CodeRouteRisk, riskWarnings(risks, known)...)
 	plan.Warn(status.CodeRouteRisk, DomainClashes(c.after, slices.Collect(maps.Keys(c.edited)))...)
 	if hasRecoveryKeys(c.oldBackup) && !hasRecoveryKeys(c.backup) {
-		plan.Warn(status.CodeNoRecoveryKeys, "this change removes the last recovery key, so a lost cluster can be restored only with the backups' passwords\n"+
-			"List another key in backup.recovery_keys, or first store the passwords (docs/data/backup-targets.md#store-the-password).")
+		plan.Warn(status.CodeNoRecoveryKeys,
+			"this change removes the last recovery key, so a lost cluster can be restored only with the backups' passwords\n"+
+				"List another key in backup.recovery_keys, or first store the passwords (docs/data/backup-targets.md#store-the-password).")
 	}
 
 	var settings []risk

@@ -482,7 +482,8 @@ func TestOldRestoreNeedsConfirmation(t *testing.T) {
 func TestEmptyDestinationIsHeld(t *testing.T) {
 	f := newWriterFleet(t, composeFiles{"blog": onVolume})
 	report := func(content cluster.PathContent) {
-		f.apply(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "new", Content: content}}})
+		f.apply(&cluster.ReportVolumes{Node: "node-1",
+			Volumes: []cluster.VolumeReport{{DockerName: "new", Content: content}}})
 	}
 	report(cluster.PathEmpty)
 	f.deploy(composeFiles{"blog": strings.Replace(named, "name:", "external: true, name:", 1)})
@@ -511,7 +512,8 @@ func TestFilledDestinationNeedsNoLine(t *testing.T) {
 
 func TestAdviceOffersNoEmptyVolume(t *testing.T) {
 	f := newWriterFleet(t, composeFiles{"blog": onVolume})
-	empty := cluster.VolumeReport{DockerName: "jaco_blog_data", Deployment: "blog", Name: "data", Content: cluster.PathEmpty}
+	empty := cluster.VolumeReport{DockerName: "jaco_blog_data", Deployment: "blog", Name: "data",
+		Content: cluster.PathEmpty}
 	f.apply(&cluster.ReportVolumes{Node: f.running()["blog/db.1"].Node, Volumes: []cluster.VolumeReport{empty}})
 	f.deploy(composeFiles{"blog": strings.ReplaceAll(onNewVolume, "pg:2", "pg:1")})
 	f.wantHeld("blog", verified.WouldStartEmpty, "x-jaco-from: none") // the report may be out of date

@@ -50,7 +50,8 @@ type isolator struct {
 
 // Isolate returns the override file for a deployment that was compiled from the shared files, with desired.Options.KeepProxyLabels.
 func Isolate(d *desired.Deployment, options IsolationOptions) (result Isolation, err error) {
-	i := &isolator{deployment: d, hasLabelFile: options.HasLabelFile, hostFiles: options.HostFiles, volumes: map[string]string{}}
+	i := &isolator{deployment: d, hasLabelFile: options.HasLabelFile, hostFiles: options.HostFiles,
+		volumes: map[string]string{}}
 	for _, s := range d.Services {
 		for _, m := range s.Container.Mounts {
 			if m.Kind == desired.BindMount && !m.ReadOnly && !isSystemPath(m.Source) {
@@ -189,8 +190,9 @@ func flowMapping(content ...*yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: content}
 }
 
-// replaceMounts mounts a volume in place of each host path that holds production's data, and a copy in place of such a file. It also removes x-jaco-backup from mounts.
-// It writes relative paths, because only their volumes are given to the service's user.
+// replaceMounts mounts a volume in place of each host path that holds production's data, and a copy in place of
+// such a file. It also removes x-jaco-backup from mounts. It writes relative paths, because only their volumes are
+// given to the service's user.
 func (i *isolator) replaceMounts(s *desired.Service) {
 	mounts := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, m := range s.Container.Mounts {

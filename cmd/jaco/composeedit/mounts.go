@@ -7,8 +7,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// RemoveMount deletes the mounts with a given target from a service of a compose file, and reports whether it has found one. The
-// target is compared as the file spells it.
+// RemoveMount deletes the mounts with a given target from a service of a compose file, and reports whether it has
+// found one. The target is compared as the file spells it.
 func RemoveMount(text []byte, service, target string) (edited []byte, found bool, err error) {
 	hasTarget := func(mount *yaml.Node) bool {
 		if value := mergedValue(resolve(mount), "target"); value != nil {

@@ -210,7 +210,8 @@ func (f *folderEdit) checkCopies(environment string, hostFiles []string) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return policyedit.Refuse(signing.QualifiedName(f.production.Name, environment)+" needs its own copy of each file that production mounts from its node",
+	deployment := signing.QualifiedName(f.production.Name, environment)
+	return policyedit.Refuse(deployment+" needs its own copy of each file that production mounts from its node",
 		"Create these files without production's secrets, and run the command again:"+strings.Join(missing, "")+
 			"\nIf a file needs a secret, first move production's file into the repository; see docs/data/host-paths.md#mounted-files.")
 }

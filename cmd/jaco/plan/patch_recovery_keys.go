@@ -18,8 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// RunClusterPatch runs "jaco status cluster --patch", which takes former keys out of backup.recovery_keys, or else adds the
-// root signers' keys. No other patch includes this edit, because it grants access to all secrets.
+// RunClusterPatch runs "jaco status cluster --patch", which takes former keys out of backup.recovery_keys, or else
+// adds the root signers' keys. No other patch includes this edit, because it grants access to all secrets.
 func RunClusterPatch(cmd *cobra.Command, client *rpc.Client, flags PatchFlags) error {
 	if err := flags.check(cmd); err != nil {
 		return err
@@ -63,8 +63,8 @@ func RunClusterPatch(cmd *cobra.Command, client *rpc.Client, flags PatchFlags) e
 	return err
 }
 
-// patchRecoveryKeys edits the cluster file at path, and explains the edit in notes. The parameter current lists the file's keys that
-// may stay.
+// patchRecoveryKeys edits the cluster file at path, and explains the edit in notes. The parameter current lists the
+// file's keys that may stay.
 func patchRecoveryKeys(tree *patchTree, path string, trust *signing.Trust, current []string, notes io.Writer) error {
 	text := tree.files[path].Data
 	settings, err := desired.ParseCluster(text)
@@ -80,7 +80,8 @@ func patchRecoveryKeys(tree *patchTree, path string, trust *signing.Trust, curre
 	hasFormerKeys := len(former) > 0
 	edit, err := recoverykeys.AddRoots(text, trust, time.Now())
 	if hasFormerKeys {
-		edit, err = recoverykeys.Remove(text, func(key string) bool { return slices.Contains(former, key) }, trust, time.Now())
+		isFormer := func(key string) bool { return slices.Contains(former, key) }
+		edit, err = recoverykeys.Remove(text, isFormer, trust, time.Now())
 	}
 	for _, name := range edit.Unable {
 		fmt.Fprintf(notes, "Left out %s, who has no valid key that can be a recovery key.\n", name)
@@ -100,7 +101,8 @@ func patchRecoveryKeys(tree *patchTree, path string, trust *signing.Trust, curre
 			"see docs/data/backup-targets.md#remove-a-recovery-key.")
 	}
 	if len(edit.Added) > 0 {
-		printWrapped(notes, "", "Lists the keys of "+strings.Join(edit.Added, ", ")+" in "+path+". With access to the target, any one of them "+
+		printWrapped(notes, "", "Lists the keys of "+strings.Join(edit.Added, ", ")+" in "+path+". "+
+			"With access to the target, any one of them "+
 			"opens all backups and secrets. A restore needs the private key's file, because an SSH agent cannot decrypt.")
 	}
 	fmt.Fprintln(notes, "Apply the patch in the clone's top folder, then commit and push it.")

@@ -76,10 +76,11 @@ func lostPathsWithoutBackup(st *status.Status, d *status.Deployment) (lost []los
 	return lost
 }
 
-// missingVolumes returns the lost copies of a deployment's volumes that have no copy in use. The key is a volume's name, or the Docker
-// name of an unnamed volume.
+// missingVolumes returns the lost copies of a deployment's volumes that have no copy in use. The key is a volume's
+// name, or the Docker name of an unnamed volume.
 func missingVolumes(st *status.Status, deployment string) map[string][]*status.Volume {
-	missing, present := map[string][]*status.Volume{}, map[string]bool{}
+	missing := map[string][]*status.Volume{}
+	present := map[string]bool{}
 	for i := range st.Volumes {
 		v := &st.Volumes[i]
 		name := cmp.Or(v.Name, v.Engine)
@@ -98,14 +99,16 @@ func missingVolumes(st *status.Status, deployment string) map[string][]*status.V
 // withoutBackup describes a lost volume that has no backups, given its name and its copies.
 func withoutBackup(st *status.Status, d *status.Deployment, name string, copies []*status.Volume) lostVolume {
 	last := copies[len(copies)-1]
-	v := lostVolume{label: d.DisplayName() + "/" + name, deployment: d, problem: cluster.JoinReasons("the volume has no x-jaco-backup", last.Reason)}
+	v := lostVolume{label: d.DisplayName() + "/" + name, deployment: d,
+		problem: cluster.JoinReasons("the volume has no x-jaco-backup", last.Reason)}
 	if last.Name == "" {
 		v.label = fmt.Sprintf("%s/%s.%d:%s", d.DisplayName(), last.Service, last.Slot, last.Path)
 		v.problem = "the volume has no name, and so no backup"
 	}
 	_, environment := signing.SplitUnitName(st.Cluster.Environments, d.Name)
 	for _, c := range copies {
-		v.giveUps = append(v.giveUps, "Give-Up: "+signing.QualifiedName(signing.GiveUp{Node: c.Node, Volume: c.Engine}.String(), environment))
+		v.giveUps = append(v.giveUps,
+			"Give-Up: "+signing.QualifiedName(signing.GiveUp{Node: c.Node, Volume: c.Engine}.String(), environment))
 	}
 	return v
 }

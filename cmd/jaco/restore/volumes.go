@@ -241,6 +241,7 @@ func printGiveUp(out io.Writer, volumes []lostVolume) {
 	}
 	fmt.Fprintln(out, "\nServices wait for their volumes that have no backup. To give up that data, and start them empty,\na root signer runs:")
 	for some := range slices.Chunk(trailers, signing.MaxGiveUps) {
-		fmt.Fprintf(out, "  git commit -S --allow-empty --only -m \"Give up the lost volumes\"%s &&\n    %s\n", strings.Join(some, ""), worktree.Push("git"))
+		fmt.Fprintf(out, "  git commit -S --allow-empty --only -m \"Give up the lost volumes\"%s &&\n    %s\n",
+			strings.Join(some, ""), worktree.Push("git"))
 	}
 }

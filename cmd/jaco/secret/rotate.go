@@ -16,8 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// rotate replaces the data key of an approved file, and drops the readers who may not approve it. During a rotation of the cluster secret, it also replaces the deployments'
-// earlier recipients, and skips a file that has none.
+// rotate replaces the data key of an approved file, and drops the readers who may not approve it. During a rotation
+// of the cluster secret, it also replaces the deployments' earlier recipients, and skips a file that has none.
 func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) error {
 	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
 	if err != nil {

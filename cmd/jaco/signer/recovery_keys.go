@@ -52,7 +52,8 @@ func (e *recoveryEdit) printSteps(r *policyedit.Report, name string) {
 	}
 	if len(paths) > 0 {
 		r.Step("Commit the recovery keys. The commit needs the approvals of the root signers:",
-			fmt.Sprintf("git commit -S -m %q %s && %s", "Remove the recovery key of "+name, strings.Join(paths, " "), worktree.Push("git")))
+			fmt.Sprintf("git commit -S -m %q %s && %s", "Remove the recovery key of "+name, strings.Join(paths, " "),
+				worktree.Push("git")))
 		r.List("   It was the last recovery key. The keys of these root signers now open all backups and secrets:",
 			slices.Compact(slices.Sorted(slices.Values(e.added))))
 		fmt.Fprintln(r.Out, "   If "+name+" could read a backup target, see docs/data/backup-targets.md#remove-a-recovery-key.")
@@ -64,7 +65,8 @@ func (e *recoveryEdit) printSteps(r *policyedit.Report, name string) {
 	}
 }
 
-// offerRecoveryKey prints how to list the key of a root signer, if the cluster has recovery keys and none of them is that signer's.
+// offerRecoveryKey prints how to list the key of a root signer, if the cluster has recovery keys and none of them
+// is that signer's.
 func offerRecoveryKey(r *policyedit.Report, name string, now time.Time) {
 	trust := r.Policy.After
 	if !slices.Contains(trust.Root, name) || len(recoverykeys.Of(trust, findSigner(trust, name), now)) == 0 {
@@ -73,10 +75,13 @@ func offerRecoveryKey(r *policyedit.Report, name string, now time.Time) {
 	lacksKey := func(file string) bool {
 		text, _ := r.Policy.ReadFile(file) // the file is optional
 		listed := recoverykeys.Listed(text)
-		return len(listed) > 0 && !slices.ContainsFunc(listed, func(key string) bool { return readers.Name(key, trust) == name })
+		return len(listed) > 0 && !slices.ContainsFunc(listed, func(key string) bool {
+			return readers.Name(key, trust) == name
+		})
 	}
 	if slices.ContainsFunc(clusterFiles(os.DirFS(r.Policy.Dir)), lacksKey) {
 		r.Step("If "+name+" should be able to restore a lost cluster, add a recovery key. It opens all backups and secrets.\n"+
-			"   Once the policy is in force, run this, and then commit and push the edit:", status.PatchCommand(signing.ClusterUnit))
+			"   Once the policy is in force, run this, and then commit and push the edit:",
+			status.PatchCommand(signing.ClusterUnit))
 	}
 }

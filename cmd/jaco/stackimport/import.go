@@ -35,7 +35,8 @@ type Options struct {
 	KeepProxy bool
 	// AllowPlaintext copies files even if they may hold secrets.
 	AllowPlaintext bool
-	// MoveFiles puts the mounted settings files into the repository, even if they are writable. It encrypts those that may be secret.
+	// MoveFiles puts the mounted settings files into the repository, even if they are writable. It encrypts those
+	// that may be secret.
 	MoveFiles bool
 	// Plain and Secret name the variables that are, and are not, written in plaintext, whatever the import would guess.
 	Plain, Secret []string

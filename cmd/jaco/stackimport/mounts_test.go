@@ -193,7 +193,8 @@ END`, &Host{})
 	for _, m := range web.Mounts {
 		kinds[m.Target] = m.Kind
 	}
-	if want := (map[string]desired.MountKind{"/theme.conf": desired.FilesMount, "/wiki.db": desired.BindMount}); !maps.Equal(kinds, want) {
+	if want := (map[string]desired.MountKind{"/theme.conf": desired.FilesMount,
+		"/wiki.db": desired.BindMount}); !maps.Equal(kinds, want) {
 		t.Errorf("the mounts are %v, want %v", kinds, want)
 	}
 	if len(web.Secrets) != 1 || web.Secrets[0].Target != "/settings.php" || !strings.Contains(encrypted, "db_password") {

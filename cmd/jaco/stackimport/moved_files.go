@@ -29,7 +29,8 @@ type settingsFile struct {
 	isSecret bool
 }
 
-// readSettingsFile returns a mounted file if it can move into the repository. It rejects databases, logs and certificates.
+// readSettingsFile returns a mounted file if it can move into the repository. It rejects databases, logs and
+// certificates.
 func (d *deployment) readSettingsFile(source string) (_ settingsFile, ok bool) {
 	name, inside := d.inside(source)
 	info, err := os.Lstat(source)
@@ -51,8 +52,8 @@ func (d *deployment) readSettingsFile(source string) (_ settingsFile, ok bool) {
 	return settingsFile{name: name, file: file}, true
 }
 
-// moveFile puts a mounted settings file into the repository if Options.MoveFiles is set, and reports whether it did. Otherwise it
-// offers that option.
+// moveFile puts a mounted settings file into the repository if Options.MoveFiles is set, and reports whether it
+// did. Otherwise it offers that option.
 func (d *deployment) moveFile(service string, v *types.ServiceVolumeConfig) bool {
 	f, ok := d.readSettingsFile(v.Source)
 	switch {
@@ -72,7 +73,8 @@ func (d *deployment) moveFile(service string, v *types.ServiceVolumeConfig) bool
 	}
 	target := cmp.Or(d.sources.targets[[2]string{service, v.Target}], v.Target)
 	if !d.removeMount(service, target) {
-		d.todoOncef("%s stays on this node, because service %s inherits its mount; make it a secret manually", v.Source, service)
+		d.todoOncef("%s stays on this node, because service %s inherits its mount; make it a secret manually", v.Source,
+			service)
 		return false
 	}
 	name := d.secretFor(f)
@@ -81,7 +83,8 @@ func (d *deployment) moveFile(service string, v *types.ServiceVolumeConfig) bool
 	return true
 }
 
-// removeMount deletes a mount from the copies of the compose files, because an override file cannot. It reports whether it did.
+// removeMount deletes a mount from the copies of the compose files, because an override file cannot. It reports
+// whether it did.
 func (d *deployment) removeMount(service, target string) (isRemoved bool) {
 	for _, source := range slices.Sorted(maps.Keys(d.sources.compose)) {
 		name, _ := d.inside(source)

@@ -181,7 +181,9 @@ volumes:
 	})
 	c.EventuallyAny(2*settleTime, "one verification to pass and one to fail with its output", func(st *status.Status) (bool, string) {
 		table := c.Any().Jaco("status", "backups")
-		passed := slices.ContainsFunc(st.Backups, func(b status.Backup) bool { return b.Deployment == "shop" && b.Verification.Passed() })
+		passed := slices.ContainsFunc(st.Backups, func(b status.Backup) bool {
+			return b.Deployment == "shop" && b.Verification.Passed()
+		})
 		return passed && strings.Contains(table, `relation "orders" already exists`), table
 	})
 }

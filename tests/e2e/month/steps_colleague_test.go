@@ -126,7 +126,8 @@ func loseRecoveryKey(m *month) {
 	setSigningKeys(fmt.Sprintf("[keys/bob.pub, %q]", strings.TrimSpace(laptop)))
 	setRecoveryKey(laptop)
 	setSigningKeys("[keys/bob.pub]")
-	m.alice.Run(m.waitUntilPrinted("jaco status", `backup\.recovery_keys\[0\] is a removed, replaced (?s:.*?)(`+remedy+`.*)`)[1])
+	m.alice.Run(m.waitUntilPrinted("jaco status",
+		`backup\.recovery_keys\[0\] is a removed, replaced (?s:.*?)(`+remedy+`.*)`)[1])
 	m.pushAllApproved("Replace the recovery key")
 	m.alice.Run("jaco status --wait")
 	if out := m.alice.Run("jaco status"); strings.Contains(out, remedy) {

@@ -49,8 +49,8 @@ func hangWithData(m *month) {
 	m.shop.waitForRestart(hung)
 }
 
-// stopDatabase gives the shop a healthcheck that needs its database, and stops that database for three minutes. The shop must
-// keep its process and its front page through all of that.
+// stopDatabase gives the shop a healthcheck that needs its database, and stops that database for three minutes. The
+// shop must keep its process and its front page through all of that.
 func stopDatabase(m *month) {
 	before := m.shop.checkServed()
 	checkSameProcess := func(when string) {

@@ -28,7 +28,8 @@ func newImage(t *testing.T) rig.Image {
 	img := rig.Must[rig.Image](t)(stage.Postgres(t.Context(), image))
 	bin := img.Env["PATH"]
 	var programs []string
-	for _, name := range []string{"etcd", "etcdctl", "cat", "env", "grep", "mkdir", "mktemp", "mv", "rm", "sleep", "sync"} {
+	for _, name := range []string{"etcd", "etcdctl", "cat", "env", "grep", "mkdir", "mktemp", "mv", "rm", "sleep",
+		"sync"} {
 		programs = append(programs, "/usr/bin/"+name)
 	}
 	for _, name := range []string{"pg_basebackup", "pg_controldata", "pg_ctl", "pg_rewind", "pg_waldump", "../lib/libpqwalreceiver.so"} {

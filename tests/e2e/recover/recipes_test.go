@@ -68,7 +68,8 @@ func databaseImages(t *testing.T) []rig.Image {
 		t.Skip(gotest.OnPurpose + "MariaDB is not installed, because its packages conflict with MySQL's")
 	}
 	image := rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "databases:1"))
-	programs := []string{"/usr/bin/env", "/usr/bin/cat", "/usr/bin/sed", "/usr/bin/sleep", "/usr/sbin/mariadbd", "/usr/bin/mariadb", "/usr/bin/mariadb-dump"}
+	programs := []string{"/usr/bin/env", "/usr/bin/cat", "/usr/bin/sed", "/usr/bin/sleep", "/usr/sbin/mariadbd",
+		"/usr/bin/mariadb", "/usr/bin/mariadb-dump"}
 	maps.Copy(image.Copies, rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), programs...)))
 	for _, pattern := range []string{"/usr/share/m*/m*_system_tables*.sql", "/usr/share/m*/english/errmsg.sys"} {
 		for _, file := range rig.Must[[]string](t)(filepath.Glob(pattern)) {
@@ -108,7 +109,8 @@ func (d *databases) deploy() {
 }
 
 func (d *databases) writeCompose() {
-	text := fmt.Sprintf(databasesCompose, d.user, d.password, d.postgresMounts, d.settings["postgres"], d.settings["mariadb"])
+	text := fmt.Sprintf(databasesCompose, d.user, d.password, d.postgresMounts, d.settings["postgres"],
+		d.settings["mariadb"])
 	d.owner.Run("mkdir -p deployments/shop && echo " + status.ShellQuote(text) + " > " + stage.Path("shop"))
 }
 
@@ -178,7 +180,8 @@ func (d *databases) addRecipes() {
 	d.t.Helper()
 	advice := strings.Join(strings.Fields(d.owner.Run("jaco status backups")), " ")
 	page := string(rig.Must[[]byte](d.t)(os.ReadFile("../../../docs/data/backups.md")))
-	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?pg_restore.*?)\n`, "mariadb": `(?s)mariadb:\n(.*?)\n` + "```"} {
+	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?pg_restore.*?)\n`,
+		"mariadb": `(?s)mariadb:\n(.*?)\n` + "```"} {
 		d.settings[volume] = regexp.MustCompile(pattern).FindStringSubmatch(page)[1]
 		if recipe := strings.Join(strings.Fields(d.settings[volume]), " "); !strings.Contains(advice, recipe) {
 			d.t.Errorf("status does not print the recipe for %s: %s", volume, advice)
@@ -195,7 +198,8 @@ func (d *databases) runGitSteps(output string) {
 	}
 }
 
-// TestRecipes takes the manual's backup recipes through rotations, a restore, a change of the only root signer, and the loss of the cluster.
+// TestRecipes takes the manual's backup recipes through rotations, a restore, a change of the only root signer, and
+// the loss of the cluster.
 func TestRecipes(t *testing.T) {
 	stage.Full(t)
 	d := newDatabases(t)
@@ -275,7 +279,8 @@ func TestDumpBesideTheVolume(t *testing.T) {
 	d.deploy()
 	d.query("postgres", "CREATE TABLE orders AS SELECT generate_series(1, 1000)")
 	const failure = `loaded\s+into\s+/var/lib/postgresql/data`
-	if out, code := d.owner.Try("jaco audit review shop --backup --sign --yes"); code == 0 || !regexp.MustCompile(failure).MatchString(out) {
+	if out, code := d.owner.Try("jaco audit review shop --backup --sign --yes"); code == 0 ||
+		!regexp.MustCompile(failure).MatchString(out) {
 		t.Errorf("the backup exits with %d:\n%s", code, out)
 	}
 

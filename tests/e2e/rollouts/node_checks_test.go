@@ -75,13 +75,15 @@ func TestNodeCheck(t *testing.T) {
 		before := c.Started("shop")
 		withCheck := func(fields string) map[string]string {
 			files := maps.Clone(good)
-			files[stage.Path("shop")] = checkLine.ReplaceAllString(good[stage.Path("shop")], "{interval: 1s, timeout: 15s, "+fields+"}")
+			files[stage.Path("shop")] = checkLine.ReplaceAllString(good[stage.Path("shop")],
+				"{interval: 1s, timeout: 15s, "+fields+"}")
 			return files
 		}
 		c.Commit(withCheck("path: /healthz, scheme: https"))
 		c.Push()
 		out := c.Any().JacoFails(3, "status", "--wait", "--timeout", failTime.String())
-		if !strings.Contains(out, "was rolled back") || !strings.Contains(out, "the new healthcheck fails on the running replica") {
+		if !strings.Contains(out, "was rolled back") ||
+			!strings.Contains(out, "the new healthcheck fails on the running replica") {
 			t.Errorf("status --wait reports no rollback with the failed trial:\n%s", out)
 		}
 		c.Deploy(withCheck("path: /healthz, host: other.test"))
@@ -140,7 +142,8 @@ func TestNodeCheck(t *testing.T) {
 	}
 }
 
-// listenerCompose has a program that listens only on its address in an external network, which other nodes cannot reach.
+// listenerCompose has a program that listens only on its address in an external network, which other nodes cannot
+// reach.
 const listenerCompose = `services:
   web:
     image: %s
@@ -153,14 +156,15 @@ networks:
   proxy: {external: true}
 `
 
-// TestListenerOnOtherAddress checks that the check and the routes of both nodes reach such a program. The route is added
-// later, which must not restart it.
+// TestListenerOnOtherAddress checks that the check and the routes of both nodes reach such a program. The route is
+// added later, which must not restart it.
 func TestListenerOnOtherAddress(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Images: []rig.Image{stage.NewPeerImage(t)}})
 	for _, m := range c.Members() {
 		c.Check(m.Node.Engine.Do(t.Context(), http.MethodPost, "/networks/create", map[string]string{"Name": "proxy"}, nil))
 	}
-	trust := strings.Replace(stage.TrustFile, "version: 1", "version: 2", 1) + "allow: [{deployment: shop, privileges: ['network:proxy']}]\n"
+	trust := strings.Replace(stage.TrustFile, "version: 1", "version: 2", 1) +
+		"allow: [{deployment: shop, privileges: ['network:proxy']}]\n"
 	c.Deploy(map[string]string{"trust.yaml": trust})
 	compose := fmt.Sprintf(listenerCompose, stage.PeerImage)
 	c.Deploy(map[string]string{stage.Path("shop"): compose})

@@ -65,8 +65,8 @@ func (f *rolling) shop(extra string) map[string]string {
 	}
 }
 
-// checkNoDowntime deploys a service with additional lines, and calls change while clients send requests to the service's
-// route. No request may fail, and no container may be replaced.
+// checkNoDowntime deploys a service with additional lines, and calls change while clients send requests to the
+// service's route. No request may fail, and no container may be replaced.
 func (f *rolling) checkNoDowntime(extra string, change func()) {
 	f.t.Helper()
 	f.Deploy(f.shop(extra))

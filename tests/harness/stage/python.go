@@ -10,7 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
-// PythonFiles returns the entries of rig.Image.Copies for Debian's /usr/bin/python3, with the named modules of its packages.
+// PythonFiles returns the entries of rig.Image.Copies for Debian's /usr/bin/python3, with the named modules of its
+// packages.
 func PythonFiles(t *testing.T, modules ...string) map[string]string {
 	t.Helper()
 	trees := rig.Must[[]string](t)(filepath.Glob("/usr/lib/python3.*"))
